@@ -4,13 +4,18 @@
 //! it would kill each leader in turn. It must never look at anything but its arguments: `replay` runs it again years later.
 
 use crate::due::Taken;
+use crate::events::{Severity, Tale, tell};
+use crate::world::resource;
 use crate::{Decision, Draft, Due, Reconciler, RoundState, Waiting, World};
-use eventstore::{Key, Time, What};
+use eventstore::{Intent, Key, Time, What};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
-pub const LOGIC: u32 = 1;
+pub const LOGIC: u32 = 2;
+
+/// Of an Event's message, as Kubernetes has it: a panic may print a whole object.
+const MESSAGE_BYTES_MAX: usize = 1_024;
 
 /// What one round may take. The first key past a limit is not decided.
 #[derive(Clone, Copy, Debug)]
@@ -126,7 +131,7 @@ fn in_order(
     taken
 }
 
-/// Decides one key; a panic becomes `Waiting::Broken`.
+/// Decides one key; a panic becomes `Waiting::Broken`, and an Event.
 pub(crate) fn decide(
     reconciler: &dyn Reconciler,
     world: &World,
@@ -143,9 +148,43 @@ pub(crate) fn decide(
             .downcast_ref::<&str>()
             .map(|text| (*text).to_owned())
             .or_else(|| panic.downcast_ref::<String>().cloned());
-        Decision::wait(Waiting::Broken {
+        let broken = Waiting::Broken {
             why: why.unwrap_or_else(|| "a panic without a message".to_owned()),
-        })
+        };
+        Decision {
+            drafts: Vec::from_iter(warning(reconciler.name(), world, key, &broken, now)),
+            ..Decision::wait(broken)
+        }
+    })
+}
+
+/// Tells `kubectl describe` why nothing happens to an object. Once, so that deciding again decides nothing; and never of an Event, for what
+/// panics on one would on the next.
+fn warning(
+    component: &str,
+    world: &World,
+    key: &Key,
+    broken: &Waiting,
+    now: Time,
+) -> Option<Draft> {
+    let about = world
+        .thing(key)
+        .filter(|_| &*key.resource != resource::EVENTS)?;
+    let mut message = broken.to_string();
+    message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
+    let tale = Tale {
+        component,
+        severity: Severity::Warning,
+        reason: "FailedReconcile",
+        message,
+    };
+    let event = tell(world, about, &tale, now)?;
+    world.thing(&event.key).is_none().then(|| Draft {
+        intent: Intent::Reconcile {
+            what: "tell of a decision that is set aside".into(),
+        },
+        expectations: Vec::new(),
+        changes: vec![event],
     })
 }
 
@@ -161,7 +200,7 @@ fn size(draft: &Draft) -> usize {
 mod tests {
     use super::*;
     use crate::{RoundState, Touched, Wakes};
-    use eventstore::{Expectation, Intent};
+    use eventstore::Expectation;
 
     /// Decides by the name of its key: `panics`, `proposes`, anything else does nothing.
     struct Scripted {

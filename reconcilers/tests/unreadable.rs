@@ -1,4 +1,4 @@
-//! An object that can't be read as its kind is set aside with a reason; everything else goes on.
+//! An object that can't be read as its kind, or whose decision panics, is set aside with a reason; everything else goes on.
 
 #![allow(
     clippy::unwrap_used,
@@ -6,7 +6,10 @@
 )]
 mod testbed;
 
-use eventstore::Key;
+use eventstore::{Key, Time};
+use reconcilers::{
+    Decision, Due, Limits, Reconciler, RoundState, Touched, Wakes, World, run_round,
+};
 use serde_json::json;
 use testbed::{Bed, deployment, node, pod};
 
@@ -48,4 +51,64 @@ fn skips_what_it_cannot_read() {
     );
     bed.settle();
     assert_eq!(bed.list("apps/replicasets").len(), 1);
+}
+
+/// Of pods and of Events, and at length.
+struct Panics;
+
+impl Reconciler for Panics {
+    fn name(&self) -> &'static str {
+        "panics"
+    }
+
+    fn wakes(&self, _: &Touched, _: &World, _: &mut Wakes) {}
+
+    fn keys(&self, world: &World, wakes: &mut Wakes) {
+        let things = world.list("pods", None).chain(world.list("events", None));
+        things.for_each(|thing| wakes.wake(thing.object.key.clone()));
+    }
+
+    fn decide(&self, _: &World, _: &Key, _: &mut RoundState, _: Time) -> Decision {
+        panic!("no luck {}", "é".repeat(1_000))
+    }
+}
+
+#[test]
+fn a_panic_is_told_by_one_event() {
+    let mut bed = Bed::new();
+    bed.put(
+        &Key::new("pods", "default", "a"),
+        &pod("a", &json!({}), "1"),
+    );
+    let reconcilers: [Box<dyn Reconciler>; 1] = [Box::new(Panics)];
+    // decisions that panic, and what they propose: the second time there is the Event too
+    for expected in [(1, 1), (2, 0)] {
+        let mut due = Due::default();
+        due.everything(&reconcilers, &bed.world);
+        let outcome = run_round(
+            &reconcilers,
+            &bed.world,
+            &mut due,
+            bed.now,
+            Limits::default(),
+        );
+        assert_eq!((outcome.waiting.len(), outcome.drafts.len()), expected);
+        for decided in outcome.drafts {
+            bed.objects(decided.draft.changes);
+        }
+    }
+    let [event] = &bed.list("events")[..] else {
+        panic!("one Event")
+    };
+    assert_eq!(event["involvedObject"]["name"], "a");
+    assert_eq!(
+        [&event["type"], &event["reason"]],
+        ["Warning", "FailedReconcile"]
+    );
+    let message = event["message"].as_str().unwrap();
+    assert!(
+        message.starts_with("its decision panicked: no luck é"),
+        "{message}"
+    );
+    assert_eq!(message.len(), 1_023);
 }
