@@ -1,6 +1,6 @@
 //! A restart must cost what lives, and not what was: the same objects behind ever more events.
 //!
-//! All servers end at once, by SIGTERM and by SIGKILL, and are started again. It counts until each has taken a write, until the whole list
+//! All servers end at once, by SIGKILL and by SIGTERM, and are started again. It counts until each has taken a write, until the whole list
 //! was served, and what memory they hold then. Of the updates between, what each server wrote to its disk for one: as its databases count
 //! it, by what for, and as the kernel does, which also sees the zeros that new files of the log are filled with. `past` goes on with the
 //! same cluster, for its history is dear to make.
@@ -88,7 +88,8 @@ pub async fn run(args: &Args, place: &Place) -> Result<(Vec<Row>, Cluster)> {
             to_disk,
             object_bytes,
         });
-        for how in ["stopped", "killed"] {
+        // The kill comes first: behind a clean stop it would leave nothing to apply again.
+        for how in ["killed", "stopped"] {
             if how == "stopped" {
                 cluster.stop().await?;
             } else {
