@@ -7,6 +7,7 @@
 mod api;
 mod cluster;
 mod fill;
+mod goals;
 mod load;
 mod past;
 mod pki;

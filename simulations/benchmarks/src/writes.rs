@@ -8,6 +8,7 @@
 //! each write of that time, the unmeasured ones too.
 
 use crate::cluster::{Cluster, Place, System};
+use crate::goals;
 use crate::load::{self, Measured, Noise, Operation, Plan};
 use crate::report::{self, Row};
 use anyhow::Result;
@@ -102,6 +103,7 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
     });
     let rows: Vec<Row> = rows.collect();
     report::writes(&rows);
+    goals::show(&rows);
     Ok(rows)
 }
 
