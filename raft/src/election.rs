@@ -1,10 +1,11 @@
-//! Standing for election at a start.
+//! When a server stands for election: sooner than openraft would have it at a start, and later behind a vote that was slow to sync.
 //!
 //! Where all servers start, nobody leads, and openraft would have each wait as for a leader that has fallen silent, and then a random time,
 //! which two may draw alike. But a server that has just started owes loyalty to nobody. So they stand at once, and in turns, one a moment
 //! after the other. It is a pre-vote that each begins with: where somebody leads after all, those that hear of it refuse, and nothing has
 //! happened. What does not come about so is left to openraft.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
@@ -16,6 +17,9 @@ use crate::types::NodeId;
 /// By how much the turns of two servers are apart: an election takes two questions to a peer and a sync there, which takes longer at a
 /// start, when much else is read and written.
 const TURN: Duration = Duration::from_millis(50);
+
+/// However long a vote took to sync, no more is needed for it to be counted.
+const COUNTING_MAX: Duration = Duration::from_millis(500);
 
 /// Has a server stand for election in its turns, until openraft would have it stand by itself.
 pub(crate) async fn stand_at_start(
@@ -43,5 +47,27 @@ pub(crate) async fn stand_at_start(
             return;
         }
         turn += round;
+    }
+}
+
+/// openraft's election timeout runs while a vote is synced. On a slow disk it is over before the vote has left the server, and each election
+/// would be overtaken by the next. So the time that the disk took is given back: for so long no pre-vote is asked for or answered.
+#[derive(Default)]
+pub(crate) struct Voting {
+    until: Mutex<Option<Instant>>,
+}
+
+impl Voting {
+    pub(crate) fn synced(&self, took: Duration) {
+        let until = Instant::now() + took.min(COUNTING_MAX);
+        *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
+    }
+
+    /// Whether another election may begin, or why not.
+    pub(crate) fn is_over(&self) -> Result<(), &'static str> {
+        match *self.until.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(until) if Instant::now() < until => Err("an election is under way"),
+            _ => Ok(()),
+        }
     }
 }

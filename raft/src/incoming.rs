@@ -258,7 +258,10 @@ impl Incoming {
         let mut request = VoteRequest::new(Vote::from(ask.vote), last);
         request.leadership_transfer = ask.transfer;
         let answer = if pre {
-            self.raft.pre_vote(request).await
+            let answer = self.raft.pre_vote(request).await;
+            // Only now: the question may have waited behind a vote.
+            self.wires.voting.is_over().map_err(unavailable)?;
+            answer
         } else {
             self.raft.vote(request).await
         };

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use crate::codec::{self, FlatVote, entry_bytes};
 use crate::durations::Durations;
+use crate::election::Voting;
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 use stored::{
     AFTER_ENTRIES, COMMITTED_KEY, KNOWN_PREFIX, PURGED_KEY, VOTE_KEY, checked_entry, corrupt,
@@ -62,6 +63,7 @@ struct Shared {
     writer: Box<dyn Worker>,
     /// Reads of what is no longer in memory.
     reader: Box<dyn Worker>,
+    voting: Arc<Voting>,
 }
 
 /// What the threads' jobs hold: not the threads, so that whoever drops the log waits for them, and never one of them for itself.
@@ -134,6 +136,7 @@ impl LogStore {
             kept: Arc::new(kept),
             writer,
             reader,
+            voting: Arc::default(),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -149,6 +152,11 @@ impl LogStore {
     /// What was last voted, durable before anyone was told.
     pub(crate) fn vote(&self) -> Option<Vote> {
         self.shared.kept.lock().vote
+    }
+
+    /// Whether the last vote has had its time.
+    pub(crate) fn voting(&self) -> &Arc<Voting> {
+        &self.shared.voting
     }
 
     /// The disk's own counters.

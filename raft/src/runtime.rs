@@ -1,4 +1,5 @@
-//! tokio as openraft is given it: its tasks are of the server's [`Strand`](seams::Strand).
+//! tokio as openraft is given it: its tasks are of the server's [`Strand`](seams::Strand), and how long an answer is waited for is the
+//! transport's to say.
 
 use std::future::Future;
 use std::time::Duration;
@@ -7,7 +8,12 @@ use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 use seams::{Joined, TaskError};
 
-/// All but how tasks are begun is as openraft has it for tokio.
+/// openraft gives a heartbeat only until the next one, and a vote only the shortest election timeout, and has no setting for either. With a
+/// longer round trip no leader would ever be confirmed, and with a slower sync none elected. Each call has a deadline of the transport's, below
+/// this.
+const TIMEOUT_MIN: Duration = Duration::from_secs(10);
+
+/// All but how tasks are begun and calls given up is as openraft has it for tokio.
 #[derive(Debug)]
 pub struct Stranded(TokioRuntime);
 
@@ -45,7 +51,7 @@ impl AsyncRuntime for Stranded {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(duration, future)
+        TokioRuntime::timeout(duration.max(TIMEOUT_MIN), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

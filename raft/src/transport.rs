@@ -32,6 +32,7 @@ use crate::aside::Aside;
 use crate::codec::{self, FlatVote};
 use crate::commits::{Awaited, paced};
 use crate::doubt::Doubt;
+use crate::election::Voting;
 use crate::floor::{ENTRIES_EVERY, Floor, SNAPSHOT_EVERY};
 use crate::held::Held;
 use crate::identity::{Acquaintances, Identity, is_of_another_cluster};
@@ -52,10 +53,10 @@ pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
 pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
 pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";
 
-/// For an append without entries. openraft gives up a heartbeat sooner by itself.
+/// For an append without entries that is no heartbeat.
 const EMPTY_APPEND_DEADLINE: Duration = Duration::from_secs(1);
-/// For entries, which the follower syncs before it answers.
-const APPEND_DEADLINE: Duration = Duration::from_secs(5);
+/// For entries and votes, which the other syncs before it answers.
+const SYNCED_DEADLINE: Duration = Duration::from_secs(5);
 const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
 /// For how long a chunk that does not get through is sent again, and how soon: with one that fails, all of the snapshot begins anew.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(60);
@@ -155,6 +156,7 @@ pub(crate) struct Wires {
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) acquaintances: Acquaintances,
     pub(crate) time: Timekeeper,
+    pub(crate) voting: Arc<Voting>,
     pub(crate) snapshots: Snapshots,
     /// Why another server will have nothing to do with this one, once one has said so.
     pub(crate) refused: watch::Sender<Option<String>>,
@@ -252,6 +254,8 @@ impl Wires {
 /// Makes the connections that openraft asks for.
 pub(crate) struct Links {
     pub(crate) wires: Arc<Wires>,
+    /// The next heartbeat waits for the answer to this one: two that are lost must not make a follower stand for election.
+    pub(crate) heartbeat_deadline: Duration,
 }
 
 impl RaftNetworkFactory<Types> for Links {
@@ -262,6 +266,14 @@ impl RaftNetworkFactory<Types> for Links {
             wires: self.wires.clone(),
             to: node.peer(target),
             full: false,
+            empty_deadline: EMPTY_APPEND_DEADLINE,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Address) -> Link {
+        Link {
+            empty_deadline: self.heartbeat_deadline,
+            ..self.new_client(target, node).await
         }
     }
 }
@@ -272,6 +284,8 @@ pub(crate) struct Link {
     to: Peer,
     /// It had no room for entries when it was last sent some.
     full: bool,
+    /// For an append without entries.
+    empty_deadline: Duration,
 }
 
 impl Link {
@@ -305,14 +319,14 @@ impl Link {
         &self,
         method: &'static str,
         rpc: VoteRequest<Types>,
-        option: RPCOption,
+        deadline: Duration,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let body = AskVote {
             vote: (&rpc.vote).into(),
             last: rpc.last_log_id.map(Position::from),
             transfer: rpc.leadership_transfer,
         };
-        let voted: Voted = self.ask(method, body, option.hard_ttl()).await?;
+        let voted: Voted = self.ask(method, body, deadline).await?;
         Ok(VoteResponse::new(
             Vote::from(voted.vote),
             voted.last.map(LogId::from),
@@ -454,9 +468,9 @@ impl RaftNetworkV2<Types> for Link {
             rpc.entries.truncate(1);
         }
         let deadline = if rpc.entries.is_empty() {
-            EMPTY_APPEND_DEADLINE
+            self.empty_deadline
         } else {
-            APPEND_DEADLINE
+            SYNCED_DEADLINE
         };
         let body = Append {
             clock_ms: self.wires.time.leader_ms(),
@@ -505,9 +519,9 @@ impl RaftNetworkV2<Types> for Link {
     async fn vote(
         &mut self,
         rpc: VoteRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_vote(VOTE, rpc, option).await
+        self.ask_vote(VOTE, rpc, SYNCED_DEADLINE).await
     }
 
     async fn pre_vote(
@@ -515,7 +529,12 @@ impl RaftNetworkV2<Types> for Link {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_vote(PRE_VOTE, rpc, option).await
+        self.wires
+            .voting
+            .is_over()
+            .map_err(Unreachable::from_string)?;
+        // openraft counts an answer for whichever pre-vote is under way, so it must not outlast its own.
+        self.ask_vote(PRE_VOTE, rpc, option.hard_ttl()).await
     }
 
     async fn full_snapshot(

@@ -91,7 +91,9 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::new();
         batch.put(VOTE_KEY, codec::encode(&FlatVote::from(vote)));
+        let cast = Instant::now();
         self.shared.written(batch, Synced::Yes).await?;
+        self.shared.voting.synced(cast.elapsed());
         self.shared.kept.lock().vote = Some(*vote);
         Ok(())
     }

@@ -155,6 +155,7 @@ impl Node {
         let wires = wires(&config, &seams, identity, &log, &machine)?;
         let links = Links {
             wires: wires.clone(),
+            heartbeat_deadline: Duration::from_millis(config.timings.election_min_ms),
         };
         let seed = seams.entropy.next_u64();
         let starting = Raft::new(config.id, raft_config, links, log.clone(), applier);
@@ -264,6 +265,7 @@ fn wires(
         entropy: seams.entropy.clone(),
         acquaintances: Acquaintances::new(identity, log.clone())?,
         time: Timekeeper::new(seams.clock.clone(), machine.clone()),
+        voting: log.voting().clone(),
         snapshots: machine.snapshots().clone(),
         files: thread(seams, "snapshot-send")?,
         awaited: Mutex::default(),

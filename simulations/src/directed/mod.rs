@@ -7,6 +7,7 @@ mod commits;
 mod cut_off;
 mod disk_full;
 mod diverged;
+mod far_apart;
 mod forwarded;
 mod found;
 mod levels;
@@ -112,7 +113,8 @@ impl Stage {
     /// The servers that do not lead.
     fn followers(&self) -> Vec<usize> {
         let leader = self.leader();
-        (0..3).filter(|index| Some(*index) != leader).collect()
+        let all = 0..self.cluster.servers.len();
+        all.filter(|index| Some(*index) != leader).collect()
     }
 
     fn name(&self, index: usize) -> String {
@@ -150,6 +152,18 @@ impl Stage {
     async fn create(&self, server: usize, name: &str) -> Answer {
         let map = json!({"metadata": {"name": name}, "data": {"a": "b"}});
         self.ask(server, Method::POST, MAPS, Some(&map)).await
+    }
+
+    /// Kills the leader, and starts it again once a write through another server is done. Returns how long that write took.
+    async fn fail_over(&mut self, name: &str) -> Duration {
+        let (leader, other) = (self.leader().unwrap(), self.followers()[0]);
+        self.cluster.crash(leader);
+        let died = Instant::now();
+        done(self.create(other, name).await);
+        let took = died.elapsed();
+        self.cluster.start(leader).await.unwrap();
+        done(self.create(leader, &format!("{name}-back")).await);
+        took
     }
 
     async fn until<T>(

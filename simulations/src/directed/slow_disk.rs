@@ -130,3 +130,36 @@ fn where_all_disks_are_slow_somebody_leads() {
         assert!(changed <= 2, "{changed} changes of leader");
     });
 }
+
+/// A vote is synced before it is given, which here takes longer than a server waits before it stands again.
+#[test]
+fn a_leader_is_elected_on_slow_disks() {
+    const ELECTIONS: u64 = 10;
+    // ms that a write takes on each server's disk
+    for takes_ms in [
+        [250, 250, 250],
+        [600, 600, 600],
+        [2_000, 2_000, 2_000],
+        [0, 600, 600],
+        [150, 400, 900],
+    ] {
+        play(async {
+            let mut stage = Stage::set(0, None).await;
+            let takes = takes_ms.map(Duration::from_millis);
+            for (server, takes) in stage.cluster.servers.iter().zip(takes) {
+                server.runtime.set_disk_takes(takes);
+            }
+            let term = stage.status(0).term;
+            let mut longest = Duration::ZERO;
+            for number in 0..ELECTIONS {
+                longest = longest.max(stage.fail_over(&format!("after-{number}")).await);
+            }
+            let terms = stage.status(0).term - term;
+            println!("{takes_ms:?}: {terms} terms, the longest write {longest:?}");
+            // Each of two servers syncs two votes, then the term's first entry and the write, and applies them; a vote may be split.
+            let most = Duration::from_secs(2) + takes[2] * 14;
+            assert!(longest <= most, "{takes_ms:?}: {longest:?}");
+            assert!(terms <= 2 * ELECTIONS, "{takes_ms:?}: {terms} terms");
+        });
+    }
+}

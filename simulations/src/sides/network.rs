@@ -53,6 +53,8 @@ pub struct SimNet(Arc<Mutex<Wiring>>);
 struct Wiring {
     chance: Chance,
     weather: Weather,
+    /// Between two servers, besides what the weather does.
+    round_trip: Duration,
     /// name -> (life, handler)
     handlers: BTreeMap<String, (u64, Arc<dyn Handler>)>,
     lives: BTreeMap<String, u64>,
@@ -70,6 +72,7 @@ impl SimNet {
         Self(Arc::new(Mutex::new(Wiring {
             chance,
             weather: Weather::default(),
+            round_trip: Duration::ZERO,
             handlers: BTreeMap::new(),
             lives: BTreeMap::new(),
             cut: BTreeSet::new(),
@@ -81,6 +84,11 @@ impl SimNet {
 
     pub fn set_weather(&self, weather: Weather) {
         self.lock().weather = weather;
+    }
+
+    /// From now on the servers are so far apart.
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        self.lock().round_trip = round_trip;
     }
 
     pub fn counts(&self) -> NetCounts {
@@ -213,8 +221,9 @@ pub struct SimPlug {
 impl SimPlug {
     /// One way: waits as long as the message takes; a lost one never arrives.
     async fn travel(&self, from: &str, to: &str) {
+        let one_way = self.net.lock().round_trip / 2;
         match self.net.fate(from, to) {
-            Fate::Arrives(after) => sleep(after).await,
+            Fate::Arrives(after) => sleep(one_way + after).await,
             Fate::Lost | Fate::Cut => std::future::pending().await,
         }
     }
