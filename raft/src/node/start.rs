@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 use super::{Inner, LOG, Node, removal};
 use crate::append::Limits;
 use crate::aside::Aside;
+use crate::check_quorum;
 use crate::doubt::Doubt;
 use crate::election::stand_at_start;
 use crate::floor::Floor;
@@ -244,6 +245,7 @@ impl Inner {
         let forming = config.bootstrap.map(|first| form(raft.clone(), id, first));
         tasks.extend(forming.map(tokio::spawn));
         tasks.push(tokio::spawn(slow_disk::watch(Arc::downgrade(self))));
+        tasks.push(tokio::spawn(check_quorum::watch(Arc::downgrade(self))));
         tasks
     }
 }

@@ -12,6 +12,7 @@ mod forwarded;
 mod found;
 mod levels;
 mod outage;
+mod partial_partition;
 mod retention;
 mod slow_disk;
 mod starts;

@@ -1,0 +1,48 @@
+//! A leader that reaches some voters, and no majority, leaves leading to one of them (CheckQuorum; Ongaro's dissertation, section 6.2).
+//!
+//! It commits nothing, yet those who hear it vote for no other, and without them the rest may be no majority either. One that reaches nobody
+//! is in nobody's way, and stays as it is. openraft's `quorum_loss_probe_interval` is not used: it silences a leader as soon as its lease is
+//! over, which one slow sync on two followers brings about.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::membership::Standing;
+use crate::node::{Inner, Node};
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Looks in a row that find only a minority: a server that is started again is back before.
+const LOOKS_MAX: u32 = 3;
+
+pub(crate) async fn watch(node: Weak<Inner>) {
+    let mut looks = 0;
+    loop {
+        sleep(LOOK_EVERY).await;
+        let Some(node) = node.upgrade().map(Node::from) else {
+            return;
+        };
+        let in_the_way = node.standing().as_ref().is_some_and(leads_a_minority);
+        looks = if in_the_way { looks + 1 } else { 0 };
+        if looks < LOOKS_MAX {
+            continue;
+        }
+        looks = 0;
+        match node.transfer_leadership(None).await {
+            Ok(leader) => {
+                tracing::warn!(leader, "this server reaches no majority: it leads no more")
+            }
+            Err(error) => {
+                tracing::warn!(%error, "this server reaches no majority, and no other comes to lead");
+            }
+        }
+    }
+}
+
+/// The leader counts among those who answer.
+fn leads_a_minority(standing: &Standing) -> bool {
+    let voters = standing.members.iter().filter(|member| member.voter);
+    let answering = voters.clone().filter(|member| member.answers).count();
+    answering > 1 && 2 * answering <= voters.count()
+}
