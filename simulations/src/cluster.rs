@@ -142,6 +142,8 @@ pub struct SimCluster {
     lives: Lives,
     /// For how long servers that are started from now on keep history.
     pub retention: HistoryRetention,
+    /// And how long a silence of their leader they bear.
+    pub election_timeout_ms: u64,
     /// Of lives that have ended.
     snapshots_installed: u64,
     pruned: u64,
@@ -183,6 +185,7 @@ impl SimCluster {
             },
             lives,
             retention: HistoryRetention::default(),
+            election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             snapshots_installed: 0,
             pruned: 0,
             forgot: None,
@@ -430,6 +433,7 @@ impl SimCluster {
             queue: server::core::QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             most_level: server.most_level,
+            election_timeout_ms: self.election_timeout_ms,
             most_outcomes: MOST_OUTCOMES,
         }
     }

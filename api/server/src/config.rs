@@ -1,10 +1,11 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
 use crate::core::QueueLimits;
-use raft::{NodeConfig, WhoseDisk};
+use raft::{NodeConfig, Timings, WhoseDisk};
 use seams::Peer;
 use std::fmt;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug)]
@@ -35,6 +36,8 @@ pub struct Config {
     pub service_cidr: String,
     pub retention: HistoryRetention,
     pub snapshots: Snapshots,
+    /// How long the leader may be silent before another stands for election: one of [`Self::ELECTION_TIMEOUTS_MS`].
+    pub election_timeout_ms: u64,
     /// Where the leader writes history away as it is made: a URL.
     pub archive: Option<String>,
     pub queue: QueueLimits,
@@ -154,6 +157,8 @@ pub struct Joined {
 impl Config {
     pub const NODE_GRACE_S: u64 = 40;
     pub const DEFAULT_NOT_READY_TOLERATION_S: i64 = 300;
+    pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u64> = Timings::ELECTION_TIMEOUTS_MS;
+    pub const ELECTION_TIMEOUT_MS: u64 = *Self::ELECTION_TIMEOUTS_MS.start();
     pub const MOST_LEVEL: u32 = eventstore::LEVEL;
     pub const MOST_OUTCOMES: usize = eventstore_disk::StoreConfig::MOST_OUTCOMES;
     pub const SERVICE_CIDR: &'static str = "10.96.0.0/16";
@@ -168,6 +173,11 @@ impl Config {
                 "default-not-ready-toleration-seconds",
                 self.default_not_ready_toleration_s as u64,
                 Self::DEFAULT_NOT_READY_TOLERATION_S as u64,
+            ),
+            (
+                "election-timeout",
+                self.election_timeout_ms,
+                Self::ELECTION_TIMEOUT_MS,
             ),
             ("snapshot-log-bytes", own.log_bytes, usual.log_bytes),
             (
@@ -241,6 +251,7 @@ impl Config {
         };
         let is_usual = self.snapshots.keep_entries == node.keep_entries;
         Ok(NodeConfig {
+            timings: Timings::with_election_timeout(self.election_timeout_ms),
             snapshot_log_bytes: self.snapshots.log_bytes,
             keep_entries: self.snapshots.keep_entries,
             keep_bytes: self.snapshots.keep_bytes,
@@ -280,6 +291,7 @@ mod tests {
             queue: QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             most_level: Config::MOST_LEVEL,
+            election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             most_outcomes: Config::MOST_OUTCOMES,
         }
     }
@@ -302,6 +314,17 @@ mod tests {
             let node = config().raft("new".to_owned(), known).unwrap();
             assert_eq!((node.id, node.cluster.as_str()), expected);
         }
+    }
+
+    #[test]
+    fn the_election_timeout_reaches_raft_and_those_who_join() {
+        let timings = |config: &Config| config.raft("new".to_owned(), None).unwrap().timings;
+        let mut config = config();
+        assert_eq!(timings(&config), Timings::default());
+        assert!(config.flags().is_empty());
+        config.election_timeout_ms = 1_000;
+        assert_eq!(timings(&config).election_timeout_ms(), 1_000);
+        assert_eq!(config.flags(), ["--election-timeout=1000"]);
     }
 
     #[test]

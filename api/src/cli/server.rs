@@ -120,6 +120,11 @@ pub struct TunableArgs {
     /// the environment (AWS_ACCESS_KEY_ID, …), see 'reckon backup --help'
     #[arg(long, value_name = "URL")]
     pub archive: Option<String>,
+    /// How long the leader may be silent before another stands for election: at least three round trips between servers, and the same
+    /// on all of them. Heartbeats follow from it
+    #[arg(long, value_name = "MILLISECONDS", default_value_t = Config::ELECTION_TIMEOUT_MS,
+        value_parser = clap::value_parser!(u64).range(Config::ELECTION_TIMEOUTS_MS))]
+    pub election_timeout: u64,
     /// Log that may gather before a snapshot of the state is taken, after which the log can be shortened
     #[arg(long, value_name = "BYTES", default_value_t = Snapshots::default().log_bytes)]
     pub snapshot_log_bytes: u64,
@@ -152,6 +157,7 @@ impl TunableArgs {
                 "--ephemeral-history-retention",
                 self.ephemeral_history_retention.to_string(),
             ),
+            ("--election-timeout", self.election_timeout.to_string()),
             ("--snapshot-log-bytes", self.snapshot_log_bytes.to_string()),
             (
                 "--snapshot-keep-entries",
@@ -322,6 +328,7 @@ async fn config(args: Args) -> Result<Config> {
         queue: QueueLimits::default(),
         disk_reserve: args.tunables.disk_reserve,
         most_level: args.tunables.max_level.unwrap_or(Config::MOST_LEVEL),
+        election_timeout_ms: args.tunables.election_timeout,
         most_outcomes: Config::MOST_OUTCOMES,
     })
 }

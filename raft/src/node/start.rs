@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -105,6 +106,28 @@ impl Default for Timings {
             election_min_ms: 200,
             election_max_ms: 350,
         }
+    }
+}
+
+impl Timings {
+    /// From the default to where an election still ends within the deadlines of reads and of a hand-over.
+    pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u64> = 550..=1_500;
+
+    /// The default ones, all stretched alike, so that a follower bears this long a silence. Round trips may take a third of it.
+    pub fn with_election_timeout(timeout_ms: u64) -> Self {
+        let usual = Self::default();
+        let stretched = |ms| ms * timeout_ms / usual.election_timeout_ms();
+        let election_min_ms = stretched(usual.election_min_ms);
+        Self {
+            heartbeat_ms: stretched(usual.heartbeat_ms),
+            election_min_ms,
+            election_max_ms: timeout_ms - election_min_ms,
+        }
+    }
+
+    /// The shortest silence of its leader after which a follower stands for election.
+    pub fn election_timeout_ms(&self) -> u64 {
+        self.election_max_ms + self.election_min_ms
     }
 }
 

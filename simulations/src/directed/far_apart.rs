@@ -2,15 +2,23 @@
 
 use super::{MAPS, Stage, cluster, done, play};
 use http::Method;
+use server::Config;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 #[test]
 fn servers_far_apart_write_read_and_elect() {
-    for round_trip_ms in [40, 100, 180] {
+    let (usual, longest) = Config::ELECTION_TIMEOUTS_MS.into_inner();
+    for (round_trip_ms, election_timeout_ms) in [
+        (40, usual),
+        (100, usual),
+        (usual / 3, usual),
+        (longest / 3, longest),
+    ] {
         play(async {
             let round_trip = Duration::from_millis(round_trip_ms);
-            let cluster = cluster(3);
+            let mut cluster = cluster(3);
+            cluster.election_timeout_ms = election_timeout_ms;
             cluster.net.set_round_trip(round_trip);
             let mut stage = Stage::of(cluster, 0).await;
             let term = stage.status(0).term;

@@ -165,6 +165,7 @@ pub(crate) async fn start(place: Place) -> Server {
         queue: setup.queue,
         disk_reserve: setup.disk_reserve,
         most_level: eventstore::LEVEL,
+        election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
         most_outcomes: 100,
     };
     let files = FileDirectory::open(directory.path()).unwrap();
