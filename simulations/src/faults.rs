@@ -1,11 +1,13 @@
 //! What goes wrong, drawn from the seed, and how often each kind did.
 
 pub mod counts;
+mod spells;
 
 use crate::cluster::SimCluster;
 use crate::sides::{Chance, DiskFaults, EMPTY, Weather};
 use counts::FaultCounts;
 use seams::Room;
+use spells::Spells;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -40,6 +42,7 @@ pub struct Faults {
     chance: Chance,
     /// For slow disks and clean stops: with a stream of their own they leave the others as each seed has drawn them before.
     later: Chance,
+    spells: Spells,
     /// How many agents there are.
     nodes: u32,
     pub counts: FaultCounts,
@@ -52,11 +55,12 @@ pub struct Faults {
 }
 
 impl Faults {
-    pub fn new(chance: Chance, later: Chance, nodes: u32) -> Self {
+    pub fn new([chance, later, spells]: [Chance; 3], nodes: u32) -> Self {
         let started = Instant::now();
         Self {
             chance,
             later,
+            spells: Spells::new(spells),
             nodes,
             counts: FaultCounts::default(),
             started,
@@ -88,6 +92,7 @@ impl Faults {
         if self.later.happens(SLOWS) {
             self.slow(cluster);
         }
+        self.spells.step(cluster, &mut self.counts);
         if now < self.next {
             return;
         }
@@ -124,9 +129,8 @@ impl Faults {
             let faults = cluster.planted_disk();
             cluster.servers[index].disks.set_faults(faults);
             cluster.servers[index].disks.set_room(EMPTY);
-            let runtime = &cluster.servers[index].runtime;
-            runtime.set_disk_takes(Duration::ZERO);
         }
+        self.spells.end(cluster);
         self.room_at = None;
         for index in cluster.old() {
             self.crash(cluster, index);

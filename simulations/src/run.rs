@@ -289,7 +289,10 @@ impl Scene {
         let informers = (0..INFORMERS).map(|index| tokio::spawn(informer(index)));
         Ok(Self {
             started,
-            faults: Faults::new(Chance::new(seed, 1), Chance::new(seed, 6), options.nodes),
+            faults: Faults::new(
+                [1, 6, 9].map(|stream| Chance::new(seed, stream)),
+                options.nodes,
+            ),
             watcher: Watcher {
                 planted: options.planted.is_some(),
                 ..Watcher::default()

@@ -26,6 +26,9 @@ pub struct FaultCounts {
     pub writes_without_room: u64,
     /// From then on each write took its time.
     pub disks_slowed: u64,
+    /// For some seconds all disks were very slow, or the network between the servers was.
+    pub stalls: u64,
+    pub congestions: u64,
     pub clock_jumps: u64,
     /// Crashes of the leader, and partitions that cut it off.
     pub leader_losses: u64,
@@ -44,7 +47,7 @@ pub struct FaultCounts {
 }
 
 impl FaultCounts {
-    pub fn rows(&self) -> [(&'static str, u64); 29] {
+    pub fn rows(&self) -> [(&'static str, u64); 31] {
         [
             ("messages lost", self.messages_lost),
             ("messages delayed", self.messages_delayed),
@@ -65,6 +68,8 @@ impl FaultCounts {
             ("disks filled", self.disks_filled),
             ("writes without room", self.writes_without_room),
             ("slow disks", self.disks_slowed),
+            ("stalls of all disks", self.stalls),
+            ("congestions", self.congestions),
             ("clock jumps", self.clock_jumps),
             ("leader losses", self.leader_losses),
             ("members added", self.members_added),
@@ -98,6 +103,8 @@ impl FaultCounts {
         self.disks_filled += other.disks_filled;
         self.writes_without_room += other.writes_without_room;
         self.disks_slowed += other.disks_slowed;
+        self.stalls += other.stalls;
+        self.congestions += other.congestions;
         self.clock_jumps += other.clock_jumps;
         self.leader_losses += other.leader_losses;
         self.members_added += other.members_added;
