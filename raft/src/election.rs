@@ -1,10 +1,12 @@
-//! When a server stands for election: sooner than openraft would have it at a start, and later behind a vote that was slow to sync.
+//! When a server stands for election: sooner than openraft would have it at a start, later behind a vote that was slow to sync, and not
+//! together with another.
 //!
 //! Where all servers start, nobody leads, and openraft would have each wait as for a leader that has fallen silent, and then a random time,
 //! which two may draw alike. But a server that has just started owes loyalty to nobody. So they stand at once, and in turns, one a moment
 //! after the other. It is a pre-vote that each begins with: where somebody leads after all, those that hear of it refuse, and nothing has
 //! happened. What does not come about so is left to openraft.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -69,5 +71,27 @@ impl Voting {
             Some(until) if Instant::now() < until => Err("an election is under way"),
             _ => Ok(()),
         }
+    }
+}
+
+/// Two whose pre-votes cross are both granted theirs, both stand, and split the vote: again and again, where a round trip is as long as
+/// their timeouts differ. So the one with the higher id drops the pre-vote that it has under way.
+#[derive(Default)]
+pub(crate) struct TieBreak {
+    /// Pre-votes granted to lower ids.
+    yielded: AtomicU64,
+}
+
+impl TieBreak {
+    pub(crate) fn granted(&self, by: NodeId, to: NodeId) {
+        self.yielded
+            .fetch_add(u64::from(to < by), Ordering::Relaxed);
+    }
+
+    /// The answer to a pre-vote of this server's, and whether it has yielded meanwhile.
+    pub(crate) async fn during<T>(&self, pre_vote: impl Future<Output = T>) -> (T, bool) {
+        let before = self.yielded.load(Ordering::Relaxed);
+        let answer = pre_vote.await;
+        (answer, self.yielded.load(Ordering::Relaxed) != before)
     }
 }

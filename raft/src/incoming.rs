@@ -94,7 +94,7 @@ impl Handler for Incoming {
             VOTE | PRE_VOTE => {
                 let (from, ask) = self.open_from(&body)?;
                 self.not_removed(from, &ask)?;
-                self.vote(ask, method == PRE_VOTE).await
+                self.vote(from, ask, method == PRE_VOTE).await
             }
             TRANSFER => {
                 let transfer = self.open(&body)?;
@@ -253,7 +253,7 @@ impl Incoming {
         }))
     }
 
-    async fn vote(&self, ask: AskVote, pre: bool) -> Result<Bytes, Refusal> {
+    async fn vote(&self, from: NodeId, ask: AskVote, pre: bool) -> Result<Bytes, Refusal> {
         let last = ask.last.map(LogId::from);
         let mut request = VoteRequest::new(Vote::from(ask.vote), last);
         request.leadership_transfer = ask.transfer;
@@ -266,6 +266,10 @@ impl Incoming {
             self.raft.vote(request).await
         };
         let answer = answer.map_err(failed)?;
+        if pre && answer.vote_granted {
+            let me = self.wires.acquaintances.me().id;
+            self.wires.tie_break.granted(me, from);
+        }
         let is_shorter = last < answer.last_log_id;
         if !answer.vote_granted && is_shorter && self.wires.aside.refused_shorter() {
             tracing::warn!(

@@ -32,7 +32,7 @@ use crate::aside::Aside;
 use crate::codec::{self, FlatVote};
 use crate::commits::{Awaited, paced};
 use crate::doubt::Doubt;
-use crate::election::Voting;
+use crate::election::{TieBreak, Voting};
 use crate::floor::{ENTRIES_EVERY, Floor, SNAPSHOT_EVERY};
 use crate::held::Held;
 use crate::identity::{Acquaintances, Identity, is_of_another_cluster};
@@ -157,6 +157,7 @@ pub(crate) struct Wires {
     pub(crate) acquaintances: Acquaintances,
     pub(crate) time: Timekeeper,
     pub(crate) voting: Arc<Voting>,
+    pub(crate) tie_break: TieBreak,
     pub(crate) snapshots: Snapshots,
     /// Why another server will have nothing to do with this one, once one has said so.
     pub(crate) refused: watch::Sender<Option<String>>,
@@ -534,7 +535,11 @@ impl RaftNetworkV2<Types> for Link {
             .is_over()
             .map_err(Unreachable::from_string)?;
         // openraft counts an answer for whichever pre-vote is under way, so it must not outlast its own.
-        self.ask_vote(PRE_VOTE, rpc, option.hard_ttl()).await
+        let asked = self.ask_vote(PRE_VOTE, rpc, option.hard_ttl());
+        let (answer, yielded) = self.wires.tie_break.during(asked).await;
+        let mut answer = answer?;
+        answer.vote_granted &= !yielded;
+        Ok(answer)
     }
 
     async fn full_snapshot(

@@ -18,7 +18,7 @@ use crate::append::Limits;
 use crate::aside::Aside;
 use crate::check_quorum;
 use crate::doubt::Doubt;
-use crate::election::stand_at_start;
+use crate::election::{TieBreak, stand_at_start};
 use crate::floor::Floor;
 use crate::held::Held;
 use crate::identity::{Acquaintances, Identity, NODE_FILE, refused};
@@ -291,6 +291,7 @@ fn wires(
         acquaintances: Acquaintances::new(identity, log.clone())?,
         time: Timekeeper::new(seams.clock.clone(), machine.clone()),
         voting: log.voting().clone(),
+        tie_break: TieBreak::default(),
         snapshots: machine.snapshots().clone(),
         files: thread(seams, "snapshot-send")?,
         awaited: Mutex::default(),

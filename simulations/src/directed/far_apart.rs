@@ -36,7 +36,7 @@ fn servers_far_apart_write_read_and_elect() {
             for number in 0..10 {
                 let took = stage.fail_over(&format!("after-{number}")).await;
                 println!("{round_trip:?} apart: a write took {took:?} when the leader died");
-                let most = Duration::from_secs(1) + round_trip * 30;
+                let most = Duration::from_secs(1) + round_trip * 20;
                 assert!(took <= most, "{round_trip:?}: {took:?}");
             }
         });
