@@ -13,6 +13,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use seams::Peer;
 use serde::{Deserialize, Serialize};
+use tokio::time::{sleep, timeout};
 
 use crate::node::Node;
 use crate::types::{Address, NodeId, Types};
@@ -22,6 +23,9 @@ use crate::types::{Address, NodeId, Types};
 pub const LAG_MAX: u64 = 1_000;
 /// Who has acknowledged nothing for so long does not count as answering.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+/// How long after its election a leader has heard from all who live, and how often it is looked whether it has.
+const HEARD_ALL_WITHIN: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// Why the membership is as it was, or may be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -199,6 +203,31 @@ impl Node {
             last_log,
             members: members.collect(),
         })
+    }
+
+    /// The same, to be shown or to refuse something by. A leader that was just elected has heard from nobody yet, and would call all of
+    /// them silent: it waits for them, until a second after its election.
+    pub async fn settled_standing(&self) -> Option<Standing> {
+        let unheard = || {
+            let members = self.standing().unwrap_or_default().members;
+            members
+                .iter()
+                .any(|member| !member.answers || member.matched.is_none())
+        };
+        let is_new = || async {
+            let elected = self
+                .raft()
+                .with_raft_state(|state| state.vote_last_modified());
+            matches!(elected.await, Ok(Some(at)) if at.elapsed() < HEARD_ALL_WITHIN)
+        };
+        // openraft answers nothing while it waits for a disk.
+        let _ = timeout(HEARD_ALL_WITHIN, async {
+            while unheard() && is_new().await {
+                sleep(LOOK_EVERY).await;
+            }
+        })
+        .await;
+        self.standing()
     }
 
     /// Takes a server in, on the leader: it receives the log from now on. Its id must never have been used, for another disk

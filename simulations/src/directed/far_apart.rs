@@ -2,6 +2,7 @@
 
 use super::{MAPS, Stage, cluster, done, play};
 use http::Method;
+use serde_json::json;
 use server::Config;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -41,4 +42,25 @@ fn servers_far_apart_write_read_and_elect() {
             }
         });
     }
+}
+
+#[test]
+fn a_new_leader_calls_nobody_silent_whom_it_has_yet_to_hear() {
+    play(async {
+        let stage = Stage::set(0, None).await;
+        stage.cluster.net.set_round_trip(Duration::from_millis(40));
+        // Both votes are synced before a first entry is answered.
+        for server in &stage.cluster.servers {
+            server.runtime.set_disk_takes(Duration::from_millis(50));
+        }
+        for through in [0, 1, 2, 0, 1, 2] {
+            let to = json!({ "to": stage.name(stage.followers()[0]) });
+            let path = "/reckon/v1/members/transfer-leader";
+            let listed = done(stage.ask(through, Method::POST, path, Some(&to)).await);
+            let members = listed["members"].as_array().unwrap().iter();
+            let well = members
+                .filter(|member| member["answers"] == true && member["lag"].as_u64().unwrap() <= 2);
+            assert_eq!(well.count(), 3, "{listed}");
+        }
+    });
 }

@@ -26,7 +26,7 @@ impl Core {
     pub(crate) async fn standing(&self, deadline: Instant) -> Result<Standing, Unavailable> {
         let deadline = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
-            if let Some(standing) = self.node().standing() {
+            if let Some(standing) = self.node().settled_standing().await {
                 return Ok(standing);
             }
             let status = self.node().status();
@@ -91,7 +91,7 @@ impl Core {
     ) -> Result<Bytes, Refusal> {
         let unavailable = |why: String| Refusal::new(RefusalCode::Unavailable, why);
         if method == METHOD_STANDING {
-            let standing = self.node().standing();
+            let standing = self.node().settled_standing().await;
             let standing =
                 standing.ok_or_else(|| unavailable("this server does not lead".to_owned()))?;
             return Ok(encode(&standing).into());
