@@ -11,7 +11,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::stream::unfold;
@@ -38,7 +38,10 @@ type Request = AppendEntriesRequest<Types>;
 #[derive(Default)]
 pub(crate) struct Awaited {
     readers: Notify,
-    proposers: AtomicBool,
+    /// Its [`Proposer`]s that live.
+    proposers: AtomicU64,
+    /// The newest committed entry that carries one of its proposals.
+    proposed: AtomicU64,
 }
 
 impl Awaited {
@@ -48,12 +51,32 @@ impl Awaited {
     }
 
     /// For what it has just forwarded. What is committed already can go with that.
-    pub(crate) fn by_proposer(&self) {
-        self.proposers.store(true, Ordering::Release);
+    pub(crate) fn by_proposer(self: Arc<Self>) -> Proposer {
+        self.proposers.fetch_add(1, Ordering::SeqCst);
+        Proposer(self)
     }
 
-    fn take_proposers(&self) -> bool {
-        self.proposers.load(Ordering::Relaxed) && self.proposers.swap(false, Ordering::Acquire)
+    /// Whether a proposer there waits for a later commit than this.
+    fn is_owed(&self, told: Option<LogId>) -> bool {
+        // In this order: a proposer leaves its entry before it goes.
+        self.proposers.load(Ordering::SeqCst) > 0
+            || told.map_or(0, |told| told.index) < self.proposed.load(Ordering::SeqCst)
+    }
+}
+
+/// A follower whose callers wait for what it has forwarded. It learns of each commit at once while this lives, and up to the entries named to it.
+pub struct Proposer(Arc<Awaited>);
+
+impl Proposer {
+    /// One of its proposals is in this entry, which is committed.
+    pub fn committed(&self, index: u64) {
+        self.0.proposed.fetch_max(index, Ordering::SeqCst);
+    }
+}
+
+impl Drop for Proposer {
+    fn drop(&mut self) {
+        self.0.proposers.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
@@ -123,14 +146,14 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
         if message.leader_commit <= self.told {
             return Some(message);
         }
-        if self.awaited.take_proposers() {
-            self.came = 0;
-        }
         let (due, alone) = match message.entries.last() {
             Some(last) => (COMMIT_EVERY, Some(last.log_id)),
             None => (COMMIT_WAIT, None),
         };
-        if self.came < ENTRIES_CAME_MIN || self.told_at.is_none_or(|at| at.elapsed() >= due) {
+        if self.awaited.is_owed(self.told)
+            || self.came < ENTRIES_CAME_MIN
+            || self.told_at.is_none_or(|at| at.elapsed() >= due)
+        {
             return Some(self.tell(message));
         }
         let Some(last) = alone else {
@@ -183,8 +206,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
                 }
                 next = self.messages.next() => match next {
                     Some(message) if message.entries.is_empty() => {
-                        if self.awaited.take_proposers() {
-                            self.came = 0;
+                        if self.awaited.is_owed(self.told) {
                             return Err(message);
                         }
                         untold = message;
@@ -429,15 +451,29 @@ mod tests {
                 messages.send(0, committed);
                 messages.nothing_within(MS).await;
             }
-            messages.awaited.by_proposer();
+            let _proposer = messages.awaited.clone().by_proposer();
             // What is committed already goes with the entry: no message is under way when that comes.
             messages.nothing_within(MS).await;
             messages.send(1, committed);
             assert_eq!(messages.next().await, (1, committed, Duration::ZERO));
-            // This is what is waited for, and those that follow.
+            // This is what is waited for.
             messages.send(0, committed + 1);
             assert_eq!(messages.next().await, (0, committed + 1, Duration::ZERO));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_proposer_hurries_its_own_commit_and_no_later_one() {
+        let mut messages = Messages::new();
+        let own = messages.entries_come(0, MS).await + 1;
+        // The leader is done with it before this follower's turn has come.
+        messages.awaited.clone().by_proposer().committed(own);
+        messages.send(0, own);
+        assert_eq!(messages.next().await, (0, own, Duration::ZERO));
+        messages.send(1, own);
+        messages.next().await;
+        messages.send(0, own + 1);
+        assert_eq!(messages.next().await, (0, own + 1, COMMIT_WAIT));
     }
 
     #[tokio::test(start_paused = true)]

@@ -42,6 +42,7 @@ mod transport;
 mod types;
 
 pub use append::{APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ENTRY_BYTES_MAX};
+pub use commits::Proposer;
 pub use durations::{Counted, Durations};
 pub use identity::is_removal;
 pub use machine::{Applied, Committed, Machine, MachineError};

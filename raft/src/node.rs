@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::append::Limits;
+use crate::commits::Proposer;
 use crate::durations::Counted;
 use crate::incoming::{Door, Handlers, Raft};
 use crate::log_store::{Keep, LogStore};
@@ -206,11 +207,9 @@ impl Node {
         });
     }
 
-    /// This other server forwards a proposal: where this one leads, it tells it of the commit at once.
-    pub fn forwarded_by(&self, server: &str) {
-        if let Some(awaited) = self.inner.wires.awaited_on(server) {
-            awaited.by_proposer();
-        }
+    /// This other server forwards proposals, and is to learn of their commit at once. None: it has never followed this one.
+    pub fn forwarded_by(&self, server: &str) -> Option<Proposer> {
+        Some(self.inner.wires.awaited_on(server)?.by_proposer())
     }
 
     /// Answers calls of this method by other servers. Methods of raft's own begin with `raft.`. The node keeps the handler: one that

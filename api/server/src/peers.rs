@@ -61,9 +61,7 @@ impl Handler for Peers {
         let hub = self.hub()?;
         match method {
             METHOD_PROPOSE | METHOD_PROPOSE_ALL | METHOD_PROPOSE_ONCE => {
-                // Its callers are answered from its own fold.
-                hub.core().node().forwarded_by(&from.name);
-                hub.core().forwarded(method, body).await
+                hub.core().forwarded(&from.name, method, body).await
             }
             METHOD_LEVEL => Ok(level::answer(hub.core())),
             METHOD_PIN => pins::told(hub.core(), &body).await,

@@ -398,7 +398,14 @@ fn failure(error: NetworkError) -> SendFailure {
 
 /// The leader's side of these methods. It decodes and bounds a proposal before it appends it: what is in the log can be applied.
 impl Core {
-    pub(crate) async fn forwarded(&self, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
+    pub(crate) async fn forwarded(
+        &self,
+        from: &str,
+        method: &str,
+        body: Bytes,
+    ) -> Result<Bytes, Refusal> {
+        // Its callers are answered from its own fold.
+        let proposer = self.node().forwarded_by(from).map(Arc::new);
         if method == METHOD_PROPOSE {
             let proposal = read(&body)?;
             let submitted = self.queue().submit(&proposal, body).await;
@@ -435,7 +442,11 @@ impl Core {
         }
         let became: Vec<Became> = proposals
             .into_iter()
-            .map(|(proposal, encoded)| self.queue().push(&proposal, encoded, None).into())
+            .map(|(proposal, encoded)| {
+                self.queue()
+                    .push(&proposal, encoded, None, proposer.clone())
+                    .into()
+            })
             .collect();
         Ok(encode(&became).into())
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use eventstore::{Act, Entry, Proposal, Time, encode};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use raft::{AppendError, Counted, Durations, Node};
+use raft::{AppendError, Counted, Durations, Node, Position, Proposer};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,6 +86,8 @@ struct Waiting {
     since: Instant,
     /// None: nobody waits for it here.
     reply: Option<oneshot::Sender<Result<(), SendError>>>,
+    /// The follower that forwarded it.
+    proposer: Option<Arc<Proposer>>,
     _bytes: OwnedSemaphorePermit,
     _counted: Begun,
 }
@@ -134,7 +136,7 @@ impl Queue {
         encoded: Bytes,
     ) -> Result<(), SendError> {
         let (reply, answer) = oneshot::channel();
-        self.push(proposal, encoded, Some(reply))?;
+        self.push(proposal, encoded, Some(reply), None)?;
         answer.await.unwrap_or(Err(SendError::Unknown))
     }
 
@@ -144,6 +146,7 @@ impl Queue {
         proposal: &Proposal,
         encoded: Bytes,
         reply: Option<oneshot::Sender<Result<(), SendError>>>,
+        proposer: Option<Arc<Proposer>>,
     ) -> Result<(), SendError> {
         if self.fence.why().is_some() {
             return Err(SendError::NotLeader);
@@ -163,6 +166,7 @@ impl Queue {
                 first_sent: proposal.first_sent,
                 since: Instant::now(),
                 reply,
+                proposer,
                 _bytes: permit,
                 _counted: self.meters.under_way.begin(),
             })
@@ -213,12 +217,12 @@ async fn append_entry(
     node: &Node,
     proposals: &[Bytes],
     term: Option<u64>,
-) -> Result<(), AppendError> {
+) -> Result<Position, AppendError> {
     let Some(clock_ms) = node.stamp_ms().await else {
         return Err(AppendError::NotLeader { leader: None });
     };
     let entry = Entry::join(Time::from_ms(clock_ms as i64), proposals);
-    node.append(entry.into(), term).await.map(drop)
+    node.append(entry.into(), term).await
 }
 
 /// Makes entries of what waits. With none under way one goes at once; while one is, those that come wait for it together, or until
@@ -363,7 +367,11 @@ async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appende
         .map(|waiting| waiting.encoded.clone())
         .collect();
     let result = match append_entry(&node, &proposals, None).await {
-        Ok(()) => Ok(()),
+        Ok(position) => {
+            let proposers = group.iter().filter_map(|waiting| waiting.proposer.as_ref());
+            proposers.for_each(|proposer| proposer.committed(position.index));
+            Ok(())
+        }
         Err(
             AppendError::NotLeader { .. } | AppendError::TermMoved { .. } | AppendError::Stopped,
         ) => Err(SendError::NotLeader),
@@ -402,6 +410,7 @@ mod tests {
                 first_sent: 0,
                 since: Instant::now(),
                 reply: None,
+                proposer: None,
                 _bytes: permits.clone().acquire_owned().await.unwrap(),
                 _counted: under_way.begin(),
             });
