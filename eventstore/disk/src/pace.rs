@@ -5,7 +5,7 @@
 //! change, for who wrote it waits for his answer on this server or another.
 //!
 //! Where the processors don't suffice for both, waking everybody for each change would leave ever less to writes. So after each round watches
-//! rest for as long as it took, and hear of all that happened meanwhile at once, which costs less than to be woken for each change.
+//! rest for longer than it took, and hear of all that happened meanwhile at once, which costs less than to be woken for each change.
 
 use crate::Store;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,6 +23,8 @@ const AT_ONCE: usize = 32;
 /// it, and a change is 1.3 ms later with a watch.
 const ANSWERS_FIRST: Duration = Duration::from_millis(1);
 
+/// As many times as long as a round took: so most writes meet none, though each passes several servers.
+const REST_TIMES: u32 = 4;
 /// No watch rests longer than this, however many there are.
 const REST_MAX: Duration = Duration::from_millis(100);
 
@@ -72,7 +74,7 @@ impl Pace {
                 round -= woken;
                 yield_now().await;
             }
-            sleep(began.elapsed().min(REST_MAX)).await;
+            sleep((began.elapsed() * REST_TIMES).min(REST_MAX)).await;
         }
     }
 
@@ -152,9 +154,9 @@ mod tests {
         assert_eq!(count(), 1_000, "nobody keeps the pace any more");
     }
 
-    /// Writes have the other half of the time, however many watch.
+    /// Writes have most of the time.
     #[tokio::test(start_paused = true)]
-    async fn after_a_round_watches_rest_for_as_long_as_it_took() {
+    async fn after_a_round_watches_rest_for_longer_than_it_took() {
         let (pace, woken) = (Arc::new(Pace::default()), Arc::new(Woken::default()));
         let all = || {
             let each = |number: u64| (number, Waker::from(woken.clone()));
@@ -174,7 +176,7 @@ mod tests {
             yield_now().await;
         }
         pace.wake(all());
-        sleep(took - Duration::from_millis(1)).await;
+        sleep(took * REST_TIMES - Duration::from_millis(1)).await;
         assert_eq!(count(), 1_000);
         sleep(ANSWERS_FIRST * 4).await;
         assert_eq!(count(), 2_000);
