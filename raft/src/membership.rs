@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use crate::node::Node;
-use crate::types::{Address, NodeId, Types};
+use crate::types::{Address, LogId, NodeId, Position, Types};
 
 /// How far behind the leader's log a server may be that is to vote: it has to be made up before the next write is acknowledged,
 /// should the new vote be needed.
@@ -209,10 +209,12 @@ impl Node {
     /// them silent: it waits for them, until a second after its election.
     pub async fn settled_standing(&self) -> Option<Standing> {
         let unheard = || {
-            let members = self.standing().unwrap_or_default().members;
-            members
-                .iter()
-                .any(|member| !member.answers || member.matched.is_none())
+            let metrics = self.raft().metrics();
+            let metrics = metrics.borrow_watched();
+            // Until a member has an entry of this term, the leader is still searching for where its log ends.
+            let found = |id: LogId| Position::from(id).term == metrics.current_term;
+            let mut members = metrics.replication.iter().flatten();
+            members.any(|(_, matched)| !matched.is_some_and(found))
         };
         let is_new = || async {
             let elected = self
