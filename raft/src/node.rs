@@ -110,6 +110,16 @@ impl Node {
         status.leader.clone().map(|leader| (status.term, leader))
     }
 
+    /// Waits until a later term than this has begun here, or the node has ended. Entries don't wake it, so each proposal may wait so.
+    pub async fn term_ended(&self, term: u64) {
+        let mut place = self.inner.raft.server_metrics();
+        while place.borrow_and_update().vote.leader_id().term <= term {
+            if place.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
     /// Follows how it stands.
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.inner.status.clone()

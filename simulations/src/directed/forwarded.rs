@@ -8,7 +8,7 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// It strikes so long after a write was sent, one round each: on the way to the follower, to the leader, and back.
 const STRIKES_AFTER_US: std::ops::Range<u64> = 0..30;
@@ -205,4 +205,30 @@ fn cut_off_and_asking_again_itself() {
 #[test]
 fn asking_again_itself_after_the_leader_was_killed() {
     check_waited_for(true);
+}
+
+/// The leader has said that it has the write in its queue, and hands over before it has appended it.
+#[test]
+fn what_a_leader_that_leaves_had_queued_goes_to_the_next_at_once() {
+    play(async {
+        let stage = Stage::set(0, None).await;
+        for round in 0..40 {
+            let leader = stage.core(stage.leader().unwrap()).node();
+            let follower = stage.followers()[round as usize % 2];
+            let handed = async {
+                leader.transfer_leadership(None).await.unwrap();
+                Instant::now()
+            };
+            let written = async {
+                sleep(Duration::from_millis(round / 4)).await;
+                done(stage.create(follower, &format!("handed-{round}")).await);
+                Instant::now()
+            };
+            let (handed, written) = tokio::join!(handed, written);
+            let late = written.saturating_duration_since(handed);
+            assert!(late <= Duration::from_millis(50), "{round}: {late:?}");
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(creations(&stage, "handed-").len(), 40);
+    });
 }

@@ -10,18 +10,16 @@ use eventstore::{
     Rejection, encode_large,
 };
 use eventstore_disk::{ReadError, Settled, StoreError};
-use raft::NodeId;
+use seams::Peer;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Between two tries to find a leader.
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_millis(200);
 /// What was sent to a leader, and came to nothing for so long, is sent again under the same id.
 const SENT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often it is looked whether the leader that has it still leads.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long it is waited for what is on its way into the log.
 const DECIDED_WAIT: Duration = Duration::from_secs(10);
 /// No object is of this resource.
@@ -151,10 +149,12 @@ impl Core {
         })?;
         let mut pause = RETRY_MIN;
         loop {
+            let led = self.node().led();
+            let term = led.as_ref().map(|(term, _)| *term);
             let failure = tokio::select! {
                 biased;
                 settled = expecting.settled() => return settled.map_err(|error| unreadable(id, &error)),
-                result = self.send(proposal, &encoded) => match result {
+                result = self.send(led, proposal, &encoded) => match result {
                     Ok(()) => break,
                     Err(failure) => failure,
                 },
@@ -175,6 +175,7 @@ impl Core {
                 biased;
                 settled = expecting.settled() => return settled.map_err(|error| unreadable(id, &error)),
                 () = sleep(pause) => {}
+                () = self.led_after(term) => {}
                 () = tokio::time::sleep_until(deadline) => return Err(self.too_late(*lost, id)),
             }
             pause = (pause * 2).min(RETRY_MAX);
@@ -197,8 +198,13 @@ impl Core {
     }
 
     /// To the leader, wherever it is; returns when it has committed the proposal, or when it has to be sent again.
-    async fn send(&self, proposal: &Proposal, encoded: &bytes::Bytes) -> Result<(), SendFailure> {
-        let Some((term, leader)) = self.node().led() else {
+    async fn send(
+        &self,
+        led: Option<(u64, Peer)>,
+        proposal: &Proposal,
+        encoded: &bytes::Bytes,
+    ) -> Result<(), SendFailure> {
+        let Some((term, leader)) = led else {
             return Err(SendFailure::NoLeader);
         };
         if leader.id == self.node().id() {
@@ -208,19 +214,15 @@ impl Core {
         tokio::select! {
             biased;
             sent = self.forward().send(term, &leader, encoded.clone()) => sent,
-            () = self.given_up(term, leader.id) => Err(SendFailure::Lost),
+            _ = timeout(SENT_TIMEOUT, self.node().term_ended(term)) => Err(SendFailure::Lost),
         }
     }
 
-    /// Until what was sent to a leader has to be sent again: another leads, or the same in another term, or nothing came of it for long.
-    async fn given_up(&self, term: u64, leader: NodeId) {
-        let until = Instant::now() + SENT_TIMEOUT;
-        while Instant::now() < until {
-            sleep(LOOK_EVERY).await;
-            let led = self.node().led();
-            if led.is_none_or(|(now, peer)| (now, peer.id) != (term, leader)) {
-                return;
-            }
+    /// Until a leader of a later term than this is known; of any, for None.
+    async fn led_after(&self, term: Option<u64>) {
+        let led = |status: &raft::Status| status.leader.is_some() && Some(status.term) > term;
+        if self.node().watch().wait_for(led).await.is_err() {
+            std::future::pending().await
         }
     }
 }
