@@ -16,13 +16,14 @@ use bytes::Bytes;
 use http::Method;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use memchr::memchr_iter;
+use memchr::memmem::Finder;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 /// Objects that the writes go round.
 const OBJECTS: usize = 100;
@@ -45,6 +46,12 @@ pub struct Args {
     /// Seconds of writes, without the watchers and with them, each in two turns
     #[arg(long, value_name = "SECONDS", default_value_t = 20.0)]
     pub seconds: f64,
+}
+
+impl Args {
+    fn writes(&self) -> usize {
+        (self.seconds * f64::from(self.writes_per_second)) as usize
+    }
 }
 
 /// What was measured with so many watchers.
@@ -133,7 +140,6 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
 
 async fn watched(args: &Args, cluster: &Cluster, watchers: usize) -> Result<Turns> {
     let epoch = Instant::now();
-    let over = Arc::new(AtomicBool::new(false));
     let api = Api::new(cluster, watchers.div_ceil(PER_CONNECTION).max(1))?;
     let revision = api.revision().await?;
     let mut watching = JoinSet::new();
@@ -141,7 +147,7 @@ async fn watched(args: &Args, cluster: &Cluster, watchers: usize) -> Result<Turn
         let path = format!("{MAPS}?watch=1&resourceVersion={revision}&allowWatchBookmarks=false");
         let (status, body) = api.open(number, Method::GET, &path, Bytes::new()).await?;
         ensure!(status.is_success(), "a watch in {NAMESPACE}: {status}");
-        watching.spawn(watch(body, epoch, over.clone()));
+        watching.spawn(watch(body, epoch, args.writes()));
     }
     let (servers, own) = (cluster.usage()?, crate::usage::Usage::own()?);
     let started = Instant::now();
@@ -151,20 +157,14 @@ async fn watched(args: &Args, cluster: &Cluster, watchers: usize) -> Result<Turn
     let seconds = started.elapsed().as_secs_f64();
     let servers_cpu_s = (cluster.usage()? - servers).cpu_s;
     let own_cpu_s = (crate::usage::Usage::own()? - own).cpu_s;
-    if watchers > 0 {
-        sleep(LINGER).await;
-    }
-    over.store(true, Ordering::Relaxed);
-    let mut deliveries = Vec::new();
-    while let Some(seen) = watching.join_next().await {
-        deliveries.extend(seen??);
-    }
+    let all = timeout(LINGER, watching.join_all()).await;
+    let all = all.with_context(|| format!("not all was delivered within {LINGER:?}"))?;
+    let deliveries = all.into_iter().collect::<Result<Vec<_>>>()?.concat();
     let expected = writes.len() * watchers;
     ensure!(
         deliveries.len() == expected,
-        "{} of {expected} deliveries came within {} s",
-        deliveries.len(),
-        LINGER.as_secs()
+        "{} deliveries came in place of {expected}",
+        deliveries.len()
     );
     Ok(Turns {
         seconds,
@@ -189,11 +189,10 @@ async fn on_its_own<T: Send + 'static>(
 /// Writes at an even pace; how long each took.
 async fn write(args: Args, api: Api, epoch: Instant) -> Result<Vec<u32>> {
     let pace = Duration::from_secs_f64(1.0 / f64::from(args.writes_per_second));
-    let writes = (args.seconds * f64::from(args.writes_per_second)) as usize;
     let mut tick = interval(pace);
     tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut under_way = JoinSet::new();
-    for number in 0..writes {
+    for number in 0..args.writes() {
         let due = tick.tick().await;
         let api = api.clone();
         under_way.spawn(async move {
@@ -212,37 +211,41 @@ async fn write(args: Args, api: Api, epoch: Instant) -> Result<Vec<u32>> {
     Ok(took)
 }
 
-/// How long each delivery took, until it is over.
-async fn watch(mut body: Incoming, epoch: Instant, over: Arc<AtomicBool>) -> Result<Vec<u32>> {
-    let mut took = Vec::new();
+/// How long each of so many writes took to be delivered; none may come twice. What this costs is taken from the servers' cores.
+async fn watch(mut body: Incoming, epoch: Instant, writes: usize) -> Result<Vec<u32>> {
+    let mut deliveries = Vec::with_capacity(writes);
     let mut rest: Vec<u8> = Vec::new();
-    loop {
-        let frame = match timeout(Duration::from_millis(200), body.frame()).await {
-            Err(_) if over.load(Ordering::Relaxed) => return Ok(took),
-            Err(_) => continue,
-            Ok(frame) => frame.context("a watch ended")?.context("a watch broke")?,
-        };
-        let Some(data) = frame.data_ref() else {
+    while deliveries.len() < writes {
+        let frame = body.frame().await.context("a watch ended")?;
+        let Ok(data) = frame.context("a watch broke")?.into_data() else {
             continue;
         };
         let now = epoch.elapsed();
-        rest.extend_from_slice(data);
         // One event a line.
-        let Some(end) = rest.iter().rposition(|byte| *byte == b'\n') else {
-            continue;
-        };
-        for line in rest[..end].split(|byte| *byte == b'\n') {
-            if let Some(sent) = sent(line) {
-                took.push(micros(now.saturating_sub(sent)));
+        let mut from = 0;
+        for end in memchr_iter(b'\n', &data) {
+            let mut line = &data[from..end];
+            if !rest.is_empty() {
+                rest.extend_from_slice(line);
+                line = &rest;
             }
+            deliveries
+                .extend(sent(line).map(|sent| (micros(sent), micros(now.saturating_sub(sent)))));
+            rest.clear();
+            from = end + 1;
         }
-        rest.drain(..=end);
+        rest.extend_from_slice(&data[from..]);
     }
+    deliveries.sort_unstable();
+    deliveries.dedup_by_key(|(sent, _)| *sent);
+    ensure!(deliveries.len() == writes, "a write was delivered twice");
+    Ok(deliveries.into_iter().map(|(_, took)| took).collect())
 }
 
 /// When the write of an event was sent, since the epoch.
 fn sent(line: &[u8]) -> Option<Duration> {
-    let at = line.windows(MARK.len()).position(|window| window == MARK)?;
+    static FINDER: LazyLock<Finder> = LazyLock::new(|| Finder::new(MARK));
+    let at = FINDER.find(line)?;
     let digits = line[at + MARK.len()..].split(|byte| *byte == b'.').next()?;
     let micros = std::str::from_utf8(digits).ok()?.parse().ok()?;
     Some(Duration::from_micros(micros))
