@@ -18,6 +18,9 @@ use std::task::Waker;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// So many of the newest blocks are looked through before all are searched.
+const NEAR_BLOCKS: usize = 16;
+
 /// What is kept of the history that watches have read: at most so many blocks, of so many bytes, each for so long after its last use.
 const READ_BLOCKS: usize = 64;
 const READ_BYTES: usize = 8 << 20;
@@ -131,6 +134,18 @@ struct Lane {
     sleepers: Sleepers,
 }
 
+impl Lane {
+    /// The first block that ends behind this revision. Most cursors are near the end, and a search of all would meet cold memory.
+    fn first_after(&self, after: u64) -> Option<&Arc<Block>> {
+        let passed = |block: &Arc<Block>| block.last <= after;
+        let at = match self.blocks.iter().rev().take(NEAR_BLOCKS).position(passed) {
+            Some(behind) => self.blocks.len() - behind,
+            None => self.blocks.partition_point(passed),
+        };
+        self.blocks.get(at)
+    }
+}
+
 impl Inner {
     fn next(&self, resource: Option<&Text>, after: u64) -> Next {
         let lane = match resource {
@@ -144,10 +159,7 @@ impl Inner {
             return Next::Behind;
         }
         // A lane's block may end after the lane's own last change in it: then it is skipped by the watch, at no cost.
-        match lane
-            .blocks
-            .get(lane.blocks.partition_point(|block| block.last <= after))
-        {
+        match lane.first_after(after) {
             Some(block) => Next::Block(block.clone()),
             None => Next::Nothing(self.last),
         }

@@ -40,6 +40,8 @@ const BOOKMARK_EVERY: Duration = Duration::from_secs(60);
 const BATCH_CHANGES: usize = 256;
 /// A frame is sent when it has grown to this.
 const FRAME_BYTES: usize = 64 << 10;
+/// What an event has besides its object, at most.
+const AROUND_BYTES: usize = 32;
 
 pub(crate) async fn serve(call: &Call, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
@@ -236,9 +238,24 @@ impl Feed {
         }
     }
 
+    /// How long the next frame will be, where that is known: one that grows is copied each time.
+    fn expected_bytes(&self) -> usize {
+        if !self.selection.is_empty() || !matches!(self.printer.accept.form, Form::Whole) {
+            return 0;
+        }
+        let mut bytes = 0;
+        for change in self.taken.as_slice() {
+            bytes += change.object().bytes.len() + AROUND_BYTES;
+            if bytes >= FRAME_BYTES {
+                break;
+            }
+        }
+        bytes
+    }
+
     /// A frame of what is there to be sent; empty when nothing is.
     fn pending(&mut self) -> Bytes {
-        let mut pending = BytesMut::new();
+        let mut pending = BytesMut::with_capacity(self.expected_bytes());
         while pending.len() < FRAME_BYTES {
             if let Some(object) = self.initial.next() {
                 if self.selection.matches(&object) {
@@ -353,7 +370,7 @@ fn one(what: &str, object: &Value) -> Bytes {
 
 /// `{"type":"ADDED","object":{…}}` and a line's end.
 fn frame(into: &mut BytesMut, what: &str, object: &[u8]) {
-    into.reserve(object.len() + 32);
+    into.reserve(object.len() + AROUND_BYTES);
     into.extend_from_slice(b"{\"type\":\"");
     into.extend_from_slice(what.as_bytes());
     into.extend_from_slice(b"\",\"object\":");
