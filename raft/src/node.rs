@@ -120,6 +120,11 @@ impl Node {
         }
     }
 
+    /// Whether the log here has entries behind this index.
+    pub fn has_entries_after(&self, index: u64) -> bool {
+        self.inner.log.bytes_after(Some(index)) > 0
+    }
+
     /// Follows how it stands.
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.inner.status.clone()

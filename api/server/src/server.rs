@@ -283,7 +283,8 @@ async fn tell_of_certificate(core: Core, pem: Vec<u8>) {
 }
 
 async fn pace_watches(core: Core) {
-    core.store().pace_watches().await;
+    let logged_after = |index| core.node().has_entries_after(index);
+    core.store().pace_watches(logged_after).await;
 }
 
 /// The authority with its key, if this server is to have it.

@@ -4,8 +4,11 @@
 //! included. So they take turns with it: some are woken, what else is ready runs, then the next are. And they begin a moment after the
 //! change, for who wrote it waits for his answer on this server or another.
 //!
+//! A write passes a dozen threads, and at each it would wait for a processor until a round's time slice is over. So a round pauses while
+//! a write is under way here, and leaves the processor to other threads after each turn; both only as long as its [`Patience`] lasts.
+//!
 //! Where the processors don't suffice for both, waking everybody for each change would leave ever less to writes. So after each round watches
-//! rest for longer than it took, and hear of all that happened meanwhile at once, which costs less than to be woken for each change.
+//! rest for as long as it took, and hear of all that happened meanwhile at once, which costs less than to be woken for each change.
 
 use crate::Store;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,10 +26,16 @@ const AT_ONCE: usize = 32;
 /// it, and a change is 1.3 ms later with a watch.
 const ANSWERS_FIRST: Duration = Duration::from_millis(1);
 
-/// As many times as long as a round took: so most writes meet none, though each passes several servers.
-const REST_TIMES: u32 = 4;
 /// No watch rests longer than this, however many there are.
 const REST_MAX: Duration = Duration::from_millis(100);
+
+/// Woken at once by a round that gives way: about 0.2 ms of work, which is what a write may have to wait for.
+const AT_ONCE_PATIENTLY: usize = 8;
+/// So long a round gives way in all: for each of its watches, and at most.
+const PATIENCE_A_WATCH: Duration = Duration::from_micros(250);
+const PATIENCE_MAX: Duration = Duration::from_millis(100);
+/// Writes that leave no gap within this follow each other, or hang: it is no use to wait for them.
+const GAP_WITHIN: Duration = Duration::from_millis(10);
 
 /// Those who wait in a lane, each under the number of its cursor.
 pub(crate) type Sleepers = BTreeMap<u64, Waker>;
@@ -57,35 +66,69 @@ impl Pace {
         self.handed.notify_one();
     }
 
-    async fn keep(&self) {
+    async fn keep(&self, writing: impl Fn() -> bool) {
         self.kept.store(true, Ordering::Release);
         let _kept = Kept(self);
         loop {
             self.handed.notified().await;
             sleep(ANSWERS_FIRST).await;
-            let began = Instant::now();
-            // Who comes while it lasts is of the next round: under load it would have no end.
-            let mut round = self.due().len();
-            loop {
-                let woken = self.turn(round);
-                if woken == 0 {
-                    break;
-                }
-                round -= woken;
-                yield_now().await;
-            }
-            sleep((began.elapsed() * REST_TIMES).min(REST_MAX)).await;
+            let took = self.round(&writing).await;
+            sleep(took.min(REST_MAX)).await;
         }
     }
 
-    /// Wakes the next few of so many who are due; how many that were.
-    fn turn(&self, of: usize) -> usize {
+    /// Wakes those who are due now; how long their turns took.
+    async fn round(&self, writing: &impl Fn() -> bool) -> Duration {
+        // Who comes while it lasts is of the next round: under load it would have no end.
+        let mut left = self.due().len();
+        let mut patience = Patience::of(left);
+        let mut took = Duration::ZERO;
+        while left > 0 {
+            let count = patience.give_way(writing).await.min(left);
+            let began = Instant::now();
+            self.turn(count);
+            yield_now().await;
+            took += began.elapsed();
+            left -= count;
+        }
+        took
+    }
+
+    /// Wakes the next so many.
+    fn turn(&self, count: usize) {
         let mut due = self.due();
-        let count = due.len().min(of).min(AT_ONCE);
+        let count = due.len().min(count);
         let next: Vec<_> = due.drain(..count).collect();
         drop(due);
         next.into_iter().for_each(Waker::wake);
-        count
+    }
+}
+
+/// For how long yet a round lets others go first. Neither writes without end nor a busy machine starve the watches.
+struct Patience(Duration);
+
+impl Patience {
+    fn of(watches: usize) -> Self {
+        let watches = u32::try_from(watches).unwrap_or(u32::MAX);
+        Self((PATIENCE_A_WATCH * watches).min(PATIENCE_MAX))
+    }
+
+    /// Returns when it is the watches' turn, and of how many.
+    async fn give_way(&mut self, writing: &impl Fn() -> bool) -> usize {
+        if self.0.is_zero() {
+            return AT_ONCE;
+        }
+        let began = Instant::now();
+        std::thread::yield_now();
+        while writing() {
+            if began.elapsed() >= self.0.min(GAP_WITHIN) {
+                self.0 = Duration::ZERO;
+                break;
+            }
+            sleep(ANSWERS_FIRST).await;
+        }
+        self.0 = self.0.saturating_sub(began.elapsed());
+        AT_ONCE_PATIENTLY
     }
 }
 
@@ -104,14 +147,17 @@ impl Drop for Kept<'_> {
 
 impl Store {
     /// Lets watches take turns with everything else: to be run beside the store. Without it they are woken all at once.
-    pub async fn pace_watches(&self) {
-        self.0.ring.pace.keep().await;
+    /// `logged_after`: whether the log here has entries behind an index.
+    pub async fn pace_watches(&self, logged_after: impl Fn(u64) -> bool) {
+        let writing = || self.0.outcomes.waiting() > 0 || logged_after(self.position().index);
+        self.0.ring.pace.keep(writing).await;
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::cell::Cell;
     use std::sync::Arc;
     use std::sync::atomic::AtomicUsize;
     use std::task::Wake;
@@ -138,7 +184,7 @@ mod tests {
         assert_eq!(count(), AT_ONCE + 1, "nobody keeps the pace yet");
         let kept = tokio::spawn({
             let pace = pace.clone();
-            async move { pace.keep().await }
+            async move { pace.keep(|| false).await }
         });
         yield_now().await;
         for (sleeping, at_once) in [(AT_ONCE, AT_ONCE), (AT_ONCE + 1, 0), (1_000, 0)] {
@@ -154,9 +200,9 @@ mod tests {
         assert_eq!(count(), 1_000, "nobody keeps the pace any more");
     }
 
-    /// Writes have most of the time.
+    /// Writes have the other half of the time, however many watch.
     #[tokio::test(start_paused = true)]
-    async fn after_a_round_watches_rest_for_longer_than_it_took() {
+    async fn after_a_round_watches_rest_for_as_long_as_it_took() {
         let (pace, woken) = (Arc::new(Pace::default()), Arc::new(Woken::default()));
         let all = || {
             let each = |number: u64| (number, Waker::from(woken.clone()));
@@ -164,7 +210,7 @@ mod tests {
         };
         let count = || woken.0.load(Ordering::Relaxed);
         let kept = pace.clone();
-        tokio::spawn(async move { kept.keep().await });
+        tokio::spawn(async move { kept.keep(|| false).await });
         yield_now().await;
         let (took, tick) = (Duration::from_millis(10), Duration::from_micros(100));
         pace.wake(all());
@@ -176,9 +222,33 @@ mod tests {
             yield_now().await;
         }
         pace.wake(all());
-        sleep(took * REST_TIMES - Duration::from_millis(1)).await;
+        sleep(took - Duration::from_millis(1)).await;
         assert_eq!(count(), 1_000);
         sleep(ANSWERS_FIRST * 4).await;
         assert_eq!(count(), 2_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_waits_for_writes_but_not_for_ever() {
+        type Writing = fn(u32) -> bool;
+        // (whether a write is under way, by the number of the look; how long the round lasts)
+        let rows: [(Writing, Duration); 5] = [
+            (|_| false, Duration::ZERO),
+            (|look| look < 4, ANSWERS_FIRST * 4),
+            (|look| (20..23).contains(&look), ANSWERS_FIRST * 3),
+            (|_| true, GAP_WITHIN),
+            (|look| look % 5 != 0, PATIENCE_MAX),
+        ];
+        for (row, (writing, lasts)) in rows.into_iter().enumerate() {
+            let (pace, woken) = (Pace::default(), Arc::new(Woken::default()));
+            pace.due().resize(1_000, Waker::from(woken.clone()));
+            let (looks, began) = (Cell::new(0), Instant::now());
+            let took = pace
+                .round(&|| writing(looks.replace(looks.get() + 1)))
+                .await;
+            assert_eq!(began.elapsed(), lasts, "{row}");
+            assert_eq!(took, Duration::ZERO, "{row}: waiting needs no rest");
+            assert_eq!(woken.0.load(Ordering::Relaxed), 1_000, "{row}");
+        }
     }
 }

@@ -446,7 +446,7 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
     let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
     let pacing = paced.then(|| {
         let store = kept.store.clone();
-        tokio::spawn(async move { store.pace_watches().await })
+        tokio::spawn(async move { store.pace_watches(|_| false).await })
     });
     let served = Arc::new(AtomicUsize::new(0));
     for _ in 0..WATCHES {
