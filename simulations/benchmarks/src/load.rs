@@ -142,6 +142,17 @@ pub async fn run(
     connections: &[Connection],
     members: impl Fn() -> Result<Usage>,
 ) -> Result<Measured> {
+    let measured = window(plan, connections, members).await?;
+    anyhow::ensure!(measured.calls() > 0.0, "no call ended within the window");
+    Ok(measured)
+}
+
+/// The same, for a window so short that one stall may fill it.
+pub async fn window(
+    plan: &Plan,
+    connections: &[Connection],
+    members: impl Fn() -> Result<Usage>,
+) -> Result<Measured> {
     let phase = Arc::new(AtomicU8::new(WARMING));
     let mut clients = JoinSet::new();
     for number in 0..plan.clients {
@@ -177,7 +188,6 @@ pub async fn run(
             None => bail!("{failed} of {calls} calls failed"),
         }
     }
-    anyhow::ensure!(measured.calls() > 0.0, "no call ended within the window");
     Ok(measured)
 }
 

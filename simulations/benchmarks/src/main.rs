@@ -6,6 +6,7 @@
 
 mod api;
 mod cluster;
+mod compare;
 mod fill;
 mod goals;
 mod load;
@@ -34,6 +35,7 @@ Examples:
   reckon-benchmarks writes --clients 64,256 --duration 20
   reckon-benchmarks writes --only reckon --no-reads --clients 64
   reckon-benchmarks --json out.json all
+  reckon-benchmarks --reckon before/reckon compare after/reckon
 
 Both systems run with TLS and clients' certificates, sync every write, and are driven by the same generator, which runs on the same
 machine and takes its share of it: the second table says how much.")]
@@ -75,6 +77,8 @@ enum What {
     Snapshot(snapshot::Args),
     /// All of these, one after another
     All(Box<All>),
+    /// Writes of other builds of Reckon against this one, in short turns: what a change gains
+    Compare(compare::Args),
 }
 
 #[derive(clap::Args)]
@@ -140,6 +144,7 @@ async fn run(cli: Cli) -> Result<()> {
         What::Past(args) => keep("past", to_value(past::run(args, &place, None).await?))?,
         What::Watchers(args) => keep("watchers", to_value(watchers::run(args, &place).await?))?,
         What::Snapshot(args) => keep("snapshot", to_value(snapshot::run(args, &place).await?))?,
+        What::Compare(args) => keep("compare", to_value(compare::run(args, &place).await?))?,
         What::All(args) => {
             check_etcd(&args.writes, &place.etcd).await?;
             keep("writes", to_value(writes::run(&args.writes, &place).await?))?;

@@ -16,7 +16,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Of which keys are drawn.
-const KEYS: u32 = 10_000;
+pub const KEYS: u32 = 10_000;
+pub const CONNECTIONS: usize = 12;
+pub const VALUE_BYTES: usize = 1_024;
 
 #[derive(clap::Args, Clone)]
 #[group(skip)]
@@ -25,7 +27,7 @@ pub struct Args {
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     pub clients: Vec<usize>,
     /// HTTP/2 connections that the clients share, as many to each of the three members; a client takes the next one for each call
-    #[arg(long, default_value_t = 12)]
+    #[arg(long, default_value_t = CONNECTIONS)]
     pub connections: usize,
     /// Seconds that are measured, in each row and round
     #[arg(long, value_name = "SECONDS", default_value_t = 10.0)]
@@ -37,7 +39,7 @@ pub struct Args {
     #[arg(long, default_value_t = 2)]
     pub rounds: usize,
     /// Bytes of a value
-    #[arg(long, value_name = "BYTES", default_value_t = 1_024)]
+    #[arg(long, value_name = "BYTES", default_value_t = VALUE_BYTES)]
     pub value: usize,
     /// Measure one system alone
     #[arg(long, value_enum)]
