@@ -310,12 +310,21 @@ impl Spare {
         let filled = || {
             let file = File::create(&unfinished)?;
             allocate(&file, SEGMENT_BYTES)?;
+            // In the cache the zeros would cost a copy, and each record the time to throw them out.
+            let direct = opened_direct(&unfinished);
+            let memory = vec![0_u8; PAGE + FILLED_AT_ONCE as usize];
+            let zeros =
+                &memory[memory.as_ptr().align_offset(PAGE) % PAGE..][..FILLED_AT_ONCE as usize];
             for piece in (0..SEGMENT_BYTES).step_by(FILLED_AT_ONCE as usize) {
                 let begun = Instant::now();
-                for at in (piece..piece + FILLED_AT_ONCE).step_by(PAGE) {
-                    file.write_all_at(&[0; PAGE], at)?;
+                // What the disk refuses past the cache is tried through it, and fails there if it must.
+                let past_the_cache = |direct: &File| direct.write_all_at(zeros, piece).is_ok();
+                if !direct.as_ref().is_some_and(past_the_cache) {
+                    for at in (piece..piece + FILLED_AT_ONCE).step_by(PAGE) {
+                        file.write_all_at(&zeros[..PAGE], at)?;
+                    }
+                    file.sync_data()?;
                 }
-                file.sync_data()?;
                 if stop() {
                     return Ok(false);
                 }
