@@ -102,6 +102,26 @@ where
     }))
 }
 
+/// Of the messages to one follower, those whose answers say something. A commit behind entries that it has just acknowledged goes to `notify`:
+/// its answer would cost both ends a wake-up, and the next entries a round trip. Where it is lost, the next heartbeat tells the same.
+pub(crate) fn questions(
+    messages: impl Stream<Item = Request> + Unpin,
+    notify: impl Fn(&Request),
+) -> impl Stream<Item = Request> + Unpin {
+    // No message is asked for after entries that were not acknowledged.
+    let mut acknowledged = None;
+    messages.filter(move |message| {
+        let known = acknowledged.is_some() && message.prev_log_id == acknowledged;
+        let is_question = !(known && message.entries.is_empty());
+        if is_question {
+            acknowledged = message.entries.last().map(|entry| entry.log_id);
+        } else {
+            notify(message);
+        }
+        std::future::ready(is_question)
+    })
+}
+
 struct Paced<S> {
     messages: S,
     awaited: Arc<Awaited>,
@@ -474,6 +494,27 @@ mod tests {
         messages.next().await;
         messages.send(0, own + 1);
         assert_eq!(messages.next().await, (0, own + 1, COMMIT_WAIT));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_behind_acknowledged_entries_needs_no_answer() {
+        let mut messages = Messages::new();
+        // The first ones ask what the follower has.
+        for (entries, committed) in [(0, 1), (0, 2), (2, 3), (0, 4), (0, 5), (1, 6)] {
+            messages.send(entries, committed);
+        }
+        // And so does one that names another entry than it was sent.
+        messages.last += 1;
+        messages.send(0, 7);
+        drop(messages.send);
+        let index = |message: &Request| message.leader_commit.unwrap().index;
+        let notified = std::cell::RefCell::new(Vec::new());
+        let asked = questions(messages.paced, |commit| {
+            notified.borrow_mut().push(index(commit))
+        });
+        let asked: Vec<_> = asked.map(|message| index(&message)).collect().await;
+        assert_eq!(asked, [1, 2, 3, 6, 7]);
+        assert_eq!(notified.take(), [4, 5]);
     }
 
     #[tokio::test(start_paused = true)]

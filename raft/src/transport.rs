@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::aside::Aside;
 use crate::codec::{self, FlatVote};
-use crate::commits::{Awaited, paced};
+use crate::commits::{Awaited, paced, questions};
 use crate::doubt::Doubt;
 use crate::election::{TieBreak, Voting};
 use crate::floor::{ENTRIES_EVERY, Floor, SNAPSHOT_EVERY};
@@ -213,6 +213,27 @@ impl Wires {
             from: self.acquaintances.me().clone(),
             body,
         }
+    }
+
+    fn sealed_append(&self, rpc: &AppendEntriesRequest<Types>) -> Bytes {
+        let body = Append {
+            clock_ms: self.time.leader_ms(),
+            known: self.acquaintances.known(),
+            vote: (&rpc.vote).into(),
+            previous: rpc.prev_log_id.map(Position::from),
+            committed: rpc.leader_commit.map(Position::from),
+        };
+        codec::encode_with_entries(&self.sealed(body), &rpc.entries)
+    }
+
+    /// Sends an append and waits for nothing.
+    fn notify(&self, to: Peer, rpc: &AppendEntriesRequest<Types>) {
+        let (network, message) = (self.network.clone(), self.sealed_append(rpc));
+        seams::spawn(async move {
+            network
+                .notify(&to, APPEND, message, EMPTY_APPEND_DEADLINE)
+                .await
+        });
     }
 
     async fn ask_sealed<A: DeserializeOwned>(
@@ -473,14 +494,7 @@ impl RaftNetworkV2<Types> for Link {
         } else {
             SYNCED_DEADLINE
         };
-        let body = Append {
-            clock_ms: self.wires.time.leader_ms(),
-            known: self.wires.acquaintances.known(),
-            vote: (&rpc.vote).into(),
-            previous: rpc.prev_log_id.map(Position::from),
-            committed: rpc.leader_commit.map(Position::from),
-        };
-        let message = codec::encode_with_entries(&self.wires.sealed(body), &rpc.entries);
+        let message = self.wires.sealed_append(&rpc);
         let appended: Appended = self.ask_sealed(APPEND, message, deadline).await?;
         self.wires.time.answered(self.to.id, appended.wall_ms);
         let last = rpc.entries.last().map(|entry| entry.log_id);
@@ -514,7 +528,9 @@ impl RaftNetworkV2<Types> for Link {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let awaited = self.wires.follow(&self.to);
-        stream_append_sequential(self, paced(input, awaited), option)
+        let (wires, to) = (self.wires.clone(), self.to.clone());
+        let notify = move |commit: &_| wires.notify(to.clone(), commit);
+        stream_append_sequential(self, questions(paced(input, awaited), notify), option)
     }
 
     async fn vote(

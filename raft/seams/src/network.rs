@@ -53,6 +53,11 @@ pub trait Network: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<Bytes, NetworkError>;
 
+    /// A call of which nobody needs the answer, nor to know that it failed: a notification. It may return before that has arrived.
+    async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
+        drop(self.call(to, method, body, deadline).await);
+    }
+
     /// Asks a peer for a stream. The deadline is for its opening; a stream that goes silent because the peer is gone
     /// ends with an error, in the time that keep-alive takes.
     async fn stream(

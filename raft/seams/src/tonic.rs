@@ -205,6 +205,14 @@ impl Network for TonicNetwork {
         within(to, deadline, answer).await
     }
 
+    async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
+        let on_lane = |connection: Arc<Connection>| connection.lane.notify(method, &body);
+        let small = body.len() <= BULK_BYTES;
+        if !(small && self.connection(to, false).is_ok_and(on_lane)) {
+            drop(self.call(to, method, body, deadline).await);
+        }
+    }
+
     async fn stream(
         &self,
         to: &Peer,

@@ -411,3 +411,50 @@ async fn only_servers_of_the_cluster_talk_to_each_other() {
         .await;
     assert_eq!(refusal(refused), RefusalCode::Forbidden);
 }
+
+/// Hands on what it is called with, and answers with it.
+struct Hears(tokio::sync::mpsc::UnboundedSender<Bytes>);
+
+#[async_trait]
+impl Handler for Hears {
+    async fn call(&self, _: &PeerIdentity, _: &str, body: Bytes) -> Result<Bytes, Refusal> {
+        self.0.send(body.clone()).unwrap();
+        Ok(body)
+    }
+
+    async fn stream(
+        &self,
+        _: &PeerIdentity,
+        method: &str,
+        _: Bytes,
+    ) -> Result<ByteStream, Refusal> {
+        Err(Refusal::new(RefusalCode::UnknownMethod, method))
+    }
+}
+
+#[tokio::test]
+async fn notifications_arrive_once_and_calls_get_their_own_answers() {
+    // The first opens the stream, and there are more than it has room for.
+    for (earlier, count) in [(false, 3_000_u32), (true, 10)] {
+        let authority = Authority::new();
+        let one = network_with(authority.sign("server-1"));
+        let network = network_with(authority.sign("server-2"));
+        let (hears, mut heard) = tokio::sync::mpsc::unbounded_channel();
+        network.serve(Arc::new(Hears(hears)));
+        let tls = authority.sign("server-2");
+        let (address, _task) = listen_as(&network, &tls, any_port(), true, earlier).await;
+        let two = peer("server-2", address);
+        let body = |number: u32| Bytes::copy_from_slice(&number.to_be_bytes());
+        for number in 0..count {
+            one.notify(&two, "hear", body(number), PATIENCE).await;
+        }
+        let answer = one.call(&two, "hear", body(count), PATIENCE).await;
+        assert_eq!(answer.unwrap(), body(count));
+        let mut all = Vec::new();
+        for _ in 0..=count {
+            all.extend(tokio::time::timeout(PATIENCE, heard.recv()).await.unwrap());
+        }
+        all.sort();
+        assert!(all.into_iter().eq((0..=count).map(body)), "{earlier}");
+    }
+}

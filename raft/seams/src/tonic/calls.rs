@@ -7,7 +7,7 @@
 //!
 //! ```text
 //! frame    = number u64, head's length u8, head, body
-//! question: the head is the method; no head: nobody waits for the answer any more
+//! question: the head is the method; no head: nobody waits for the answer any more; number 0: a notification, which gets none
 //! answer:   no head: the body is the answer; else the head is the refusal's code, and the body its message
 //! ```
 
@@ -35,6 +35,8 @@ use crate::network::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
 
 /// Calls of one stream that may wait to be sent, and for their answers. Those beyond either go by themselves.
 const CALLS_MAX: usize = 1_024;
+/// The number of no question. A peer of an earlier release answers it all the same, to nobody.
+const NOTIFICATION: u64 = 0;
 /// A peer of an earlier release does not know of this; it is asked again after so long, for it may have been exchanged.
 const EARLIER_RELEASE: Duration = Duration::from_secs(10);
 
@@ -105,6 +107,18 @@ impl Lane {
             code: code.unwrap_or(RefusalCode::Failed),
             message: String::from_utf8_lossy(&answer.body).into_owned(),
         })
+    }
+
+    /// Whether a notification is on its way: only where the stream is open and has room.
+    pub(super) fn notify(&self, method: &'static str, body: &Bytes) -> bool {
+        let Usable::Open(open) = self.usable() else {
+            return false;
+        };
+        let has_room = open.queued.load(Ordering::Relaxed) < CALLS_MAX;
+        if has_room {
+            open.send(NOTIFICATION, method, body.clone());
+        }
+        has_room
     }
 
     fn usable(&self) -> Usable {
@@ -207,6 +221,14 @@ async fn hand_out(mut answers: Streaming<Frame>, waiting: Arc<Mutex<Waiting>>, f
 }
 
 impl Open {
+    fn send(&self, number: u64, method: &'static str, body: Bytes) {
+        self.queued.fetch_add(1, Ordering::Relaxed);
+        let head = Bytes::from_static(method.as_bytes());
+        let frame = Frame { number, head, body };
+        // Where nobody takes it, the stream has ended, and the answers with it.
+        let _ = self.questions.send(frame);
+    }
+
     fn ask(self: Arc<Self>, method: &'static str, body: Bytes) -> Option<Question> {
         let (sender, answer) = oneshot::channel();
         let mut waiting = lock(&self.waiting);
@@ -221,11 +243,7 @@ impl Open {
             waiting.answers.insert(number, sender);
         }
         drop(waiting);
-        self.queued.fetch_add(1, Ordering::Relaxed);
-        let head = Bytes::from_static(method.as_bytes());
-        let frame = Frame { number, head, body };
-        // Where nobody takes it, the stream has ended, and the answers with it.
-        let _ = self.questions.send(frame);
+        self.send(number, method, body);
         Some(Question {
             open: self,
             number,
@@ -351,7 +369,9 @@ impl Stream for Answers {
             match self.running.poll_next_unpin(context) {
                 Poll::Ready(Some(Ok(answer))) => {
                     self.by_number.remove(&answer.number);
-                    return Poll::Ready(Some(Ok(answer)));
+                    if answer.number != NOTIFICATION {
+                        return Poll::Ready(Some(Ok(answer)));
+                    }
                 }
                 Poll::Ready(Some(Err(futures::future::Aborted))) => {}
                 Poll::Ready(None) | Poll::Pending => return Poll::Pending,
