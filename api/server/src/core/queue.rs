@@ -28,6 +28,9 @@ const COME_AGAIN_MIN: usize = 4;
 /// write again and again before them, and where all write one object, in their place. But for no less and no more than this.
 const COME_AGAIN_WAIT_MIN: Duration = Duration::from_millis(5);
 const COME_AGAIN_WAIT_MAX: Duration = Duration::from_millis(100);
+/// Of so many or more the last quarter is not waited for: they are answered and come again while the others' entry is synced, when the
+/// processors have nothing else to do. Of fewer, the additional entries cost more than that gains.
+const STRAGGLERS_FROM: usize = 32;
 /// Entries that go at once when they did not come, at most.
 const COME_AGAIN_PAUSE_MAX: u32 = 31;
 
@@ -81,6 +84,8 @@ struct Waiting {
     encoded: Bytes,
     /// It changes nothing, and is there to come behind all that was taken before it: entries beside one another may change places.
     is_last: bool,
+    /// An earlier attempt of its request was rejected: others write the same object.
+    is_contended: bool,
     /// Where the log stood when its request was first sent.
     first_sent: u64,
     since: Instant,
@@ -163,6 +168,7 @@ impl Queue {
             .try_send(Waiting {
                 encoded,
                 is_last: matches!(&proposal.act, Act::Objects(changes) if changes.is_empty()),
+                is_contended: proposal.id.attempt > 0,
                 first_sent: proposal.first_sent,
                 since: Instant::now(),
                 reply,
@@ -266,7 +272,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<M
 
 /// Whether those whom an entry answered propose again at once, as clients do that have nothing else to do.
 struct ComeAgain {
-    /// When the last entry was answered: how many waited, and how many will if all come.
+    /// When the last entry was answered: how many waited, and how many will if all come that are waited for.
     before: usize,
     together: usize,
     until: Instant,
@@ -287,13 +293,29 @@ impl ComeAgain {
     }
 
     /// An entry of `count` proposals was answered, while so many others waited.
-    fn answered(&mut self, Appended { count, took }: Appended, waiting: usize, now: Instant) {
+    fn answered(
+        &mut self,
+        Appended {
+            count,
+            contended,
+            took,
+        }: Appended,
+        waiting: usize,
+        now: Instant,
+    ) {
         self.together = 0;
         if self.pause > 0 {
             self.pause -= 1;
         } else if count >= COME_AGAIN_MIN {
+            let all = waiting + count;
+            // Where they race for an object, who is always an entry late would never win.
+            let stragglers = if all >= STRAGGLERS_FROM && !contended {
+                all / 4
+            } else {
+                0
+            };
             self.before = waiting;
-            self.together = (waiting + count).min(Entry::MOST_PROPOSALS);
+            self.together = (all - stragglers).min(Entry::MOST_PROPOSALS).max(waiting);
             self.until = now + (took / 2).clamp(COME_AGAIN_WAIT_MIN, COME_AGAIN_WAIT_MAX);
         }
     }
@@ -357,11 +379,14 @@ fn take(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
 #[derive(Default)]
 struct Appended {
     count: usize,
+    /// Whether any of them had lost a race before.
+    contended: bool,
     took: Duration,
 }
 
 async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appended {
     let (count, began) = (group.len(), Instant::now());
+    let contended = group.iter().any(|waiting| waiting.is_contended);
     let proposals: Vec<_> = group
         .iter()
         .map(|waiting| waiting.encoded.clone())
@@ -390,6 +415,7 @@ async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appende
     }
     Appended {
         count,
+        contended,
         took: began.elapsed(),
     }
 }
@@ -407,6 +433,7 @@ mod tests {
             waiting.push_back(Waiting {
                 encoded: vec![0; bytes].into(),
                 is_last: false,
+                is_contended: false,
                 first_sent: 0,
                 since: Instant::now(),
                 reply: None,
@@ -452,7 +479,7 @@ mod tests {
     fn of(count: usize) -> Appended {
         Appended {
             count,
-            took: Duration::ZERO,
+            ..Appended::default()
         }
     }
 
@@ -472,7 +499,7 @@ mod tests {
         ] {
             let (mut again, now) = (ComeAgain::new(), Instant::now());
             let took = Duration::from_millis(took);
-            again.answered(Appended { count: 10, took }, 0, now);
+            again.answered(Appended { took, ..of(10) }, 0, now);
             let since = Duration::from_millis(since);
             assert_eq!(
                 again.expected(9, 0, now + since),
@@ -487,9 +514,9 @@ mod tests {
             (COME_AGAIN_MIN - 1, 0, 1, 0, false),
             (COME_AGAIN_MIN, 0, 1, 0, true),
             (COME_AGAIN_MIN, 0, COME_AGAIN_MIN, 0, false),
-            (10, 30, 39, 0, true),
-            (10, 30, 40, 0, false),
-            (10, 30, 39, 1, false),
+            (10, 20, 29, 0, true),
+            (10, 20, 30, 0, false),
+            (10, 20, 29, 1, false),
             // No entry has room for more.
             (FULL, 30, FULL, 0, false),
         ] {
@@ -500,6 +527,31 @@ mod tests {
                 expected,
                 "{count}, {others}; {waiting}, {under_way}"
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn stragglers_are_waited_for_only_where_writers_race() {
+        // proposals of the last entry, others waiting then, whether they race; with how many the next goes
+        for (count, others, contended, goes) in [
+            (STRAGGLERS_FROM - 1, 0, false, STRAGGLERS_FROM - 1),
+            (48, 16, false, 48),
+            (48, 16, true, 64),
+            (4, 60, false, 60),
+        ] {
+            let (mut again, now) = (ComeAgain::new(), Instant::now());
+            again.answered(
+                Appended {
+                    contended,
+                    ..of(count)
+                },
+                others,
+                now,
+            );
+            let first = (others..).find(|waiting| !again.expected(*waiting, 0, now));
+            assert_eq!(first, Some(goes), "{count}, {others}, {contended}");
+            again.goes(goes);
+            assert_eq!(again.pause, 0, "all came who were waited for");
         }
     }
 
