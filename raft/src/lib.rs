@@ -45,7 +45,7 @@ pub use append::{APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ENTRY_BYTES_MAX};
 pub use commits::Proposer;
 pub use durations::{Counted, Durations};
 pub use identity::is_removal;
-pub use machine::{Applied, Committed, Machine, MachineError};
+pub use machine::{Applied, Committed, Flusher, Machine, MachineError};
 pub use membership::{ChangeError, LAG_MAX, MemberStanding, Standing};
 pub use node::{Measured, Node, NodeConfig, StartError, Timings, TransferError};
 pub use offline::{Offline, WhoseDisk, begin_alone};

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -35,6 +35,8 @@ const GROUP_BYTES_MAX: usize = 16 << 20;
 /// What a group may hold that is applied among Raft's tasks: so much is done in less time than a heartbeat may be late.
 const AT_ONCE_ENTRIES_MAX: usize = 4;
 const AT_ONCE_BYTES_MAX: usize = 16 << 10;
+/// Flushes ahead of a snapshot. Each leaves what came while it ran: under full load the first still leaves much.
+const FLUSHES_AHEAD: usize = 2;
 
 /// A state that entries are applied to, in the order of the log, the same on every server.
 pub trait Machine: Send + 'static {
@@ -57,6 +59,9 @@ pub trait Machine: Send + 'static {
     /// Makes all that was applied durable.
     fn flush(&mut self) -> Result<(), MachineError>;
 
+    /// The same as work for another thread, beside which groups are applied.
+    fn flusher(&self) -> Flusher;
+
     /// The index up to which what was applied is durable: what the log may forget.
     fn flushed(&self) -> Option<u64>;
 
@@ -67,6 +72,9 @@ pub trait Machine: Send + 'static {
     /// on the machine owns that database. The switch is durable when this returns, and whole if the server dies within.
     fn install(&mut self, from: &str) -> Result<(), MachineError>;
 }
+
+/// Makes durable what a machine has applied when it is called.
+pub type Flusher = Box<dyn Fn() -> Result<(), MachineError> + Send>;
 
 /// Where a machine stands.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -101,11 +109,15 @@ impl From<DiskError> for MachineError {
 /// The machine as openraft drives it.
 pub(crate) struct Applier {
     shared: Arc<Shared>,
+    /// Goes when Raft ends, which does not end a [`Builder`].
+    running: Arc<()>,
 }
 
 pub(crate) struct Shared {
     machine: Arc<Mutex<Box<dyn Machine>>>,
     worker: Box<dyn Worker>,
+    /// Flushes ahead of a snapshot.
+    ahead: Box<dyn Worker>,
     snapshots: Snapshots,
     log: LogStore,
     applied: watch::Sender<Option<Position>>,
@@ -131,6 +143,7 @@ impl Applier {
         let shared = Shared {
             machine: Arc::new(Mutex::new(machine)),
             worker: runtime.worker("apply").map_err(io::Error::other)?,
+            ahead: runtime.worker("snapshot-flush").map_err(io::Error::other)?,
             snapshots,
             log,
             applied: watch::Sender::new(at),
@@ -141,6 +154,7 @@ impl Applier {
         };
         Ok(Self {
             shared: Arc::new(shared),
+            running: Arc::default(),
         })
     }
 
@@ -250,6 +264,16 @@ impl Shared {
             }
             Ok(_) | Err(_) => Err(work),
         }
+    }
+
+    /// Leaves a snapshot little to flush. Nothing is applied while one is taken, and all servers take theirs at the same length of the log.
+    async fn flush_ahead(&self) -> io::Result<()> {
+        let flush = self.with(|machine| Ok(machine.flusher())).await?;
+        let job = move || (0..FLUSHES_AHEAD).try_for_each(|_| flush());
+        let flushed = seams::run(&*self.ahead, job).await;
+        flushed
+            .unwrap_or_else(|error| Err(MachineError(format!("flushing: {error}"))))
+            .map_err(|error| self.has_failed(error))
     }
 
     /// A checkpoint of this moment, as the newest snapshot.
@@ -362,6 +386,7 @@ impl RaftStateMachine<Types> for Applier {
     async fn get_snapshot_builder(&mut self) -> Builder {
         Builder {
             shared: self.shared.clone(),
+            running: Arc::downgrade(&self.running),
         }
     }
 
@@ -428,12 +453,18 @@ impl RaftStateMachine<Types> for Applier {
 /// Takes a snapshot between two groups.
 pub(crate) struct Builder {
     shared: Arc<Shared>,
+    running: Weak<()>,
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = Snapshot;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, Snapshot>, io::Error> {
+        self.shared.flush_ahead().await?;
+        // A server that stops takes its own, and then leaves its files alone.
+        if self.running.strong_count() == 0 {
+            return Err(io::Error::other("this server has stopped"));
+        }
         self.shared.take_snapshot().await
     }
 }

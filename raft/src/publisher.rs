@@ -184,7 +184,7 @@ impl Publisher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::{Applied, Committed, Machine, MachineError};
+    use crate::machine::{Applied, Committed, Flusher, Machine, MachineError};
     use crate::node::{Node, NodeConfig};
     use crate::types::{LogId, Types};
     use openraft::async_runtime::watch::WatchSender;
@@ -224,6 +224,10 @@ mod tests {
 
         fn flush(&mut self) -> Result<(), MachineError> {
             Ok(())
+        }
+
+        fn flusher(&self) -> Flusher {
+            Box::new(|| Ok(()))
         }
 
         fn flushed(&self) -> Option<u64> {

@@ -1,9 +1,9 @@
 //! A machine that keeps every payload it was given under its position, on a real disk.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 
 use bytes::Bytes;
-use raft::{Applied, Committed, Machine, MachineError, Position};
+use raft::{Applied, Committed, Flusher, Machine, MachineError, Position};
 use seams::{Batch, Directory, Disk, DiskOptions, Order, Range, Synced};
 
 pub const POINTER: &str = "machine";
@@ -16,9 +16,20 @@ pub struct Seen {
     pub fail: Arc<Mutex<bool>>,
     /// Fails at the end of the next installation of a snapshot.
     pub fail_installed: Arc<Mutex<bool>>,
+    /// The next flush takes this, and lasts until its sender is dropped.
+    pub slow_flush: Arc<Mutex<Option<mpsc::Receiver<()>>>>,
 }
 
 impl Seen {
+    fn flush(&self) -> Result<(), MachineError> {
+        let slow = self.slow_flush.lock().unwrap().take();
+        if let Some(slow) = slow {
+            slow.recv().unwrap_err();
+        }
+        // Under the lock: no installation removes it meanwhile.
+        Ok(self.disk.lock().unwrap().as_ref().unwrap().flush()?)
+    }
+
     /// All payloads applied, in the order of the log.
     pub fn payloads(&self) -> Vec<Bytes> {
         let disk = self.disk.lock().unwrap().clone().unwrap();
@@ -111,9 +122,14 @@ impl Machine for Keeper {
 
     fn flush(&mut self) -> Result<(), MachineError> {
         let at = self.position().map(|position| position.index);
-        self.disk.flush()?;
+        self.seen.flush()?;
         self.flushed = at;
         Ok(())
+    }
+
+    fn flusher(&self) -> Flusher {
+        let seen = self.seen.clone();
+        Box::new(move || seen.flush())
     }
 
     fn flushed(&self) -> Option<u64> {

@@ -406,3 +406,23 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
         assert!(named, "{first}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_go_on_while_the_machine_is_flushed_for_one() {
+    let cluster = Cluster::start(1, |config| config.snapshot_log_bytes = 64 << 10).await;
+    cluster.append("first").await;
+    let (flushing, slow) = std::sync::mpsc::channel();
+    let slow_flush = &cluster.seen[&1].slow_flush;
+    *slow_flush.lock().unwrap() = Some(slow);
+    let node = cluster.node(1);
+    let written = async {
+        cluster.append(vec![7; 64 << 10]).await;
+        eventually(async || slow_flush.lock().unwrap().is_none().then_some(())).await;
+        cluster.append("meanwhile").await
+    };
+    let written = tokio::time::timeout(Duration::from_secs(30), written).await;
+    let written = written.expect("a write waits for the flush");
+    assert_eq!(node.status().snapshot, None);
+    drop(flushing);
+    assert_eq!(eventually(async || node.status().snapshot).await, written);
+}

@@ -4,7 +4,7 @@ use super::Tamper;
 use bytes::Bytes;
 use eventstore::Position;
 use eventstore_disk::{Retired, Store, StoreError};
-use raft::{Applied, Committed, Machine, MachineError};
+use raft::{Applied, Committed, Flusher, Machine, MachineError};
 use seams::{Directory, DiskError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -155,6 +155,11 @@ impl Machine for StoreMachine {
     fn flush(&mut self) -> Result<(), MachineError> {
         self.store.flush().map_err(failed)?;
         self.sweep()
+    }
+
+    fn flusher(&self) -> Flusher {
+        let store = self.store.clone();
+        Box::new(move || store.flush().map(drop).map_err(failed))
     }
 
     fn flushed(&self) -> Option<u64> {
