@@ -21,10 +21,12 @@ use crate::identity::removed;
 use crate::machine::Applier;
 use crate::read::ReadIndex;
 use crate::snapshot::{Chunk, Snapshot};
+use crate::transport::snapshot::{
+    SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd,
+};
 use crate::transport::{
     APPEND, Append, AppendOutcome, Appended, AskVote, MAY_LEAD, Message, PRE_VOTE, READ, READ_BY,
-    SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd, TRANSFER, Transfer,
-    Transferred, VOTE, Voted, Wires,
+    TRANSFER, Transfer, Transferred, VOTE, Voted, Wires,
 };
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 

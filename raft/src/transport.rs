@@ -2,9 +2,10 @@
 //!
 //! Each message carries who sends it, and the answer who answers; either end refuses a server that is not the one it was.
 //! Appends carry the leader's clock down, and their answers the members' wall clocks up. Entries are sent one message
-//! after another to a follower, each with all that has come meanwhile, bounded in bytes by the log store. A snapshot goes
-//! in calls of one chunk each, so that none is large, and one that does not get through is sent again by itself. Who has no
-//! room for either is asked again seldom, and of entries for one only until it takes it.
+//! after another to a follower, each with all that has come meanwhile, bounded in bytes by the log store. Who has no room for them
+//! is asked again seldom, and for one only until it takes it.
+
+pub(crate) mod snapshot;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -26,17 +27,17 @@ use seams::{Entropy, Network, NetworkError, Peer, RefusalCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::aside::Aside;
 use crate::codec::{self, FlatVote};
 use crate::commits::{Awaited, paced, questions};
 use crate::doubt::Doubt;
 use crate::election::{TieBreak, Voting};
-use crate::floor::{ENTRIES_EVERY, Floor, SNAPSHOT_EVERY};
+use crate::floor::{ENTRIES_EVERY, Floor};
 use crate::held::Held;
 use crate::identity::{Acquaintances, Identity, is_of_another_cluster};
-use crate::snapshot::{Chunk, FlatMeta, Snapshot, Snapshots, digest};
+use crate::snapshot::{Snapshot, Snapshots};
 use crate::timekeeper::Timekeeper;
 use crate::types::{Address, LogId, NodeId, Position, Types, Vote};
 
@@ -49,22 +50,11 @@ pub(crate) const MAY_LEAD: &str = "raft.may-lead";
 pub(crate) const READ: &str = "raft.read";
 /// The same, with the vote of the member that asks.
 pub(crate) const READ_BY: &str = "raft.read-by";
-pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
-pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
-pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";
 
 /// For an append without entries that is no heartbeat.
 const EMPTY_APPEND_DEADLINE: Duration = Duration::from_secs(1);
 /// For entries and votes, which the other syncs before it answers.
 const SYNCED_DEADLINE: Duration = Duration::from_secs(5);
-const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
-/// For how long a chunk that does not get through is sent again, and how soon: with one that fails, all of the snapshot begins anew.
-const CHUNK_PATIENCE: Duration = Duration::from_secs(60);
-const CHUNK_PAUSE: Duration = Duration::from_millis(250);
-/// The follower syncs what it has and opens the database.
-const INSTALL_DEADLINE: Duration = Duration::from_secs(120);
-/// And for each file, of which a large one has thousands: to sync one takes so long on a slow disk.
-const SYNC_DEADLINE: Duration = Duration::from_millis(10);
 
 /// A message between servers.
 #[derive(Debug, Serialize, Deserialize)]
@@ -133,21 +123,6 @@ pub(crate) enum Transferred {
         expected: Option<Position>,
         actual: Option<Position>,
     },
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SnapshotBegin {
-    pub(crate) transfer: u64,
-    pub(crate) vote: FlatVote,
-    pub(crate) meta: FlatMeta,
-    /// Name and length.
-    pub(crate) files: Vec<(String, u64)>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SnapshotEnd {
-    pub(crate) transfer: u64,
-    pub(crate) vote: FlatVote,
 }
 
 /// What all connections of this server share.
@@ -354,122 +329,6 @@ impl Link {
             voted.last.map(LogId::from),
             voted.granted && !self.wires.doubt.stands(),
         ))
-    }
-
-    async fn send_snapshot(
-        &self,
-        vote: Vote,
-        snapshot: SnapshotOf<Types, Snapshot>,
-    ) -> Result<Vote, StreamingError<Types>> {
-        let transfer = self.wires.entropy.next_u64();
-        let last = snapshot.meta.last_log_id;
-        let last = last.map_or(0, |last| last.index);
-        self.wires.held.send(self.to.id, last);
-        let files = {
-            let (snapshots, data) = (self.wires.snapshots.clone(), snapshot.snapshot.clone());
-            self.read(move || snapshots.files(&data)).await?
-        };
-        let bytes = files.iter().map(|file| file.len).sum();
-        self.wires.held.sized(self.to.id, bytes);
-        let begin = SnapshotBegin {
-            transfer,
-            vote: (&vote).into(),
-            meta: (&snapshot.meta).into(),
-            files: files
-                .iter()
-                .map(|file| (file.name.clone(), file.len))
-                .collect(),
-        };
-        let begun = self
-            .wires
-            .ask(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
-        let seen: FlatVote = match begun.await {
-            Ok(seen) => seen,
-            Err(error) => {
-                if let NetworkError::Refused {
-                    code: RefusalCode::NoRoom,
-                    ..
-                } = &error
-                {
-                    tracing::warn!(%error, "a snapshot is sent later");
-                    sleep(SNAPSHOT_EVERY).await;
-                }
-                return Err(Unreachable::new(&error).into());
-            }
-        };
-        let seen = Vote::from(seen);
-        if seen > vote {
-            return Ok(seen);
-        }
-        // Not sooner: from here on it is really sent.
-        let (snapshots, data) = (self.wires.snapshots.clone(), snapshot.snapshot.clone());
-        self.read(move || snapshots.verify(&data)).await?;
-        let install_deadline = INSTALL_DEADLINE + SYNC_DEADLINE * files.len() as u32;
-        for file in files {
-            let mut offset = 0;
-            loop {
-                let (snapshots, data, name) = (
-                    self.wires.snapshots.clone(),
-                    snapshot.snapshot.clone(),
-                    file.name.clone(),
-                );
-                let content = self
-                    .read(move || snapshots.read(&data, &name, offset))
-                    .await?;
-                let len = content.len() as u64;
-                let chunk = Chunk {
-                    transfer,
-                    file: file.name.clone(),
-                    offset,
-                    sha256: digest(&content),
-                    content,
-                };
-                self.send_chunk(chunk).await?;
-                offset += len;
-                if offset >= file.len || len == 0 {
-                    break;
-                }
-            }
-        }
-        let end = SnapshotEnd {
-            transfer,
-            vote: (&vote).into(),
-        };
-        let seen: FlatVote = self.ask(SNAPSHOT_END, end, install_deadline).await?;
-        Ok(seen.into())
-    }
-
-    /// Sends it until there is an answer, for a while. Who has it already, for only the answer was lost, takes it all the same.
-    async fn send_chunk(&self, chunk: Chunk) -> Result<(), Unreachable<Types>> {
-        let Self { wires, to, .. } = self;
-        let message = codec::encode(&wires.sealed(chunk));
-        let begun = Instant::now();
-        loop {
-            let sent = wires.ask_sealed(to, SNAPSHOT_CHUNK, message.clone(), CHUNK_DEADLINE);
-            match sent.await {
-                Ok(()) => return Ok(()),
-                Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. })
-                    if begun.elapsed() < CHUNK_PATIENCE => {}
-                Err(error) => {
-                    tracing::warn!(%error, "a snapshot broke off on its way: it is sent anew");
-                    return Err(Unreachable::new(&error));
-                }
-            }
-            sleep(CHUNK_PAUSE).await;
-        }
-    }
-
-    /// Something that blocks on files. One that is gone was replaced by a newer snapshot: to be tried again with that.
-    async fn read<T, F>(&self, work: F) -> Result<T, Unreachable<Types>>
-    where
-        T: Send + 'static,
-        F: FnOnce() -> Result<T, seams::DiskError> + Send + 'static,
-    {
-        match seams::run(&*self.wires.files, work).await {
-            Ok(Ok(value)) => Ok(value),
-            Ok(Err(error)) => Err(Unreachable::from_string(error)),
-            Err(error) => Err(Unreachable::from_string(error)),
-        }
     }
 }
 

@@ -1,0 +1,174 @@
+//! Sends a snapshot to a server that is behind the log.
+//!
+//! It goes in calls of one chunk each, so that none is large, and one that does not get through is sent again by itself. Who has no room
+//! for it is asked again seldom.
+
+use std::time::Duration;
+
+use openraft::errors::{StreamingError, Unreachable};
+use openraft::type_config::alias::SnapshotOf;
+use seams::{FileInfo, NetworkError, RefusalCode};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::Link;
+use crate::codec::{self, FlatVote};
+use crate::floor::SNAPSHOT_EVERY;
+use crate::snapshot::{Chunk, FlatMeta, Snapshot, digest};
+use crate::types::{Types, Vote};
+
+pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
+pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
+pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";
+
+const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
+/// For how long a chunk that does not get through is sent again, and how soon: with one that fails, all of the snapshot begins anew.
+const CHUNK_PATIENCE: Duration = Duration::from_secs(60);
+const CHUNK_PAUSE: Duration = Duration::from_millis(250);
+/// The follower syncs what it has and opens the database.
+const INSTALL_DEADLINE: Duration = Duration::from_secs(120);
+/// And for each file, of which a large one has thousands: to sync one takes so long on a slow disk.
+const SYNC_DEADLINE: Duration = Duration::from_millis(10);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SnapshotBegin {
+    pub(crate) transfer: u64,
+    pub(crate) vote: FlatVote,
+    pub(crate) meta: FlatMeta,
+    /// Name and length.
+    pub(crate) files: Vec<(String, u64)>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SnapshotEnd {
+    pub(crate) transfer: u64,
+    pub(crate) vote: FlatVote,
+}
+
+impl Link {
+    /// Answers with the vote that the other has seen.
+    pub(super) async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, Snapshot>,
+    ) -> Result<Vote, StreamingError<Types>> {
+        let transfer = self.wires.entropy.next_u64();
+        let last = snapshot.meta.last_log_id;
+        let last = last.map_or(0, |last| last.index);
+        self.wires.held.send(self.to.id, last);
+        let files = {
+            let (snapshots, data) = (self.wires.snapshots.clone(), snapshot.snapshot.clone());
+            self.read(move || snapshots.files(&data)).await?
+        };
+        let bytes = files.iter().map(|file| file.len).sum();
+        self.wires.held.sized(self.to.id, bytes);
+        let begin = SnapshotBegin {
+            transfer,
+            vote: (&vote).into(),
+            meta: (&snapshot.meta).into(),
+            files: files
+                .iter()
+                .map(|file| (file.name.clone(), file.len))
+                .collect(),
+        };
+        let begun = self
+            .wires
+            .ask(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
+        let seen: FlatVote = match begun.await {
+            Ok(seen) => seen,
+            Err(error) => {
+                if let NetworkError::Refused {
+                    code: RefusalCode::NoRoom,
+                    ..
+                } = &error
+                {
+                    tracing::warn!(%error, "a snapshot is sent later");
+                    sleep(SNAPSHOT_EVERY).await;
+                }
+                return Err(Unreachable::new(&error).into());
+            }
+        };
+        let seen = Vote::from(seen);
+        if seen > vote {
+            return Ok(seen);
+        }
+        // Not sooner: from here on it is really sent.
+        let (snapshots, data) = (self.wires.snapshots.clone(), snapshot.snapshot.clone());
+        self.read(move || snapshots.verify(&data)).await?;
+        let install_deadline = INSTALL_DEADLINE + SYNC_DEADLINE * files.len() as u32;
+        for file in files {
+            self.send_file(transfer, &snapshot.snapshot, &file).await?;
+        }
+        let end = SnapshotEnd {
+            transfer,
+            vote: (&vote).into(),
+        };
+        let seen: FlatVote = self.ask(SNAPSHOT_END, end, install_deadline).await?;
+        Ok(seen.into())
+    }
+
+    async fn send_file(
+        &self,
+        transfer: u64,
+        snapshot: &Snapshot,
+        file: &FileInfo,
+    ) -> Result<(), Unreachable<Types>> {
+        let mut offset = 0;
+        loop {
+            let (snapshots, data, name) = (
+                self.wires.snapshots.clone(),
+                snapshot.clone(),
+                file.name.clone(),
+            );
+            let content = self
+                .read(move || snapshots.read(&data, &name, offset))
+                .await?;
+            let len = content.len() as u64;
+            let chunk = Chunk {
+                transfer,
+                file: file.name.clone(),
+                offset,
+                sha256: digest(&content),
+                content,
+            };
+            self.send_chunk(chunk).await?;
+            offset += len;
+            if offset >= file.len || len == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Sends it until there is an answer, for a while. Who has it already, for only the answer was lost, takes it all the same.
+    async fn send_chunk(&self, chunk: Chunk) -> Result<(), Unreachable<Types>> {
+        let Self { wires, to, .. } = self;
+        let message = codec::encode(&wires.sealed(chunk));
+        let begun = Instant::now();
+        loop {
+            let sent = wires.ask_sealed(to, SNAPSHOT_CHUNK, message.clone(), CHUNK_DEADLINE);
+            match sent.await {
+                Ok(()) => return Ok(()),
+                Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. })
+                    if begun.elapsed() < CHUNK_PATIENCE => {}
+                Err(error) => {
+                    tracing::warn!(%error, "a snapshot broke off on its way: it is sent anew");
+                    return Err(Unreachable::new(&error));
+                }
+            }
+            sleep(CHUNK_PAUSE).await;
+        }
+    }
+
+    /// Something that blocks on files. One that is gone was replaced by a newer snapshot: to be tried again with that.
+    async fn read<T, F>(&self, work: F) -> Result<T, Unreachable<Types>>
+    where
+        T: Send + 'static,
+        F: FnOnce() -> Result<T, seams::DiskError> + Send + 'static,
+    {
+        match seams::run(&*self.wires.files, work).await {
+            Ok(Ok(value)) => Ok(value),
+            Ok(Err(error)) => Err(Unreachable::from_string(error)),
+            Err(error) => Err(Unreachable::from_string(error)),
+        }
+    }
+}
