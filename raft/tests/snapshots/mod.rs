@@ -426,3 +426,33 @@ async fn writes_go_on_while_the_machine_is_flushed_for_one() {
     drop(flushing);
     assert_eq!(eventually(async || node.status().snapshot).await, written);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_stops_during_the_flush_for_one_does_not_take_it_afterwards() {
+    let mut cluster = Cluster::start(1, |config| config.snapshot_log_bytes = 64 << 10).await;
+    cluster.append("first").await;
+    let (flushing, slow) = std::sync::mpsc::channel();
+    let slow_flush = cluster.seen[&1].slow_flush.clone();
+    *slow_flush.lock().unwrap() = Some(slow);
+    cluster.append(vec![7; 64 << 10]).await;
+    eventually(async || slow_flush.lock().unwrap().is_none().then_some(())).await;
+    cluster.append("meanwhile").await;
+
+    let stopped = tokio::time::timeout(Duration::from_secs(30), cluster.node(1).stop()).await;
+    stopped.expect("a stop waits for the flush").unwrap();
+    let folder = cluster.folders[&1].path().to_owned();
+    let names = || {
+        let entries = std::fs::read_dir(&folder).unwrap();
+        std::collections::BTreeSet::from_iter(entries.map(|entry| entry.unwrap().file_name()))
+    };
+    let left = names();
+    drop(flushing);
+    cluster.kill(1);
+    // Whatever could still take a snapshot holds the machine, and that holds this.
+    eventually(async || (Arc::strong_count(&slow_flush) == 1).then_some(())).await;
+    assert_eq!(names(), left);
+
+    cluster.run(1, None).await.unwrap();
+    let written = [&b"first"[..], &[7; 64 << 10], b"meanwhile"];
+    assert_eq!(cluster.seen[&1].payloads(), written);
+}
