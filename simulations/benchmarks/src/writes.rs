@@ -36,7 +36,7 @@ pub struct Args {
     #[arg(long, value_name = "SECONDS", default_value_t = 3.0)]
     pub warm_up: f64,
     /// How often each row is measured; what is printed is of all together
-    #[arg(long, default_value_t = 2)]
+    #[arg(long, default_value_t = 4)]
     pub rounds: usize,
     /// Bytes of a value
     #[arg(long, value_name = "BYTES", default_value_t = VALUE_BYTES)]
