@@ -37,7 +37,7 @@ help:
 	@echo "make build         build the one binary, target/debug/reckon"
 	@echo "make lint          formatting, and clippy with warnings denied"
 	@echo "make exchanges     replay what a real kube-apiserver answered, and count what is answered the same"
-	@echo "make release       build the program for production, optimised by profiles of itself: takes half an hour"
+	@echo "make release       build the program for production, optimised by profiles of itself: takes up to an hour"
 	@echo "make test-release  run the end-to-end tests on that program"
 	@echo "make bench-log     measure that program beside etcd, on a machine that does nothing else: takes long (BENCH='writes --help': parts of it)"
 	@echo "make clean         remove what was built from this clone ($(CARGO_TARGET_DIR))"
