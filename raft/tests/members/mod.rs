@@ -33,10 +33,12 @@ async fn a_member_joins_and_one_leaves() {
 /// Three servers and a learner, server 4; and who leads.
 async fn with_a_learner() -> (Cluster, u64) {
     let mut cluster = Cluster::start(3, calm).await;
+    // A leader that has committed nothing yet, not even the first membership, refuses to change that.
+    cluster.append(payload(0)).await;
     cluster.run(4, None).await.unwrap();
     let leader = cluster.leader().await;
     cluster.node(leader).add_learner(&peer(4)).await.unwrap();
-    let position = cluster.append(payload(0)).await;
+    let position = cluster.append(payload(1)).await;
     cluster.applied(position.index).await;
     (cluster, leader)
 }
