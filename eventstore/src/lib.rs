@@ -11,6 +11,7 @@ mod codec;
 mod digest;
 mod entry;
 mod event;
+mod hashed;
 mod key;
 mod object;
 mod outcome;
