@@ -4,7 +4,7 @@
 //! and syncs once: appends that come while a sync runs share the next one. That is also what keeps vote and log in the
 //! order in which openraft asked for them. An append is readable at once, from memory, and is reported flushed when the
 //! sync that covers it has returned; never before. After the first failed write nothing is written any more, for what is
-//! on the disk is not known.
+//! on the disk is not known. A lone entry may be taken from the queue by a task in the thread's place ([`crate::standby`]).
 //!
 //! An entry lies under `e` + index with a checksum over key and bytes. All are verified at the start, so that a damaged
 //! log is found before this server answers with it.
@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use crate::codec::{self, FlatVote, entry_bytes};
 use crate::durations::Durations;
 use crate::election::Voting;
+use crate::standby::Standby;
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 use stored::{
     AFTER_ENTRIES, COMMITTED_KEY, KNOWN_PREFIX, PURGED_KEY, VOTE_KEY, checked_entry, corrupt,
@@ -44,6 +45,9 @@ const GROUP_BYTES_MAX: usize = 16 << 20;
 /// How far the log is committed is written alone when nothing has taken it along for so long. Each write costs the disk a sync, and entries
 /// that come meanwhile wait for it.
 const COMMITTED_ALONE_AFTER: Duration = Duration::from_millis(200);
+/// What a task may write in the thread's place, and how long the write before may have taken: whoever calls meanwhile waits so long.
+const BRIEF_BYTES_MAX: usize = 16 << 10;
+const BRIEF_SYNC_MAX: Duration = Duration::from_millis(1);
 /// What stays behind a snapshot: no more entries than this, and no more bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keep {
@@ -64,6 +68,7 @@ struct Shared {
     /// Reads of what is no longer in memory.
     reader: Box<dyn Worker>,
     voting: Arc<Voting>,
+    standby: Standby,
 }
 
 /// What the threads' jobs hold: not the threads, so that whoever drops the log waits for them, and never one of them for itself.
@@ -104,6 +109,8 @@ pub(crate) struct Log {
     writing: bool,
     /// The lowest index in the group that is being written.
     in_flight: Option<u64>,
+    /// The last write took no longer than [`BRIEF_SYNC_MAX`].
+    is_quick: bool,
 }
 
 struct Write {
@@ -137,6 +144,7 @@ impl LogStore {
             writer,
             reader,
             voting: Arc::default(),
+            standby: Standby::default(),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -157,6 +165,10 @@ impl LogStore {
     /// Whether the last vote has had its time.
     pub(crate) fn voting(&self) -> &Arc<Voting> {
         &self.shared.voting
+    }
+
+    pub(crate) fn standby(&self) -> &Standby {
+        &self.shared.standby
     }
 
     /// The disk's own counters.
@@ -288,28 +300,63 @@ impl LogStore {
 }
 
 impl Shared {
-    fn enqueue(&self, write: Write) {
+    fn enqueue(self: &Arc<Self>, write: Write) {
         self.enqueue_with(|_| write);
     }
 
     /// A write together with what it changes in memory. An entry that is in memory and not yet in the queue counts as written, and may be
     /// forgotten.
-    fn enqueue_with(&self, write: impl FnOnce(&mut Log) -> Write) {
+    fn enqueue_with(self: &Arc<Self>, write: impl FnOnce(&mut Log) -> Write) {
         let start = {
             let mut log = self.kept.lock();
             let write = write(&mut log);
             log.queue.push_back(write);
             !std::mem::replace(&mut log.writing, true)
         };
-        if start {
-            let kept = self.kept.clone();
-            if let Err(error) = self.writer.submit(Box::new(move || kept.drain())) {
-                self.kept.fail(&error.to_string());
-            }
+        if !start {
+            return;
+        }
+        if self.is_brief() {
+            tokio::spawn(self.clone().write_briefly());
+        } else {
+            self.hand_over();
         }
     }
 
-    async fn written(&self, batch: Batch, synced: Synced) -> io::Result<()> {
+    /// Whether a task may write what waits.
+    fn is_brief(&self) -> bool {
+        self.standby.is_there() && self.kept.lock().is_brief()
+    }
+
+    /// One group, by the runtime's thread. A task of tokio's and not of the strand, which another thread can go on with meanwhile.
+    async fn write_briefly(self: Arc<Self>) {
+        // Until the thread has nothing else to do: a leader sends the entry first.
+        tokio::task::yield_now().await;
+        if self.is_brief() {
+            self.standby.wait_for(|| {
+                self.kept.write_group();
+            });
+        }
+        let more = {
+            let mut log = self.kept.lock();
+            log.writing = !log.queue.is_empty();
+            log.writing
+        };
+        if more {
+            self.hand_over();
+        }
+    }
+
+    /// Has the log's thread write all that waits.
+    fn hand_over(&self) {
+        let kept = self.kept.clone();
+        let drain = move || while kept.write_group() {};
+        if let Err(error) = self.writer.submit(Box::new(drain)) {
+            self.kept.fail(&error.to_string());
+        }
+    }
+
+    async fn written(self: &Arc<Self>, batch: Batch, synced: Synced) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
         self.enqueue(Write {
             batch,
@@ -329,32 +376,35 @@ impl Kept {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes all that waits, group by group, until nothing does.
-    fn drain(&self) {
-        loop {
-            let Some((group, failed)) = self.take_group() else {
-                return;
-            };
-            let (batch, synced, done) = merge(group);
-            let result = match failed {
-                Some(reason) => Err(reason),
-                None if batch.is_empty() && synced == Synced::No => Ok(()),
-                None => self.write(batch, synced).map_err(|error| error.to_string()),
-            };
-            if let Err(reason) = &result {
-                self.has_failed(reason);
+    /// Writes as much of what waits as one group may have. False: nothing waited, and whoever comes next begins to write.
+    fn write_group(&self) -> bool {
+        let Some((group, failed)) = self.take_group() else {
+            return false;
+        };
+        let (batch, synced, done) = merge(group);
+        let started = Instant::now();
+        let result = match failed {
+            Some(reason) => Err(reason),
+            None if batch.is_empty() && synced == Synced::No => Ok(()),
+            None => self.write(batch, synced).map_err(|error| error.to_string()),
+        };
+        if let Err(reason) = &result {
+            self.has_failed(reason);
+        }
+        {
+            let mut log = self.lock();
+            log.in_flight = None;
+            if synced == Synced::Yes {
+                log.is_quick = started.elapsed() <= BRIEF_SYNC_MAX;
             }
-            {
-                let mut log = self.lock();
-                log.in_flight = None;
-                if result.is_ok() {
-                    log.evict();
-                }
-            }
-            for done in done {
-                done.complete(&result);
+            if result.is_ok() {
+                log.evict();
             }
         }
+        for done in done {
+            done.complete(&result);
+        }
+        true
     }
 
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
@@ -408,6 +458,14 @@ impl Kept {
 }
 
 impl Log {
+    /// Whether what waits is one small append, for a disk that is quick. Cutting the log off may remove files.
+    fn is_brief(&self) -> bool {
+        let is_small = |write: &Write| {
+            matches!(write.done, Done::Append(_)) && write.batch.bytes() <= BRIEF_BYTES_MAX
+        };
+        self.is_quick && self.queue.len() == 1 && self.queue.iter().all(is_small)
+    }
+
     fn unsynced_from(&self) -> Option<u64> {
         let waiting = self.queue.iter().filter_map(|write| write.first_index);
         waiting.chain(self.in_flight).min()
