@@ -12,7 +12,7 @@ use crate::leader::{BrokenDecisions, LeaderError};
 use crate::log::Log;
 use crate::peers::Peers;
 use crate::read_ahead::ReadAhead;
-use crate::spare::Spare;
+use crate::spare::{Load, Spare};
 use crate::tls::{self, TlsError};
 use crate::{Config, archive, divergence, found, leader, level, log, members, retention, room};
 use futures::FutureExt;
@@ -151,12 +151,17 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
         log: Log::new(parts.core.clone()),
         peers,
         strand,
-        calls: UnderWay::default(),
+        small: UnderWay::default(),
+        computing: UnderWay::default(),
     };
-    let (core, calls) = (parts.core.clone(), listen.calls.clone());
-    // What other servers forward is in the leader's queue.
-    let calls = move || calls.count().max(core.queue().depth().proposals);
-    let _spare = Spare::start(calls);
+    let (small, computing) = (listen.small.clone(), listen.computing.clone());
+    let core = parts.core.clone();
+    let load = move || Load {
+        // What other servers forward is in the leader's queue.
+        calls: (small.count() + computing.count()).max(core.queue().depth().proposals),
+        computing: computing.count(),
+    };
+    let _spare = Spare::start(load, parts.core.node().standby().clone());
     tracing::info!(name = config.name, listen = %config.listen, "serving");
     let accepting = tokio::spawn(accept(listener, acceptor, listen));
     let result = tokio::select! {
@@ -309,7 +314,9 @@ struct Listen {
     log: Log,
     peers: PeerService,
     strand: Strand,
-    calls: UnderWay,
+    /// Clients' calls, by whether they are small.
+    small: UnderWay,
+    computing: UnderWay,
 }
 
 async fn accept(listener: TcpListener, acceptor: TlsAcceptor, listen: Listen) {
@@ -356,10 +363,13 @@ async fn serve(stream: TcpStream, address: SocketAddr, acceptor: TlsAcceptor, li
     // Boxed by kind: hyper moves a request's future, and the API's is large.
     let service = service_fn(move |request: Request<Incoming>| {
         let path = request.uri().path();
-        if is_small(path) {
+        let calls = if is_small(path) {
             begun.small();
-        }
-        let call = (!path.starts_with(seams::PEER_PATH_PREFIX)).then(|| listen.calls.begin());
+            &listen.small
+        } else {
+            &listen.computing
+        };
+        let call = (!path.starts_with(seams::PEER_PATH_PREFIX)).then(|| calls.begin());
         let answering = route(&listen, caller.clone(), request);
         async {
             let _call = call;
