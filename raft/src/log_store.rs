@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use seams::{Batch, Damages, Disk, DiskError, Order, Range, Runtime, Synced, Worker};
+use seams::{Batch, Damages, Disk, Order, Range, Runtime, Synced, Worker};
 use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -37,17 +37,13 @@ mod storage;
 pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
+mod writing;
 
 /// Entries kept in memory behind the last, for replication and apply to read without touching the disk.
 const CACHE_BYTES_MAX: usize = 8 << 20;
-/// What one batch and one sync may carry. A single write above it goes alone.
-const GROUP_BYTES_MAX: usize = 16 << 20;
 /// How far the log is committed is written alone when nothing has taken it along for so long. Each write costs the disk a sync, and entries
 /// that come meanwhile wait for it.
 const COMMITTED_ALONE_AFTER: Duration = Duration::from_millis(200);
-/// What a task may write in the thread's place, and how long the write before may have taken: whoever calls meanwhile waits so long.
-const BRIEF_BYTES_MAX: usize = 16 << 10;
-const BRIEF_SYNC_MAX: Duration = Duration::from_millis(1);
 /// What stays behind a snapshot: no more entries than this, and no more bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keep {
@@ -109,7 +105,7 @@ pub(crate) struct Log {
     writing: bool,
     /// The lowest index in the group that is being written.
     in_flight: Option<u64>,
-    /// The last write took no longer than [`BRIEF_SYNC_MAX`].
+    /// The last write took no longer than [`writing::BRIEF_SYNC_MAX`].
     is_quick: bool,
 }
 
@@ -299,173 +295,14 @@ impl LogStore {
     }
 }
 
-impl Shared {
-    fn enqueue(self: &Arc<Self>, write: Write) {
-        self.enqueue_with(|_| write);
-    }
-
-    /// A write together with what it changes in memory. An entry that is in memory and not yet in the queue counts as written, and may be
-    /// forgotten.
-    fn enqueue_with(self: &Arc<Self>, write: impl FnOnce(&mut Log) -> Write) {
-        let start = {
-            let mut log = self.kept.lock();
-            let write = write(&mut log);
-            log.queue.push_back(write);
-            !std::mem::replace(&mut log.writing, true)
-        };
-        if !start {
-            return;
-        }
-        if self.is_brief() {
-            tokio::spawn(self.clone().write_briefly());
-        } else {
-            self.hand_over();
-        }
-    }
-
-    /// Whether a task may write what waits.
-    fn is_brief(&self) -> bool {
-        self.standby.is_there() && self.kept.lock().is_brief()
-    }
-
-    /// One group, by the runtime's thread. A task of tokio's and not of the strand, which another thread can go on with meanwhile.
-    async fn write_briefly(self: Arc<Self>) {
-        // Until the thread has nothing else to do: a leader sends the entry first.
-        tokio::task::yield_now().await;
-        if self.is_brief() {
-            self.standby.wait_for(|| {
-                self.kept.write_group();
-            });
-        }
-        let more = {
-            let mut log = self.kept.lock();
-            log.writing = !log.queue.is_empty();
-            log.writing
-        };
-        if more {
-            self.hand_over();
-        }
-    }
-
-    /// Has the log's thread write all that waits.
-    fn hand_over(&self) {
-        let kept = self.kept.clone();
-        let drain = move || while kept.write_group() {};
-        if let Err(error) = self.writer.submit(Box::new(drain)) {
-            self.kept.fail(&error.to_string());
-        }
-    }
-
-    async fn written(self: &Arc<Self>, batch: Batch, synced: Synced) -> io::Result<()> {
-        let (sender, receiver) = oneshot::channel();
-        self.enqueue(Write {
-            batch,
-            synced,
-            first_index: None,
-            done: Done::Wait(sender),
-        });
-        receiver
-            .await
-            .map_err(|_| io::Error::other("the log's thread has ended"))?
-    }
-}
-
 impl Kept {
     fn lock(&self) -> MutexGuard<'_, Log> {
         // A panic under the lock leaves at worst a count wrong in a server that is going down.
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    /// Writes as much of what waits as one group may have. False: nothing waited, and whoever comes next begins to write.
-    fn write_group(&self) -> bool {
-        let Some((group, failed)) = self.take_group() else {
-            return false;
-        };
-        let (batch, synced, done) = merge(group);
-        let started = Instant::now();
-        let result = match failed {
-            Some(reason) => Err(reason),
-            None if batch.is_empty() && synced == Synced::No => Ok(()),
-            None => self.write(batch, synced).map_err(|error| error.to_string()),
-        };
-        if let Err(reason) = &result {
-            self.has_failed(reason);
-        }
-        {
-            let mut log = self.lock();
-            log.in_flight = None;
-            if synced == Synced::Yes {
-                log.is_quick = started.elapsed() <= BRIEF_SYNC_MAX;
-            }
-            if result.is_ok() {
-                log.evict();
-            }
-        }
-        for done in done {
-            done.complete(&result);
-        }
-        true
-    }
-
-    fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
-        let started = Instant::now();
-        let result = self.disk.write(batch, synced);
-        if synced == Synced::Yes {
-            self.syncs.since(started);
-        }
-        result
-    }
-
-    fn take_group(&self) -> Option<(Vec<Write>, Option<String>)> {
-        let mut log = self.lock();
-        let mut group = Vec::new();
-        let mut bytes = 0;
-        while let Some(next) = log.queue.front() {
-            bytes += next.batch.bytes();
-            if !group.is_empty() && bytes > GROUP_BYTES_MAX {
-                break;
-            }
-            group.extend(log.queue.pop_front());
-        }
-        if group.is_empty() {
-            log.writing = false;
-            return None;
-        }
-        // Never before the entries that it speaks of, which may still be in the queue.
-        if log.queue.is_empty() && log.committed_moved.take().is_some() {
-            let committed = codec::encode(&log.committed.map(Position::from));
-            group[0].batch.put(COMMITTED_KEY, committed);
-        }
-        log.in_flight = group.iter().filter_map(|write| write.first_index).min();
-        Some((group, self.failed.borrow().clone()))
-    }
-
-    fn has_failed(&self, reason: &str) {
-        self.failed.send_if_modified(|failed| {
-            let first = failed.is_none();
-            failed.get_or_insert_with(|| reason.to_owned());
-            first
-        });
-    }
-
-    fn fail(&self, reason: &str) {
-        self.has_failed(reason);
-        let queue = std::mem::take(&mut self.lock().queue);
-        for write in queue {
-            write.done.complete(&Err(reason.to_owned()));
-        }
-    }
 }
 
 impl Log {
-    /// Whether what waits is one small append, for a disk that is quick. Cutting the log off may remove files.
-    fn is_brief(&self) -> bool {
-        let is_small = |write: &Write| {
-            matches!(write.done, Done::Append(_)) && write.batch.bytes() <= BRIEF_BYTES_MAX
-        };
-        self.is_quick && self.queue.len() == 1 && self.queue.iter().all(is_small)
-    }
-
     fn unsynced_from(&self) -> Option<u64> {
         let waiting = self.queue.iter().filter_map(|write| write.first_index);
         waiting.chain(self.in_flight).min()
@@ -546,32 +383,6 @@ impl Log {
         self.purged = self.purged.max(Some(upto));
         self.last = self.last.max(self.purged);
     }
-}
-
-impl Done {
-    fn complete(self, result: &Result<(), String>) {
-        let result = result.clone().map_err(io::Error::other);
-        match self {
-            Self::Append(callback) => callback.io_completed(result),
-            // Who waited may have gone away.
-            Self::Wait(sender) => drop(sender.send(result)),
-            Self::Nobody => {}
-        }
-    }
-}
-
-fn merge(group: Vec<Write>) -> (Batch, Synced, Vec<Done>) {
-    let mut merged = Batch::new();
-    let mut synced = Synced::No;
-    let mut done = Vec::with_capacity(group.len());
-    for write in group {
-        merged.append(write.batch);
-        if write.synced == Synced::Yes {
-            synced = Synced::Yes;
-        }
-        done.push(write.done);
-    }
-    (merged, synced, done)
 }
 
 /// Reads the marks and verifies every entry.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use openraft::RaftLogReader;
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt;
-use seams::{Directory, DiskOptions, FileDirectory, ThreadRuntime};
+use seams::{Directory, DiskError, DiskOptions, FileDirectory, ThreadRuntime};
 use tempfile::TempDir;
 
 use super::*;

@@ -15,6 +15,7 @@ use seams::{
 use tempfile::TempDir;
 
 use super::stored::entry_value;
+use super::writing::{BRIEF_BYTES_MAX, BRIEF_SYNC_MAX};
 use super::*;
 use crate::machine::Applier;
 use crate::types::{EntryPayload, Payload, Seeded};

@@ -1,0 +1,209 @@
+//! The queue of what is to be written, and who empties it: the log's thread, or for a lone entry a task. Never both at once.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use seams::{Batch, DiskError, Synced};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::stored::COMMITTED_KEY;
+use super::{Done, Kept, Log, Shared, Write};
+use crate::codec;
+use crate::types::Position;
+
+/// What one batch and one sync may carry. A single write above it goes alone.
+const GROUP_BYTES_MAX: usize = 16 << 20;
+/// What a task may write in the thread's place, and how long the write before may have taken: whoever calls meanwhile waits so long.
+pub(super) const BRIEF_BYTES_MAX: usize = 16 << 10;
+pub(super) const BRIEF_SYNC_MAX: Duration = Duration::from_millis(1);
+
+impl Shared {
+    pub(super) fn enqueue(self: &Arc<Self>, write: Write) {
+        self.enqueue_with(|_| write);
+    }
+
+    /// A write together with what it changes in memory. An entry that is in memory and not yet in the queue counts as written, and may be
+    /// forgotten.
+    pub(super) fn enqueue_with(self: &Arc<Self>, write: impl FnOnce(&mut Log) -> Write) {
+        let start = {
+            let mut log = self.kept.lock();
+            let write = write(&mut log);
+            log.queue.push_back(write);
+            !std::mem::replace(&mut log.writing, true)
+        };
+        if !start {
+            return;
+        }
+        if self.is_brief() {
+            tokio::spawn(self.clone().write_briefly());
+        } else {
+            self.hand_over();
+        }
+    }
+
+    /// Whether a task may write what waits.
+    fn is_brief(&self) -> bool {
+        self.standby.is_there() && self.kept.lock().is_brief()
+    }
+
+    /// One group, by the runtime's thread. A task of tokio's and not of the strand, which another thread can go on with meanwhile.
+    async fn write_briefly(self: Arc<Self>) {
+        // Until the thread has nothing else to do: a leader sends the entry first.
+        tokio::task::yield_now().await;
+        if self.is_brief() {
+            self.standby.wait_for(|| {
+                self.kept.write_group();
+            });
+        }
+        let more = {
+            let mut log = self.kept.lock();
+            log.writing = !log.queue.is_empty();
+            log.writing
+        };
+        if more {
+            self.hand_over();
+        }
+    }
+
+    /// Has the log's thread write all that waits.
+    fn hand_over(&self) {
+        let kept = self.kept.clone();
+        let drain = move || while kept.write_group() {};
+        if let Err(error) = self.writer.submit(Box::new(drain)) {
+            self.kept.fail(&error.to_string());
+        }
+    }
+
+    pub(super) async fn written(self: &Arc<Self>, batch: Batch, synced: Synced) -> io::Result<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.enqueue(Write {
+            batch,
+            synced,
+            first_index: None,
+            done: Done::Wait(sender),
+        });
+        receiver
+            .await
+            .map_err(|_| io::Error::other("the log's thread has ended"))?
+    }
+}
+
+impl Kept {
+    /// Writes as much of what waits as one group may have. False: nothing waited, and whoever comes next begins to write.
+    fn write_group(&self) -> bool {
+        let Some((group, failed)) = self.take_group() else {
+            return false;
+        };
+        let (batch, synced, done) = merge(group);
+        let started = Instant::now();
+        let result = match failed {
+            Some(reason) => Err(reason),
+            None if batch.is_empty() && synced == Synced::No => Ok(()),
+            None => self.write(batch, synced).map_err(|error| error.to_string()),
+        };
+        if let Err(reason) = &result {
+            self.has_failed(reason);
+        }
+        {
+            let mut log = self.lock();
+            log.in_flight = None;
+            if synced == Synced::Yes {
+                log.is_quick = started.elapsed() <= BRIEF_SYNC_MAX;
+            }
+            if result.is_ok() {
+                log.evict();
+            }
+        }
+        for done in done {
+            done.complete(&result);
+        }
+        true
+    }
+
+    fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
+        let started = Instant::now();
+        let result = self.disk.write(batch, synced);
+        if synced == Synced::Yes {
+            self.syncs.since(started);
+        }
+        result
+    }
+
+    fn take_group(&self) -> Option<(Vec<Write>, Option<String>)> {
+        let mut log = self.lock();
+        let mut group = Vec::new();
+        let mut bytes = 0;
+        while let Some(next) = log.queue.front() {
+            bytes += next.batch.bytes();
+            if !group.is_empty() && bytes > GROUP_BYTES_MAX {
+                break;
+            }
+            group.extend(log.queue.pop_front());
+        }
+        if group.is_empty() {
+            log.writing = false;
+            return None;
+        }
+        // Never before the entries that it speaks of, which may still be in the queue.
+        if log.queue.is_empty() && log.committed_moved.take().is_some() {
+            let committed = codec::encode(&log.committed.map(Position::from));
+            group[0].batch.put(COMMITTED_KEY, committed);
+        }
+        log.in_flight = group.iter().filter_map(|write| write.first_index).min();
+        Some((group, self.failed.borrow().clone()))
+    }
+
+    fn has_failed(&self, reason: &str) {
+        self.failed.send_if_modified(|failed| {
+            let first = failed.is_none();
+            failed.get_or_insert_with(|| reason.to_owned());
+            first
+        });
+    }
+
+    fn fail(&self, reason: &str) {
+        self.has_failed(reason);
+        let queue = std::mem::take(&mut self.lock().queue);
+        for write in queue {
+            write.done.complete(&Err(reason.to_owned()));
+        }
+    }
+}
+
+impl Log {
+    /// Whether what waits is one small append, for a disk that is quick. Cutting the log off may remove files.
+    fn is_brief(&self) -> bool {
+        let is_small = |write: &Write| {
+            matches!(write.done, Done::Append(_)) && write.batch.bytes() <= BRIEF_BYTES_MAX
+        };
+        self.is_quick && self.queue.len() == 1 && self.queue.iter().all(is_small)
+    }
+}
+
+impl Done {
+    fn complete(self, result: &Result<(), String>) {
+        let result = result.clone().map_err(io::Error::other);
+        match self {
+            Self::Append(callback) => callback.io_completed(result),
+            // Who waited may have gone away.
+            Self::Wait(sender) => drop(sender.send(result)),
+            Self::Nobody => {}
+        }
+    }
+}
+
+fn merge(group: Vec<Write>) -> (Batch, Synced, Vec<Done>) {
+    let mut merged = Batch::new();
+    let mut synced = Synced::No;
+    let mut done = Vec::with_capacity(group.len());
+    for write in group {
+        merged.append(write.batch);
+        if write.synced == Synced::Yes {
+            synced = Synced::Yes;
+        }
+        done.push(write.done);
+    }
+    (merged, synced, done)
+}
