@@ -330,8 +330,9 @@ async fn a_snapshot_is_never_in_its_senders_memory() {
 /// The leader's checkpoint lost something since it was taken, and its state has not: another is taken, and what is received is whole.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_is_not_sent_and_another_is() {
+    const SNAPSHOT_LOG_BYTES: u64 = 256 << 10;
     let configure = |config: &mut NodeConfig| {
-        config.snapshot_log_bytes = 256 << 10;
+        config.snapshot_log_bytes = SNAPSHOT_LOG_BYTES;
         config.keep_entries = 10;
         config.keep_away_bytes = 0;
     };
@@ -347,11 +348,13 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
             let len = if number % 2 == 0 { 300 } else { 4_000 };
             last = Some(cluster.append(vec![number as u8; len]).await);
         }
-        eventually(async || {
-            let purged = cluster.node(leader).status().purged?;
-            (purged.index > 20).then_some(())
-        })
-        .await;
+        // No other is due: one that is still being flushed for has no folder yet, and would take the place of the damaged one.
+        cluster.applied(last.unwrap().index).await;
+        let is_settled = |node: &raft::Node| {
+            let is_cut = node.status().purged.is_some_and(|at| at.index > 20);
+            is_cut && node.measured().log_bytes < SNAPSHOT_LOG_BYTES
+        };
+        eventually(async || cluster.nodes.values().all(is_settled).then_some(())).await;
         // Of both that have one: either may lead by then. One that is being taken has another name until it is whole.
         let snapshots = || {
             let others = cluster.folders.iter().filter(|(id, _)| **id != lagging);
