@@ -156,10 +156,13 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
     };
     let (small, computing) = (listen.small.clone(), listen.computing.clone());
     let core = parts.core.clone();
-    let load = move || Load {
-        // What other servers forward is in the leader's queue.
-        calls: (small.count() + computing.count()).max(core.queue().depth().proposals),
-        computing: computing.count(),
+    let load = move || {
+        let calls = Load {
+            // What other servers forward is in the leader's queue.
+            calls: (small.count() + computing.count()).max(core.queue().depth().proposals),
+            computing: computing.count(),
+        };
+        calls.with_watches(core.store().watches_due())
     };
     let _spare = Spare::start(load, parts.core.node().standby().clone());
     tracing::info!(name = config.name, listen = %config.listen, "serving");

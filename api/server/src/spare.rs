@@ -26,7 +26,7 @@ const LOOKS: u32 = 5;
 const LOOKS_ALONE: u32 = 3;
 /// Where there are more threads than this, some other thread takes the place of one that rests each time, and nothing is gained.
 const THREADS_MAX: usize = 8;
-/// Of its time one thread may need so much when the others begin to rest, and while they do: whom it watches for don't count as calls.
+/// Of its time one thread may need so much when the others begin to rest, and while they do: a few watches don't count as calls.
 const BUSY_FIRST_MAX: f64 = 0.6;
 const BUSY_MAX: f64 = 0.8;
 /// How busy the threads are is of about so many looks: an entry answers all its callers at once, which fills one.
@@ -41,6 +41,14 @@ pub(crate) struct Load {
 }
 
 impl Load {
+    /// With the watches that wait for their turn. No call is under way for them, yet each computes, and a write would wait behind it.
+    pub fn with_watches(self, due: u64) -> Self {
+        Self {
+            calls: self.calls + due,
+            computing: self.computing + due,
+        }
+    }
+
     fn is_lone(self) -> bool {
         self.calls <= 1
     }

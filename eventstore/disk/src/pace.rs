@@ -152,6 +152,11 @@ impl Store {
         let writing = || self.0.outcomes.waiting() > 0 || logged_after(self.position().index);
         self.0.ring.pace.keep(writing).await;
     }
+
+    /// How many watches have something to send, and wait for their turn.
+    pub fn watches_due(&self) -> u64 {
+        self.0.ring.pace.due().len() as u64
+    }
 }
 
 #[cfg(test)]

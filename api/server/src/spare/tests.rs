@@ -146,6 +146,19 @@ fn they_begin_where_one_was_enough_for_a_while() {
 }
 
 #[test]
+fn nobody_rests_while_watches_wait_for_their_turn() {
+    // Calls that only wait for the log, watches; whether one thread is enough.
+    for (calls, due, fits) in [(0, 0, true), (64, 0, true), (1, 1, false), (0, 500, false)] {
+        let load = Load {
+            calls,
+            computing: 0,
+        };
+        let load = load.with_watches(due);
+        assert_eq!(load.fits_one_thread(), fits, "{load:?}");
+    }
+}
+
+#[test]
 fn they_rest_as_long_as_one_is_enough() {
     // Threads that slept, how often, how often the look before, how busy, the latest look; whether one is enough.
     for (threads, wakes, wakes_before, busy, look, enough) in [
