@@ -19,6 +19,7 @@ mod proposal;
 mod replay;
 mod retention;
 mod state;
+mod table;
 mod time;
 
 pub use act::{Act, Change, Round, What};

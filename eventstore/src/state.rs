@@ -4,9 +4,10 @@
 //! `State` is the one that apply owns: the view and the outcomes kept.
 
 use crate::outcome::Outcomes;
+use crate::table::Table;
 use crate::{Digest, Event, Key, Object, Position, Retention, Text, Time};
 use imbl::OrdMap;
-use std::ops::RangeBounds;
+use std::ops::Bound;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -34,14 +35,6 @@ pub struct View {
     sessions: OrdMap<Text, Session>,
 }
 
-/// The objects of one resource.
-#[derive(Clone, Debug, Default)]
-struct Table {
-    /// Of the last change to any of them.
-    revision: u64,
-    objects: OrdMap<(Text, Text), Arc<Object>>,
-}
-
 /// An agent's session: who holds it, and the number that fences the ones before.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Session {
@@ -55,10 +48,7 @@ pub struct Session {
 
 impl View {
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
-        self.resources
-            .get(&key.resource)?
-            .objects
-            .get(&(key.namespace.clone(), key.name.clone()))
+        self.resources.get(&key.resource)?.get(key)
     }
 
     /// All of a resource in the order of namespace, then name; of one namespace if one is named.
@@ -69,32 +59,27 @@ impl View {
     ) -> impl Iterator<Item = &'a Arc<Object>> + 'a {
         let from = (Text::from(namespace.unwrap_or("")), Text::from(""));
         let namespace = namespace.map(Text::from);
-        self.range(resource, from..).take_while(move |object| {
-            namespace
-                .as_ref()
-                .is_none_or(|namespace| object.key.namespace == *namespace)
-        })
+        self.range(resource, Bound::Included(from))
+            .take_while(move |object| {
+                namespace
+                    .as_ref()
+                    .is_none_or(|namespace| object.key.namespace == *namespace)
+            })
     }
 
     /// What follows (namespace, name) in a resource's order: the next page of a list.
     pub fn range<'a>(
         &'a self,
         resource: &str,
-        range: impl RangeBounds<(Text, Text)>,
+        from: Bound<(Text, Text)>,
     ) -> impl Iterator<Item = &'a Arc<Object>> + 'a {
-        self.resources
-            .get(resource)
-            .map(|table| table.objects.range(range))
-            .into_iter()
-            .flatten()
-            .map(|(_, object)| object)
+        let table = self.resources.get(resource);
+        table.map(|table| table.range(from)).into_iter().flatten()
     }
 
     /// How many objects a resource has: exact, without walking them.
     pub fn count(&self, resource: &str) -> usize {
-        self.resources
-            .get(resource)
-            .map_or(0, |table| table.objects.len())
+        self.resources.get(resource).map_or(0, Table::count)
     }
 
     /// The revision of the last change to a resource; 0 when it never had one.
@@ -113,7 +98,7 @@ impl View {
     pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.resources
             .values()
-            .flat_map(|table| table.objects.values())
+            .flat_map(|table| table.range(Bound::Unbounded))
     }
 
     pub fn session(&self, node: &str) -> Option<&Session> {
@@ -129,7 +114,7 @@ impl View {
         self.change(&key, |_| object);
     }
 
-    /// Puts what is made of the version before in its place, with one look for the place. The version before, and the new one.
+    /// As [`Table::change`].
     pub(crate) fn change(
         &mut self,
         key: &Key,
@@ -139,29 +124,11 @@ impl View {
             Some(table) => table,
             None => self.resources.entry(key.resource.clone()).or_default(),
         };
-        let name = (key.namespace.clone(), key.name.clone());
-        let (before, object) = match table.objects.get_mut(&name) {
-            Some(place) => {
-                let object = make(Some(place));
-                (Some(std::mem::replace(place, object.clone())), object)
-            }
-            None => {
-                let object = make(None);
-                table.objects.insert(name, object.clone());
-                (None, object)
-            }
-        };
-        table.revision = table.revision.max(object.revision());
-        (before, object)
+        table.change(key, make)
     }
 
     pub(crate) fn remove(&mut self, key: &Key, revision: u64) -> Option<Arc<Object>> {
-        let table = self.resources.get_mut(&key.resource)?;
-        let removed = table
-            .objects
-            .remove(&(key.namespace.clone(), key.name.clone()))?;
-        table.revision = table.revision.max(revision);
-        Some(removed)
+        self.resources.get_mut(&key.resource)?.remove(key, revision)
     }
 
     /// Becomes what `newer` is, by the changes between the two.

@@ -68,9 +68,7 @@ impl Store {
             if published.view.last_change(resource) > revision {
                 return blocking(|| published.past_list(resource, revision, &bounds, most));
             }
-            let objects = published
-                .view
-                .range(resource, (bounds.0.clone(), Bound::Unbounded));
+            let objects = published.view.range(resource, bounds.0.clone());
             let inside = |object: &&Arc<Object>| {
                 !key_sets::is_behind(
                     &bounds,

@@ -158,9 +158,7 @@ impl Moment {
                 let inside = |object: &&Arc<Object>| {
                     namespace.is_none_or(|namespace| *object.key.namespace == *namespace)
                 };
-                let mut rest = view
-                    .range(resource, (from, Bound::Unbounded))
-                    .take_while(inside);
+                let mut rest = view.range(resource, from).take_while(inside);
                 let objects = rest.by_ref().take(limit).cloned().collect();
                 Ok(Chunk {
                     objects,

@@ -1,0 +1,136 @@
+//! The objects of one resource, by namespace and then by name.
+//!
+//! One map of both would repeat the namespace in every key. What a search costs is the memory that it meets: with names alone a node is
+//! little more than half as large, and each step compares one text.
+
+use crate::{Key, Object, Text};
+use imbl::OrdMap;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::sync::Arc;
+
+type Names = OrdMap<Text, Arc<Object>>;
+
+/// A persistent value, as the view is.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Table {
+    /// Of the last change to any of them.
+    pub revision: u64,
+    count: usize,
+    /// None is empty.
+    namespaces: OrdMap<Text, Names>,
+}
+
+impl Table {
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
+        self.namespaces.get(&key.namespace)?.get(&key.name)
+    }
+
+    /// In order, from a (namespace, name) on.
+    pub fn range(&self, from: Bound<(Text, Text)>) -> impl Iterator<Item = &Arc<Object>> + use<'_> {
+        let (first, later) = match &from {
+            Included((namespace, _)) | Excluded((namespace, _)) => {
+                (self.namespaces.get(namespace), Excluded(namespace.clone()))
+            }
+            Unbounded => (None, Unbounded),
+        };
+        let first = first.map(|names| names.range((from.map(|(_, name)| name), Unbounded)));
+        let first = first.into_iter().flatten().map(|(_, object)| object);
+        let later = self.namespaces.range((later, Unbounded));
+        first.chain(later.flat_map(|(_, names)| names.values()))
+    }
+
+    /// Puts what is made of the version before in its place, with one look for the place. The version before, and the new one.
+    pub fn change(
+        &mut self,
+        key: &Key,
+        make: impl FnOnce(Option<&Object>) -> Arc<Object>,
+    ) -> (Option<Arc<Object>>, Arc<Object>) {
+        let names = match self.namespaces.get_mut(&key.namespace) {
+            Some(names) => names,
+            None => self.namespaces.entry(key.namespace.clone()).or_default(),
+        };
+        let (before, object) = match names.get_mut(&key.name) {
+            Some(place) => {
+                let object = make(Some(place));
+                (Some(std::mem::replace(place, object.clone())), object)
+            }
+            None => {
+                let object = make(None);
+                names.insert(key.name.clone(), object.clone());
+                self.count += 1;
+                (None, object)
+            }
+        };
+        self.revision = self.revision.max(object.revision());
+        (before, object)
+    }
+
+    pub fn remove(&mut self, key: &Key, revision: u64) -> Option<Arc<Object>> {
+        let names = self.namespaces.get_mut(&key.namespace)?;
+        let removed = names.remove(&key.name)?;
+        if names.is_empty() {
+            self.namespaces.remove(&key.namespace);
+        }
+        self.count -= 1;
+        self.revision = self.revision.max(revision);
+        Some(removed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Body, Salt, Stamps, Time};
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+    use std::collections::BTreeMap;
+
+    const TEXTS: [&str; 5] = ["", "a", "a-b", "ab", "b"];
+
+    fn object(key: &Key, revision: u64) -> Arc<Object> {
+        let stamps = Stamps {
+            uid: uuid::Uuid::nil(),
+            revision,
+            created: Time::default(),
+            deletion: None,
+        };
+        let body = Body::of_claim("a", &serde_json::Map::new());
+        Arc::new(Object::stamp(key.clone(), &body, stamps, Salt::default()))
+    }
+
+    proptest! {
+        #[test]
+        fn it_is_one_ordered_map(steps in vec((select(&TEXTS[..]), select(&TEXTS[1..]), any::<bool>()), 0..80)) {
+            let (mut table, mut model) = (Table::default(), BTreeMap::new());
+            let mut last_change = 0;
+            for (revision, (namespace, name, puts)) in (1..).zip(steps) {
+                let key = Key::new("pods", namespace, name);
+                let place = (key.namespace.clone(), key.name.clone());
+                let (before, expected) = if puts {
+                    let (before, after) = table.change(&key, |_| object(&key, revision));
+                    (before, model.insert(place.clone(), after))
+                } else {
+                    (table.remove(&key, revision), model.remove(&place))
+                };
+                if puts || expected.is_some() {
+                    last_change = revision;
+                }
+                assert_eq!(before, expected);
+                assert_eq!(table.get(&key), model.get(&place));
+                assert_eq!((table.count(), table.revision), (model.len(), last_change));
+                assert!(table.namespaces.values().all(|names| !names.is_empty()));
+            }
+            let places = TEXTS.iter().flat_map(|namespace| TEXTS.map(|name| (Text::from(*namespace), Text::from(name))));
+            let bounds = places.flat_map(|place| [Included(place.clone()), Excluded(place)]);
+            for from in bounds.chain([Unbounded]) {
+                let expected = model.range((from.clone(), Unbounded)).map(|(_, object)| object);
+                assert!(table.range(from.clone()).eq(expected), "{from:?}");
+            }
+        }
+    }
+}
