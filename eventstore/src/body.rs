@@ -12,7 +12,9 @@ use serde_json::{Map, Value};
 /// An object's canonical JSON without its stamps, cut where they go.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Body {
+    #[serde(deserialize_with = "crate::codec::shared")]
     pub head: Bytes,
+    #[serde(deserialize_with = "crate::codec::shared")]
     pub tail: Bytes,
 }
 

@@ -3,7 +3,10 @@
 //! bincode has no field names: an appended field breaks old bytes. So a struct that is written is never changed; a new version gets a new
 //! number and a struct of its own, and tests hold the bytes of each version (`tests/golden`).
 
-use serde::{Serialize, de::DeserializeOwned};
+use bytes::Bytes;
+use serde::de::{DeserializeOwned, Deserializer};
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
 
 /// First byte of all that this crate writes.
 const MAGIC: u8 = 0xD7;
@@ -72,11 +75,36 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
         [MAGIC, format, ..] => return Err(CodecError::Format(*format)),
         [other, ..] => return Err(CodecError::Magic(*other)),
     }
-    let (value, read) = bincode::serde::decode_from_slice(&bytes[2..], config())?;
+    let (value, read) = bincode::serde::borrow_decode_from_slice(&bytes[2..], config())?;
     match bytes.len() - 2 - read {
         0 => Ok(value),
         more => Err(CodecError::Trailing(more)),
     }
+}
+
+thread_local! {
+    /// What [`decode_shared`] is reading: serde hands nothing down to a field.
+    static SHARED: RefCell<Bytes> = const { RefCell::new(Bytes::new()) };
+}
+
+/// As [`decode`], but bodies are not copied: each keeps all of `bytes` in memory. For what is looked at and dropped, as apply does.
+pub fn decode_shared<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, CodecError> {
+    SHARED.set(bytes.clone());
+    let value = decode(bytes);
+    SHARED.set(Bytes::new());
+    value
+}
+
+/// Reads a field of bytes: as a part of what [`decode_shared`] reads, or else as a copy.
+pub(crate) fn shared<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+    let part = <&[u8]>::deserialize(from)?;
+    Ok(SHARED.with_borrow(|whole| {
+        if whole.as_ptr_range().contains(&part.as_ptr()) {
+            whole.slice_ref(part)
+        } else {
+            Bytes::copy_from_slice(part)
+        }
+    }))
 }
 
 fn config() -> bincode::config::Configuration<

@@ -43,6 +43,7 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(file: &str, values
             .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
             .collect();
         assert_eq!(decode::<T>(&bytes).unwrap(), *value, "{name}");
+        assert_eq!(decode_shared::<T>(&bytes.into()).unwrap(), *value, "{name}");
     }
 }
 
@@ -496,4 +497,23 @@ fn what_is_not_ours_is_an_error() {
         decode::<Vec<u8>>(&claims),
         Err(CodecError::Decode(_))
     ));
+}
+
+#[test]
+fn bodies_are_copied_unless_they_are_asked_for_shared() {
+    for (head, tail) in [("head", "tail"), ("", "tail"), ("head", ""), ("", "")] {
+        let body = Body {
+            head: head.into(),
+            tail: tail.into(),
+        };
+        let bytes = bytes::Bytes::from(encode(&body));
+        let shared: Body = decode_shared(&bytes).unwrap();
+        let copied: Body = decode(&bytes).unwrap();
+        assert_eq!((&shared, &copied), (&body, &body));
+        assert_eq!(bytes.is_unique(), body.is_empty(), "{body:?}");
+        drop(shared);
+        assert!(bytes.is_unique(), "{body:?}");
+        assert!(decode_shared::<Body>(&bytes.slice(..bytes.len() - 1)).is_err());
+        assert!(bytes.is_unique(), "{body:?}, after an error");
+    }
 }

@@ -11,7 +11,7 @@ use crate::wait::Waits;
 use crate::write::Writer;
 use crate::{StoreConfig, StoreError, living, open, outcomes};
 use bytes::Bytes;
-use eventstore::{Applied, Entry, Outcome, Position, ProposalId, State, View, decode};
+use eventstore::{Applied, Entry, Outcome, Position, ProposalId, State, View, decode_shared};
 use seams::{Directory, Disk, blocking};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -106,8 +106,8 @@ impl Store {
     }
 
     /// Reads a committed entry. One that cannot be read is fatal: the leader bounds and decodes what it appends.
-    pub fn read_entry(position: Position, bytes: &[u8]) -> Result<Entry, StoreError> {
-        decode(bytes).map_err(|error| StoreError::Entry { position, error })
+    pub fn read_entry(position: Position, bytes: &Bytes) -> Result<Entry, StoreError> {
+        decode_shared(bytes).map_err(|error| StoreError::Entry { position, error })
     }
 
     /// Applies a group of log entries, writes it as one batch, and publishes it. None: an entry that carries nothing of ours.

@@ -12,7 +12,7 @@ use super::Core;
 use super::propose::SendFailure;
 use super::queue::{QueueLimits, SendError};
 use bytes::Bytes;
-use eventstore::{Entry, Proposal, decode, encode, encode_large};
+use eventstore::{Entry, Proposal, decode, decode_shared, encode, encode_large};
 use futures::task::AtomicWaker;
 use raft::{Node, NodeId};
 use seams::{NetworkError, Peer, Refusal, RefusalCode};
@@ -459,7 +459,7 @@ fn read(encoded: &Bytes) -> Result<Proposal, Refusal> {
             "a proposal of {len} bytes, the most is {most}"
         )));
     }
-    decode(encoded).map_err(|error| invalid(error.to_string()))
+    decode_shared(encoded).map_err(|error| invalid(error.to_string()))
 }
 
 fn refusal(error: SendError) -> Refusal {

@@ -221,7 +221,7 @@ fn what_must_not_be_applied_is_refused_before_anything_is() {
         );
     }
     assert_eq!(kept.take(change(2)), 3, "and it goes on");
-    let error = Store::read_entry(at(3, 9), b"{}").unwrap_err();
+    let error = Store::read_entry(at(3, 9), &"{}".into()).unwrap_err();
     assert_eq!(
         error.to_string(),
         "entry 3.9: not written by this program: first byte 0x7b"
