@@ -121,9 +121,11 @@ fn pays(pass: &[Put<'_>], lanes: usize) -> bool {
 fn together(pass: &[Put<'_>]) -> impl Iterator<Item = Hashed> {
     let salts = hashes(pass.iter().map(|put| Message::new(&put.salt_message)));
     let salts: Vec<Salt> = salts.into_iter().map(Salt::from_hash).collect();
-    let bodies = pass.iter().zip(&salts);
-    let bodies =
-        hashes(bodies.map(|(put, salt)| Message::pair(&salt.0, &put.body.head, &put.body.tail)));
+    // Of a message's parts the library reads only the second where it lies, and copies the others block by block: so that is the tail.
+    let head = |(put, salt): (&Put<'_>, &Salt)| [&salt.0[..], &put.body.head].concat();
+    let heads: Vec<_> = pass.iter().zip(&salts).map(head).collect();
+    let bodies = pass.iter().zip(&heads);
+    let bodies = hashes(bodies.map(|(put, head)| Message::prefixed(head, &put.body.tail)));
     let hashed = salts.into_iter().zip(bodies.into_iter().map(Digest));
     hashed.map(|(salt, hash)| Hashed { salt, hash })
 }
