@@ -51,12 +51,25 @@ pub enum Act {
 }
 
 impl Act {
+    /// The changes to objects, in order; of what changes none, none.
+    pub fn changes(&self) -> &[Change] {
+        match self {
+            Self::Objects(changes) => changes,
+            Self::Found { .. }
+            | Self::Round(_)
+            | Self::OpenSession { .. }
+            | Self::LoseSession { .. }
+            | Self::RaiseLevel { .. }
+            | Self::Prune(_)
+            | Self::Hold { .. }
+            | Self::Release { .. }
+            | Self::Restored { .. } => &[],
+        }
+    }
+
     /// Of all bodies in it.
     pub fn body_bytes(&self) -> usize {
-        let Self::Objects(changes) = self else {
-            return 0;
-        };
-        let bodies = changes.iter().map(|change| match &change.what {
+        let bodies = self.changes().iter().map(|change| match &change.what {
             What::Put { body, .. } => body.len(),
             What::Remove => 0,
         });

@@ -230,16 +230,7 @@ fn happen(
     hashed: &[Option<Hashed>],
 ) -> Result<(Happened, Vec<Folded>), Rejection> {
     let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
-    if view.level == 0 && !matches!(proposal.act, Act::Found { .. }) {
-        return not_now("the cluster is not founded yet");
-    }
-    let level = proposal.level();
-    if level > view.level.max(1) {
-        return Err(Rejection::NotNow(format!(
-            "the log is at level {}, this takes level {level}: every server must be upgraded first",
-            view.level
-        )));
-    }
+    can_be_said(view, proposal)?;
     let happened = match &proposal.act {
         Act::Found { .. } if view.level > 0 => return not_now("the cluster is founded already"),
         Act::Found { cluster, level } => {
@@ -328,6 +319,23 @@ fn happen(
         }
     };
     Ok((happened, Vec::new()))
+}
+
+/// Whether the log's level allows a proposal; before the cluster is founded it has none.
+fn can_be_said(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
+    if view.level == 0 && !matches!(proposal.act, Act::Found { .. }) {
+        return Err(Rejection::NotNow(
+            "the cluster is not founded yet".to_owned(),
+        ));
+    }
+    let level = proposal.level();
+    if level > view.level.max(1) {
+        return Err(Rejection::NotNow(format!(
+            "the log is at level {}, this takes level {level}: every server must be upgraded first",
+            view.level
+        )));
+    }
+    Ok(())
 }
 
 fn retention<T>(

@@ -4,7 +4,7 @@
 //! (Gueron and Krasnov, "Simultaneous Hashing of Multiple Messages", 2012). Every server hashes every body, so apply does that for a whole
 //! entry before it looks at a proposal. The hashes are the same however they are made, and so nothing here may change what apply does.
 
-use crate::{Act, Body, Change, Digest, Proposal, Salt, What};
+use crate::{Body, Digest, Proposal, Salt, What};
 use std::cmp::Reverse;
 use tape_sha256::{Message, hash_messages, lane_width};
 
@@ -51,7 +51,7 @@ impl Ahead {
     }
 
     fn in_lanes(proposals: &[Proposal]) -> Self {
-        let count: usize = proposals.iter().map(|one| changes(one).len()).sum();
+        let count: usize = proposals.iter().map(|one| one.act.changes().len()).sum();
         if count < BODIES_MIN || !has_lanes() {
             return Self::default();
         }
@@ -60,7 +60,7 @@ impl Ahead {
         let mut place = 0;
         for proposal in proposals {
             begins.push(place);
-            for (index, change) in changes(proposal).iter().enumerate() {
+            for (index, change) in proposal.act.changes().iter().enumerate() {
                 if let What::Put { body, .. } = &change.what {
                     let salt_message = proposal.salt.message_of_change(index as u32);
                     puts.push(Put {
@@ -105,13 +105,6 @@ fn has_sha_instructions() -> bool {
     false
 }
 
-fn changes(proposal: &Proposal) -> &[Change] {
-    match &proposal.act {
-        Act::Objects(changes) => changes,
-        _ => &[],
-    }
-}
-
 /// A pass takes as long as its longest body, which is the first, does in all lanes: half of that has to be of use.
 fn pays(pass: &[Put<'_>], lanes: usize) -> bool {
     let bytes: usize = pass.iter().map(|put| put.body.len()).sum();
@@ -140,7 +133,7 @@ fn hashes<'a>(messages: impl Iterator<Item = Message<'a>>) -> Vec<[u8; 32]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Actor, Cause, Intent, Key, ProposalId};
+    use crate::{Act, Actor, Cause, Change, Intent, Key, ProposalId};
 
     /// Also where apply would not ask for them, as on a processor with SHA instructions.
     #[test]
