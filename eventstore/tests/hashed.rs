@@ -89,6 +89,9 @@ fn one_long_body_among_short_ones() {
 proptest! {
     #[test]
     fn any_entry(asked in vec(vec(prop::option::weighted(0.9, (0..200_usize, 0..3_000_usize)), 1..5), 1..60)) {
-        check(&asked);
+        // A removal needs a put right before it, or its proposal is rejected.
+        let accepted = |one: &&Vec<Lengths>| one[0].is_some() && one.windows(2).all(|two| two != [None, None]);
+        let puts = asked.iter().filter(accepted).flatten().flatten().count();
+        assert_eq!(check(&asked), puts);
     }
 }
