@@ -97,7 +97,7 @@ fn has_lanes() -> bool {
     false
 }
 
-/// With them one body after the other is faster than lanes are.
+/// With them bodies are hashed one by one: lanes were measured only on a processor without.
 fn has_sha_instructions() -> bool {
     #[cfg(target_arch = "x86_64")]
     return is_x86_feature_detected!("sha");

@@ -1,7 +1,7 @@
 //! A thread that stands by lets the runtime's own thread write a lone entry.
 //!
 //! The log has a thread for its writes, for a disk may stall and Raft's tasks must go on. But where one client waits for each answer, waking
-//! that thread and being woken by it costs a server more than the write does, and the runtime's thread has nothing else to do meanwhile.
+//! that thread and being woken by it took about a twelfth of a write's CPU, and the runtime's thread has nothing else to do meanwhile.
 //! So it waits for the disk itself, while another thread of the runtime watches and takes over all else if that lasts. Whether one does is
 //! said by whoever owns the runtime; in a simulation nobody says so.
 
@@ -21,8 +21,8 @@ struct Said {
 }
 
 impl Standby {
-    /// Says whether nobody waits behind another, and a thread would go on with the runtime's tasks within some tens of milliseconds if the one that
-    /// runs them stood still.
+    /// Says whether nobody waits behind another, and a thread would go on with the runtime's tasks within some tens of milliseconds
+    /// if the one that runs them stood still.
     pub fn set(&self, is_there: bool) {
         self.0.is_there.store(is_there, Relaxed);
     }
