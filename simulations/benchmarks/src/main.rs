@@ -93,6 +93,10 @@ struct All {
     snapshot: snapshot::Args,
 }
 
+/// What the generator takes of the cores is taken from the system that is measured, and calls allocate much.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     // One crypto provider for all of TLS; a second call would fail, and there is none.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
