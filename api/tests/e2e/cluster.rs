@@ -264,6 +264,17 @@ impl Cluster {
         })
     }
 
+    /// Until this server leads: one that stands still for a moment leads no more.
+    pub fn lead(&self, leader: &str) {
+        wait::until("it to lead", 30, || match self.leader() {
+            leads if leads == leader => Ok(()),
+            leads => {
+                self.reckon(&["member", "transfer-leader", leader]);
+                Err(leads)
+            }
+        });
+    }
+
     pub fn pid(&self, member: &str) -> Option<i32> {
         fs::read_to_string(self.path(&format!("{member}.pid")))
             .ok()?

@@ -2,37 +2,25 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use http::Method;
 use nix::sys::statvfs::statvfs;
-use nix::unistd::geteuid;
 use serde_json::json;
 
 use crate::api::Answer;
 use crate::cluster::{Cluster, Options, said_by};
+use crate::disks::Disk;
 use crate::wait;
 use crate::writes::Writes;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
-const SIZE: &str = "size=400m,mode=1777";
 const RESERVE: &str = "100MiB";
 /// What is left when it is filled: below the reserve, and enough for the log to go on.
 const LEFT: u64 = 60 << 20;
 /// The servers look every 2 s, and ask each other then.
 const NOTICED_S: u64 = 15;
 
-/// A disk in memory.
-struct Tmpfs(PathBuf);
-
-impl Tmpfs {
-    fn mount(at: PathBuf) -> Self {
-        fs::create_dir_all(&at).unwrap();
-        as_root(&["mount", "-t", "tmpfs", "-o", SIZE, "tmpfs"], &at);
-        Self(at)
-    }
-
+impl Disk {
     fn fill(&self) {
         let about = statvfs(&self.0).unwrap();
         let free = about.blocks_available() * about.fragment_size();
@@ -55,24 +43,6 @@ impl Tmpfs {
     }
 }
 
-impl Drop for Tmpfs {
-    /// Out of sight at once, and gone when the last file in it is closed.
-    fn drop(&mut self) {
-        as_root(&["umount", "--lazy"], &self.0);
-    }
-}
-
-fn as_root(command: &[&str], path: &Path) {
-    let sudo: &[&str] = if geteuid().is_root() {
-        &[]
-    } else {
-        &["sudo", "-n"]
-    };
-    let words = [sudo, command].concat();
-    let status = Command::new(words[0]).args(&words[1..]).arg(path).status();
-    assert!(status.unwrap().success(), "{words:?} {}", path.display());
-}
-
 fn create(cluster: &Cluster, server: u16, name: &str) -> Answer {
     let map = json!({"metadata": {"name": name}, "data": {"n": "1"}}).to_string();
     let kind = "application/json";
@@ -81,23 +51,12 @@ fn create(cluster: &Cluster, server: u16, name: &str) -> Answer {
         .unwrap()
 }
 
-/// Whose disk is full decides what is refused, and a server that stands still for a moment leads no more.
-fn lead(cluster: &Cluster, leader: &str) {
-    wait::until("it to lead", 30, || match cluster.leader() {
-        leads if leads == leader => Ok(()),
-        leads => {
-            cluster.reckon(&["member", "transfer-leader", leader]);
-            Err(leads)
-        }
-    });
-}
-
-/// Writes through each server, until all of them take it; what they took.
+/// Writes through each server, until all of them take it; what they took. Whose disk is full decides, so it is seen to who leads.
 fn taken(cluster: &Cluster, leader: &str, what: &str) -> Vec<String> {
     let write = |server: u16| {
         let name = format!("{what}-{server}");
         wait::until(&format!("{name} to be taken"), NOTICED_S, || {
-            lead(cluster, leader);
+            cluster.lead(leader);
             let answer = create(cluster, server, &name);
             if answer.code == 201 {
                 Ok(())
@@ -116,7 +75,7 @@ fn refused(cluster: &Cluster, leader: &str, what: &str, says: &[&str]) {
         let mut taken = 0;
         let answer = wait::until("a write to be refused", NOTICED_S, || {
             taken += 1;
-            lead(cluster, leader);
+            cluster.lead(leader);
             let answer = create(cluster, server, &format!("{what}-{server}-{taken}"));
             if answer.code == 507 {
                 Ok(answer)
@@ -142,8 +101,8 @@ fn users_writes_stop_at_the_reserve_and_go_on_when_there_is_room() {
         flags: &["--disk-reserve", RESERVE],
     });
     // After the cluster, so that it goes before the cluster's folder does.
-    let disks: Vec<Tmpfs> = (1..=3)
-        .map(|number| Tmpfs::mount(cluster.path(&format!("server-{number}"))))
+    let disks: Vec<Disk> = (1..=3)
+        .map(|number| Disk::in_memory(cluster.path(&format!("server-{number}"))))
         .collect();
     cluster.up();
     let leader = cluster.leader();
@@ -228,8 +187,8 @@ fn a_server_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
         simulated_nodes: 0,
         flags: &["--disk-reserve", RESERVE],
     });
-    let disks: Vec<Tmpfs> = (1..=3)
-        .map(|number| Tmpfs::mount(cluster.path(&format!("server-{number}"))))
+    let disks: Vec<Disk> = (1..=3)
+        .map(|number| Disk::in_memory(cluster.path(&format!("server-{number}"))))
         .collect();
     cluster.up();
     let leader = cluster.leader();

@@ -11,6 +11,8 @@ mod bad_input;
 mod cluster;
 mod damaged;
 mod disk_full;
+mod disk_stalled;
+mod disks;
 mod fenced;
 mod image;
 mod kill_loop;

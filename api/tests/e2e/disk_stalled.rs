@@ -1,0 +1,120 @@
+//! A leader's disk that stands still under a lone client, whose writes the runtime's own thread takes to it (`raft::Standby`).
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread::{scope, sleep};
+use std::time::Duration;
+
+use http::Method;
+use serde_json::json;
+
+use crate::api::Api;
+use crate::cluster::{Cluster, Options};
+use crate::disks::Disk;
+use crate::wait;
+
+const MAPS: &str = "/api/v1/namespaces/default/configmaps";
+/// Until the runtime's thread was the one that met it. On a busy machine the log's own thread may do all writes.
+const STALLS_MAX: usize = 4;
+/// Of writes before the disk stalls: threads begin to rest after a fraction of it.
+const ALONE: Duration = Duration::from_secs(2);
+
+/// Whether it was acknowledged.
+fn create(api: &Api, name: &str, limit_s: u64) -> bool {
+    let map = json!({"metadata": {"name": name}}).to_string().into_bytes();
+    let answer = api.send(Method::POST, MAPS, "application/json", map, limit_s);
+    answer.is_ok_and(|answer| answer.code == 201)
+}
+
+/// The names of a process's threads that wait for a disk.
+fn waiting(pid: i32) -> BTreeSet<String> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
+    let waits = |thread: fs::DirEntry| {
+        let stat = fs::read_to_string(thread.path().join("stat")).ok()?;
+        let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
+        rest.starts_with('D').then(|| name.to_owned())
+    };
+    threads.filter_map(waits).collect()
+}
+
+/// Ends the client, also where the test fails.
+struct Ends<'a>(&'a AtomicBool);
+
+impl Drop for Ends<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
+/// Stalls the disk of server 1, which leads. What was acknowledged, and which threads waited.
+fn stall(cluster: &Cluster, disk: &Disk, time: usize) -> (Vec<String>, BTreeSet<String>) {
+    let (lone, stalled, other) = (cluster.api(1), cluster.api(1), cluster.api(2));
+    let (acknowledged, ended) = (Mutex::new(Vec::new()), AtomicBool::new(false));
+    let write = |api: &Api, name: String, limit_s| {
+        let taken = create(api, &name, limit_s);
+        acknowledged.lock().unwrap().extend(taken.then_some(name));
+        taken.then_some(()).ok_or("not acknowledged")
+    };
+    let waited = scope(|scope| {
+        let _ends = Ends(&ended);
+        scope.spawn(|| {
+            for number in (0..).take_while(|_| !ended.load(Relaxed)) {
+                // What was not acknowledged may be there or not.
+                let _ = write(&lone, format!("lone-{time}-{number}"), 30);
+                sleep(Duration::from_millis(2));
+            }
+        });
+        sleep(ALONE);
+        assert!(!acknowledged.lock().unwrap().is_empty());
+        let _frozen = disk.freeze();
+        sleep(Duration::from_millis(500));
+        let waited = waiting(cluster.pid("server-1").unwrap());
+        let lives = stalled.send(Method::GET, "/livez", "", Vec::new(), 5);
+        assert_eq!(lives.unwrap().code, 200, "{waited:?} wait");
+        let mut tries = 0;
+        wait::until("another server to take a write", 30, || {
+            tries += 1;
+            write(&other, format!("meanwhile-{time}-{tries}"), 3)
+        });
+        waited
+    });
+    (acknowledged.into_inner().unwrap(), waited)
+}
+
+#[test]
+fn the_server_answers_the_others_go_on_and_nothing_is_lost() {
+    let mut cluster = Cluster::prepare(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &[],
+    });
+    // In memory, for only a quick disk is waited for by the runtime's thread.
+    let memory = Disk::in_memory(cluster.path("memory"));
+    let disk = memory.within(cluster.path("server-1"));
+    cluster.up();
+    let mut acknowledged = Vec::new();
+    for time in 1..=STALLS_MAX {
+        cluster.lead("server-1");
+        let (names, waited) = stall(&cluster, &disk, time);
+        acknowledged.extend(names);
+        cluster.wait_until_level();
+        println!("stall {time}: {waited:?} waited for the disk");
+        if waited.iter().any(|name| name.starts_with("tokio")) {
+            break;
+        }
+    }
+    for server in 1..=3 {
+        let list = cluster.api(server).get(MAPS).body;
+        let items = list["items"].as_array().unwrap().iter();
+        let there: BTreeSet<_> = items
+            .filter_map(|map| map["metadata"]["name"].as_str())
+            .collect();
+        let lost = acknowledged
+            .iter()
+            .find(|name| !there.contains(name.as_str()));
+        assert_eq!(lost, None, "on server {server}");
+    }
+    cluster.stop();
+}
