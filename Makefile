@@ -29,7 +29,7 @@ ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-release build lint exchanges release bench-log clean target packages-build packages-run packages-test packages-release sudo
+.PHONY: help up test test-release build build-tests lint exchanges release bench-log clean target packages-build packages-run packages-test packages-release sudo
 
 help:
 	@echo "make up [ARGS=…]   build, and start a cluster on this machine ('reckon up ARGS'; see 'reckon up --help')"
@@ -46,7 +46,8 @@ up: $(if $(AGENTLESS),,packages-run) build
 	$(if $(AGENTLESS),,$(SUDO)) $(RECKON) up $(ARGS)
 
 # The tests come last: the runner's closing lines are what counts. One more at a time than there are cores, for one of them waits mostly.
-test: packages-run packages-test sudo lint build exchanges
+test: packages-run packages-test sudo lint build-tests
+	@.ci/exchanges $(RECKON)
 	@kubectl=$$(.ci/kubectl); echo "kubectl: $$kubectl"; export RECKON_KUBECTL=$$kubectl RECKON_MOTO=$$(.ci/moto); \
 	if [ -n "$(SUDO)" ]; then (while kill -0 $$$$ 2>/dev/null; do sudo -n -v; sleep 50; done) >/dev/null 2>&1 & fi; \
 	if cargo nextest --version >/dev/null 2>&1; \
@@ -56,9 +57,15 @@ test: packages-run packages-test sudo lint build exchanges
 build: packages-build target
 	@$(CARGO) build --locked
 
+# The program too. Tests turn on features of their own, so `build` beside this would compile all our crates a second time.
+build-tests: packages-build target
+	@$(CARGO) test --workspace --locked --no-run
+
+# `check` sees that the program does without those features.
 lint: packages-build target
 	cargo fmt --all --check
 	@$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
+	@$(CARGO) check --locked
 	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
 
 # A folder of that name is somebody's own, made by cargo without make.
