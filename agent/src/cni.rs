@@ -146,8 +146,7 @@ fn routes(text: &str) -> Vec<(u32, u32)> {
 
 /// Removes the bridge, its addresses' books and the rules that are left. The sandboxes must be gone.
 pub fn remove(network: &Network, names: &Names, dir: &Path) {
-    let bridge = Path::new("/sys/class/net").join(&network.bridge);
-    if bridge.exists() {
+    if nix::net::if_::if_nametoindex(network.bridge.as_str()).is_ok() {
         run("ip", &["link", "delete", &network.bridge, "type", "bridge"]);
     }
     remove_rules(names);

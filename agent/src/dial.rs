@@ -78,7 +78,7 @@ impl TonicDialer {
         }
     }
 
-    async fn channel(&self, server: &str) -> Result<Channel, DialError> {
+    pub(crate) async fn channel(&self, server: &str) -> Result<Channel, DialError> {
         let mut channels = self.channels.lock().await;
         if let Some(channel) = channels.get(server) {
             return Ok(channel.clone());

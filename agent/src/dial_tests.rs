@@ -18,6 +18,14 @@ struct Greeter;
 #[tonic::async_trait]
 impl Agents for Greeter {
     type SessionStream = BoxStream<'static, Result<ServerMessage, Status>>;
+    type WatchClusterStream = BoxStream<'static, Result<crate::proto::ClusterUpdate, Status>>;
+
+    async fn watch_cluster(
+        &self,
+        _: Request<crate::proto::WatchClusterRequest>,
+    ) -> Result<Response<Self::WatchClusterStream>, Status> {
+        Err(Status::unimplemented("not part of this test"))
+    }
 
     async fn session(
         &self,

@@ -12,11 +12,13 @@ pub mod images;
 mod jitter;
 pub mod link;
 pub mod logs;
+pub mod network_config;
 pub mod node;
 pub mod objects;
 pub mod outbox;
 pub mod plan;
 pub mod pod;
+pub mod pod_network;
 pub mod probes;
 mod quantity;
 mod run;
@@ -34,11 +36,7 @@ pub use dial::{Connection, Credentials, DialError, Dialer, TonicDialer};
 pub use run::{AgentConfig, AgentError, StopMode, preflight, run};
 pub use simulated::{SimulatedConfig, run_simulated, run_simulated_node};
 
-/// The protocol: messages, and the client and server of `reckon.agent.v1.Agents`.
-#[allow(clippy::all)]
-pub mod proto {
-    tonic::include_proto!("reckon.agent.v1");
-}
+pub use agent_protocol::proto;
 
 pub type Timestamp = chrono::DateTime<chrono::Utc>;
 /// Wall clock, for the times that are written into statuses. Waits are tokio's.

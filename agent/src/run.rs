@@ -26,6 +26,7 @@ use crate::dial::Dialer;
 use crate::images::{self, ImageError, Importer};
 use crate::jitter::Jitter;
 use crate::link::{self, LinkConfig};
+use crate::network_config::NetworkConfig;
 use crate::node::{Health, Machine};
 use crate::objects::Objects;
 use crate::outbox::Outbox;
@@ -63,6 +64,9 @@ pub struct AgentConfig {
     pub wall_clock: WallClock,
     /// With `StopMode::RemoveAll`: the most that a pod's processes get between SIGTERM and SIGKILL.
     pub stop_grace: Duration,
+    /// Registry mirrors and certificate authorities, in containerd's `hosts.toml` layout. `None`: `registries/` in the data directory.
+    pub registries_dir: Option<PathBuf>,
+    pub network: NetworkConfig,
 }
 
 impl AgentConfig {
@@ -86,6 +90,8 @@ impl AgentConfig {
             seed: u64::from(std::process::id()),
             wall_clock,
             stop_grace: Duration::from_secs(10),
+            registries_dir: None,
+            network: NetworkConfig::default(),
         }
     }
 }
@@ -206,7 +212,9 @@ impl Agent {
             facts: NodeFacts {
                 cgroup_parent: names.cgroup_parent(),
                 memory_bytes: machine.memory_bytes,
-                resolv_conf: fs::read_to_string("/etc/resolv.conf").unwrap_or_default(),
+                network: crate::pod_network::PodNetwork::new(
+                    &fs::read_to_string("/etc/resolv.conf").unwrap_or_default(),
+                ),
             },
             host_ip: machine.ip.clone(),
             allocatable_cpu_milli: machine.cpu_milli,

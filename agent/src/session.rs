@@ -4,6 +4,7 @@
 //! newer one fenced, a server that lags behind), and any pod or object below the revision already held for its key.
 //! It does no I/O, holds no containers, and never decides what to do with a pod: that is `plan`.
 
+use agent_protocol::has_nodes_of;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
@@ -25,13 +26,6 @@ pub struct Seen {
     pub cluster_id: String,
     pub epoch: u64,
     pub revision: u64,
-}
-
-/// A cluster that was recovered from one server's disk has an id of its own, and the nodes of before: so that their agents know it, the two
-/// ids, which are UUIDs, have the first half in common.
-pub fn has_nodes_of(cluster_id: &str, other: &str) -> bool {
-    let half = |id: &str| id.get(.."00000000-0000-0000".len()).map(str::to_owned);
-    cluster_id == other || half(cluster_id).is_some_and(|of_one| half(other) == Some(of_one))
 }
 
 /// What the server's messages amount to, once they have passed.

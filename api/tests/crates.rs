@@ -15,12 +15,24 @@ const MAY: &[(&str, &[&str])] = &[
         &["reckon-eventstore", "reckon-seams"],
     ),
     ("reckon-reconcilers", &["reckon-eventstore"]),
-    ("reckon-agent", &[]),
+    ("reckon-agent-protocol", &[]),
+    ("reckon-agent-network", &[]),
+    ("reckon-agent-dns", &["reckon-agent-network"]),
+    ("reckon-agent-streaming", &[]),
+    (
+        "reckon-agent",
+        &[
+            "reckon-agent-dns",
+            "reckon-agent-network",
+            "reckon-agent-protocol",
+            "reckon-agent-streaming",
+        ],
+    ),
     ("reckon-kinds", &[]),
     (
         "reckon-server",
         &[
-            "reckon-agent",
+            "reckon-agent-protocol",
             "reckon-eventstore",
             "reckon-eventstore-disk",
             "reckon-kinds",

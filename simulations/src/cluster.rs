@@ -427,6 +427,7 @@ impl SimCluster {
             node_grace_s: self.node_grace_s,
             default_not_ready_toleration_s: 5,
             service_cidr: Config::SERVICE_CIDR.to_owned(),
+            cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
             retention: self.retention,
             snapshots: SNAPSHOTS,
             archive: None,

@@ -16,8 +16,7 @@ pub struct NodeFacts {
     /// `/reckon-1a2b3c4d`.
     pub cgroup_parent: String,
     pub memory_bytes: i64,
-    /// The host's /etc/resolv.conf, as text.
-    pub resolv_conf: String,
+    pub network: crate::pod_network::PodNetwork,
 }
 
 /// `log_directory` is the pod's own.
@@ -46,7 +45,7 @@ pub fn sandbox(
             volumes::hostname(pod)
         },
         log_directory: log_directory.to_owned(),
-        dns_config: Some(dns(pod, &node.resolv_conf)),
+        dns_config: Some(node.network.dns_config(pod)),
         port_mappings: if spec.host_network {
             Vec::new()
         } else {
@@ -213,7 +212,7 @@ fn port_mappings(pod: &Pod) -> Vec<cri::PortMapping> {
 }
 
 /// ClusterFirst is the host's resolver for now: there is no cluster DNS yet.
-fn dns(pod: &Pod, resolv_conf: &str) -> cri::DnsConfig {
+pub(crate) fn dns(pod: &Pod, resolv_conf: &str) -> cri::DnsConfig {
     let mut config = cri::DnsConfig::default();
     if pod.spec.dns_policy != "None" {
         for line in resolv_conf.lines() {
@@ -319,7 +318,9 @@ mod tests {
         NodeFacts {
             cgroup_parent: "/reckon-x".into(),
             memory_bytes: 1000 << 20,
-            resolv_conf: "search example.org\nnameserver 192.0.2.53\noptions ndots:2\n".into(),
+            network: crate::pod_network::PodNetwork::new(
+                "search example.org\nnameserver 192.0.2.53\noptions ndots:2\n",
+            ),
         }
     }
 

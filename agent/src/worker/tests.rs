@@ -31,7 +31,7 @@ fn bench() -> Bench {
         facts: NodeFacts {
             cgroup_parent: "/t".into(),
             memory_bytes: 1 << 30,
-            resolv_conf: String::new(),
+            network: Default::default(),
         },
         host_ip: "192.0.2.1".into(),
         allocatable_cpu_milli: 1000,

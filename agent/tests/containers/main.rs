@@ -44,6 +44,8 @@ impl Running {
             seed: 1,
             wall_clock,
             stop_grace: Duration::from_secs(3),
+            registries_dir: None,
+            network: Default::default(),
         };
         let dialer = Arc::new(server.clone());
         let shutdown = async move { stopped.await.unwrap_or(StopMode::LeavePods) };

@@ -34,6 +34,8 @@ pub struct Config {
     pub default_not_ready_toleration_s: i64,
     /// Where services get their addresses.
     pub service_cidr: String,
+    /// The range that each node's pod CIDR is allocated from.
+    pub cluster_cidr: String,
     pub retention: HistoryRetention,
     pub snapshots: Snapshots,
     /// How long the leader may be silent before another stands for election: one of [`Self::ELECTION_TIMEOUTS_MS`].
@@ -162,6 +164,8 @@ impl Config {
     pub const MOST_LEVEL: u32 = eventstore::LEVEL;
     pub const MOST_OUTCOMES: usize = eventstore_disk::StoreConfig::MOST_OUTCOMES;
     pub const SERVICE_CIDR: &'static str = "10.96.0.0/16";
+    /// Room for 1,024 nodes of a /24 each.
+    pub const CLUSTER_CIDR: &str = "10.44.0.0/14";
 
     /// What `reckon server` takes to make another server like this one, which is to lead as this one would: all that is not as it is
     /// without a flag, and not of this machine alone.
@@ -285,6 +289,7 @@ mod tests {
             node_grace_s: Config::NODE_GRACE_S,
             default_not_ready_toleration_s: Config::DEFAULT_NOT_READY_TOLERATION_S,
             service_cidr: Config::SERVICE_CIDR.to_owned(),
+            cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
             retention: HistoryRetention::default(),
             snapshots: Snapshots::default(),
             archive: None,

@@ -1,5 +1,7 @@
 //! `reckon agent`: one node with real containers, or any number of simulated ones.
 
+mod network;
+
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -63,6 +65,12 @@ pub struct Args {
     /// A label of the node; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
+    /// Registry mirrors and private certificate authorities: HOST/hosts.toml and HOST/*.crt, as containerd reads them
+    /// [default: registries/ in the data directory]
+    #[arg(long, value_name = "DIR")]
+    registries: Option<PathBuf>,
+    #[command(flatten)]
+    network: network::Flags,
     /// This many nodes that report pods running without containers, instead of one real
     #[arg(long, value_name = "N", conflicts_with = "remove")]
     simulated: Option<u32>,
@@ -134,6 +142,8 @@ async fn real(args: Args) -> Result<ExitCode> {
         seed: u64::from(std::process::id()),
         wall_clock: wall_clock(),
         stop_grace: STOP_GRACE,
+        registries_dir: args.registries,
+        network: args.network.into_config(),
     };
     let shutdown = async move {
         if args.remove {

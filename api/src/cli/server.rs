@@ -315,6 +315,7 @@ async fn config(args: Args) -> Result<Config> {
         node_grace_s: args.tunables.node_grace,
         default_not_ready_toleration_s: args.tunables.default_not_ready_toleration_seconds,
         service_cidr: Config::SERVICE_CIDR.to_string(),
+        cluster_cidr: Config::CLUSTER_CIDR.to_string(),
         retention: HistoryRetention {
             all: args.tunables.history_retention,
             ephemeral: args.tunables.ephemeral_history_retention,

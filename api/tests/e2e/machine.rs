@@ -16,8 +16,10 @@ pub fn seen(cluster: &Cluster) -> BTreeSet<String> {
         .trim_end_matches('/')
         .to_string();
     let mut seen = BTreeSet::new();
-    for entry in fs::read_dir("/sys/class/net").unwrap().flatten() {
-        seen.insert(format!("interface {}", entry.file_name().to_string_lossy()));
+    // Not /sys/class/net, which shows the network namespace that mounted it.
+    for line in fs::read_to_string("/proc/net/dev").unwrap().lines() {
+        let name = line.split_once(':').map(|(name, _)| name.trim());
+        seen.extend(name.map(|name| format!("interface {name}")));
     }
     // Where CNI keeps network namespaces, and programs what is only for now.
     for folder in [

@@ -4,6 +4,7 @@
 //! `vouch` tells the leader which sessions live. `route` follows the fold and sends each node what is its own; `report` makes
 //! proposals of what agents say; `streams` carries logs. The gRPC shell is `service`; the simulation calls `Hub::serve` without it.
 
+mod cluster_watch;
 mod pods;
 mod report;
 mod route;
@@ -20,7 +21,7 @@ pub(crate) use streams::METHOD_LOGS;
 pub(crate) use vouch::METHOD_VOUCH;
 
 use crate::core::Core;
-use agent::proto::ServerMessage;
+use agent_protocol::proto::ServerMessage;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

@@ -7,7 +7,7 @@ use super::pods::PODS;
 use super::route::removed;
 use super::session::message;
 use crate::core::{Core, Draft, ProposeError};
-use agent::proto::{
+use agent_protocol::proto::{
     Hello, NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage,
     server_message::Kind,
 };
@@ -144,13 +144,13 @@ impl Writer {
             other => {
                 // The agent has not heard yet that it went.
                 let gone = other.map_or_else(
-                    || agent::proto::PodRemoved {
+                    || agent_protocol::proto::PodRemoved {
                         namespace: report.namespace.clone(),
                         name: report.name.clone(),
                         uid: report.uid.clone(),
                         revision: view.revision,
                     },
-                    |object| agent::proto::PodRemoved {
+                    |object| agent_protocol::proto::PodRemoved {
                         uid: report.uid.clone(),
                         ..removed(object, view.revision)
                     },

@@ -5,7 +5,7 @@
 use super::pods::{PODS, Placed, referable};
 use super::session::message;
 use crate::core::Core;
-use agent::proto::{
+use agent_protocol::proto::{
     Object as ObjectMessage, PodAssigned, PodRemoved, ServerMessage, SnapshotEnd,
     server_message::Kind,
 };

@@ -2,8 +2,8 @@
 
 use super::Hub;
 use super::session::{SessionEnd, outbound};
-use agent::proto::agents_server::{Agents, AgentsServer};
-use agent::proto::{AgentMessage, ServerMessage};
+use agent_protocol::proto::agents_server::{Agents, AgentsServer};
+use agent_protocol::proto::{AgentMessage, ClusterUpdate, ServerMessage, WatchClusterRequest};
 use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use tokio_stream::wrappers::ReceiverStream;
@@ -48,16 +48,22 @@ impl Hub {
 #[tonic::async_trait]
 impl Agents for Hub {
     type SessionStream = Pin<Box<dyn Stream<Item = Result<ServerMessage, Status>> + Send>>;
+    type WatchClusterStream = Pin<Box<dyn Stream<Item = Result<ClusterUpdate, Status>> + Send>>;
+
+    async fn watch_cluster(
+        &self,
+        request: Request<WatchClusterRequest>,
+    ) -> Result<Response<Self::WatchClusterStream>, Status> {
+        let identity = identity(&request)?;
+        let updates = super::cluster_watch::open(self.core(), &identity, request.get_ref()).await?;
+        Ok(Response::new(updates))
+    }
 
     async fn session(
         &self,
         request: Request<Streaming<AgentMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let Some(identity) = request.extensions().get::<AgentIdentity>().cloned() else {
-            return Err(Status::unauthenticated(
-                "a client certificate of an agent is needed",
-            ));
-        };
+        let identity = identity(&request)?;
         let (sender, receiver) = outbound();
         // A message that can't be read ends the stream, and with it the session.
         let inbound = request
@@ -76,6 +82,11 @@ impl Agents for Hub {
             ReceiverStream::new(receiver).map(Ok),
         )))
     }
+}
+
+fn identity<T>(request: &Request<T>) -> Result<AgentIdentity, Status> {
+    let identity = request.extensions().get::<AgentIdentity>().cloned();
+    identity.ok_or_else(|| Status::unauthenticated("a client certificate of an agent is needed"))
 }
 
 #[cfg(test)]

@@ -3,11 +3,11 @@
 use super::route::Follow;
 use super::{Held, Hub, OUTBOUND_MAX, report, service::AgentIdentity};
 use crate::core::{Draft, ProposeError};
-use agent::proto::{
+use agent_protocol::has_nodes_of;
+use agent_protocol::proto::{
     AgentMessage, Fenced, HeartbeatAck, Hello, ServerMessage, Welcome, agent_message,
     server_message,
 };
-use agent::session::has_nodes_of;
 use eventstore::{Act, Actor, Cause, Intent};
 use futures::{Stream, StreamExt};
 use std::collections::BTreeMap;

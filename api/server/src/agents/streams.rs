@@ -5,7 +5,7 @@
 
 use super::Hub;
 use super::session::message;
-use agent::proto::{
+use agent_protocol::proto::{
     Logs, StreamClose, StreamCredit, StreamData, StreamOpen, server_message::Kind, stream_open,
 };
 use bytes::Bytes;

@@ -159,6 +159,7 @@ pub(crate) async fn start(place: Place) -> Server {
         node_grace_s: 40,
         default_not_ready_toleration_s: 300,
         service_cidr: Config::SERVICE_CIDR.into(),
+        cluster_cidr: Config::CLUSTER_CIDR.into(),
         retention: setup.retention,
         snapshots: crate::config::Snapshots::default(),
         archive: setup.archive,

@@ -79,7 +79,7 @@ pub(super) fn succession(
     }))
 }
 
-/// An id of its own, in which agents know the cluster that they belong to ([`agent::session::has_nodes_of`]).
+/// An id of its own, in which agents know the cluster that they belong to ([`agent_protocol::has_nodes_of`]).
 fn after(cluster: Uuid, entropy: &dyn Entropy) -> Uuid {
     let mut bytes = drawn(entropy).uuid.into_bytes();
     bytes[..8].copy_from_slice(&cluster.as_bytes()[..8]);
@@ -139,7 +139,7 @@ impl Writing<'_> {
 mod tests {
     use super::*;
     use crate::core::machine::tests::entry;
-    use agent::session::has_nodes_of;
+    use agent_protocol::has_nodes_of;
     use eventstore::Happened;
     use eventstore_disk::{Store, StoreConfig};
     use seams::{FileDirectory, SystemClock, SystemEntropy};

@@ -1,0 +1,239 @@
+//! The Services, EndpointSlices and Nodes that a node's proxy rules, routes and DNS records are computed from.
+//!
+//! [`Cluster`] is a persistent value: a clone is cheap, and [`Cluster::changed_services`] compares two versions without visiting what
+//! they share.
+
+mod parse;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+use ipnet::IpNet;
+use tokio::sync::watch;
+
+pub const SERVICES: &str = "services";
+pub const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
+pub const NODES: &str = "nodes";
+
+/// The newest complete version of the cluster. `None` until the first snapshot has arrived: rules of an earlier run must stay until then.
+pub type ClusterWatch = watch::Receiver<Option<Cluster>>;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ObjectName {
+    pub namespace: String,
+    pub name: String,
+}
+
+impl ObjectName {
+    pub fn new(namespace: &str, name: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for ObjectName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Protocol {
+    #[default]
+    Tcp,
+    Udp,
+    Sctp,
+}
+
+impl Protocol {
+    /// As nftables and SRV records spell it.
+    pub fn lowercase(self) -> &'static str {
+        match self {
+            Self::Tcp => "tcp",
+            Self::Udp => "udp",
+            Self::Sctp => "sctp",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
+pub enum ServiceType {
+    #[default]
+    #[serde(rename = "ClusterIP")]
+    ClusterIp,
+    NodePort,
+    LoadBalancer,
+    ExternalName,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
+pub enum TrafficPolicy {
+    #[default]
+    Cluster,
+    Local,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Service {
+    pub service_type: ServiceType,
+    /// Empty for a headless or ExternalName Service.
+    pub cluster_ips: Vec<IpAddr>,
+    /// `clusterIP: None`.
+    pub headless: bool,
+    pub external_name: String,
+    pub ports: Vec<ServicePort>,
+    pub external_ips: Vec<IpAddr>,
+    /// The addresses of `status.loadBalancer.ingress`, except those with `ipMode: Proxy`.
+    pub load_balancer_ips: Vec<IpAddr>,
+    pub load_balancer_source_ranges: Vec<IpNet>,
+    /// With `sessionAffinity: ClientIP`.
+    pub affinity_timeout_s: Option<u32>,
+    pub internal_traffic_policy: TrafficPolicy,
+    pub external_traffic_policy: TrafficPolicy,
+    pub health_check_node_port: Option<u16>,
+    pub publish_not_ready_addresses: bool,
+    /// The label `service.kubernetes.io/service-proxy-name` hands it to another proxy.
+    pub other_proxy: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ServicePort {
+    pub name: String,
+    pub protocol: Protocol,
+    pub port: u16,
+    pub node_port: Option<u16>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EndpointSlice {
+    /// Matched to a Service's ports by name. Ports without a number are left out.
+    pub ports: Vec<EndpointPort>,
+    /// Those with an IP address: none in a slice of type FQDN.
+    pub endpoints: Vec<Endpoint>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EndpointPort {
+    pub name: String,
+    pub protocol: Protocol,
+    pub port: u16,
+}
+
+/// The conditions have Kubernetes' defaults applied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Endpoint {
+    pub address: IpAddr,
+    pub ready: bool,
+    pub serving: bool,
+    pub terminating: bool,
+    pub hostname: Option<Box<str>>,
+    pub node_name: Option<Box<str>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Node {
+    /// RFC 3339 in UTC, so that it sorts as text.
+    pub created: String,
+    pub pod_cidrs: Vec<IpNet>,
+    pub internal_ips: Vec<IpAddr>,
+    pub external_ips: Vec<IpAddr>,
+    /// Has no machine behind it.
+    pub simulated: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Cluster {
+    pub services: OrdMap<ObjectName, Arc<Service>>,
+    pub nodes: OrdMap<String, Arc<Node>>,
+    /// By the name of the Service, which need not exist.
+    slices: OrdMap<ObjectName, Arc<[(String, Arc<EndpointSlice>)]>>,
+    /// The Service of each slice, because a deletion names only the slice.
+    slice_owners: OrdMap<ObjectName, String>,
+}
+
+impl Cluster {
+    /// Stores an object given as JSON, or removes it if `json` is `None`. Unknown resources are ignored. An object that cannot be parsed
+    /// is removed, and the error returned.
+    pub fn set(
+        &mut self,
+        resource: &str,
+        name: ObjectName,
+        json: Option<&[u8]>,
+    ) -> Result<(), serde_json::Error> {
+        match resource {
+            SERVICES => store(&mut self.services, name, json.map(parse::service)),
+            NODES => store(&mut self.nodes, name.name, json.map(parse::node)),
+            ENDPOINT_SLICES => {
+                if let Some(service) = self.slice_owners.remove(&name) {
+                    self.set_slice(&name, &service, None);
+                }
+                if let Some((Some(service), slice)) = json.map(parse::slice).transpose()? {
+                    self.set_slice(&name, &service, Some(slice));
+                    self.slice_owners.insert(name, service);
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn set_slice(&mut self, name: &ObjectName, service: &str, slice: Option<EndpointSlice>) {
+        let service = ObjectName::new(&name.namespace, service);
+        let held = self.slices.get(&service).map_or(&[][..], |held| held);
+        let mut slices = held.to_vec();
+        slices.retain(|(other, _)| *other != name.name);
+        slices.extend(slice.map(|slice| (name.name.clone(), Arc::new(slice))));
+        slices.sort_by(|(a, _), (b, _)| a.cmp(b));
+        if slices.is_empty() {
+            self.slices.remove(&service);
+        } else {
+            self.slices.insert(service, slices.into());
+        }
+    }
+
+    /// The slices of a Service, ordered by name. An endpoint may be in two of them while it moves.
+    pub fn slices_of(&self, service: &ObjectName) -> impl Iterator<Item = &EndpointSlice> {
+        let slices = self.slices.get(service).map_or(&[][..], |held| held);
+        slices.iter().map(|(_, slice)| &**slice)
+    }
+
+    /// The Services that were added, removed or changed since `before`, or whose slices were.
+    pub fn changed_services(&self, before: &Self) -> BTreeSet<ObjectName> {
+        let services = before.services.diff(&self.services).map(key_of);
+        let slices = before.slices.diff(&self.slices).map(key_of);
+        services.chain(slices).collect()
+    }
+}
+
+fn key_of<V>(item: DiffItem<'_, '_, ObjectName, V>) -> ObjectName {
+    match item {
+        DiffItem::Add(key, _)
+        | DiffItem::Remove(key, _)
+        | DiffItem::Update { new: (key, _), .. } => key.clone(),
+    }
+}
+
+fn store<K: Ord + Clone, V>(
+    map: &mut OrdMap<K, Arc<V>>,
+    key: K,
+    parsed: Option<Result<V, serde_json::Error>>,
+) -> Result<(), serde_json::Error> {
+    match parsed {
+        Some(Ok(value)) => {
+            map.insert(key, Arc::new(value));
+            Ok(())
+        }
+        absent => {
+            map.remove(&key);
+            absent.transpose().map(drop)
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Runs `nft`. One script is one transaction: the kernel applies all of it or none.
+
+use std::io;
+use std::process::Stdio;
+
+use tokio::io::AsyncWriteExt;
+use tokio::process::Command;
+
+/// Bytes of `nft`'s complaint that go into an error. It quotes every line that it rejects.
+const MAX_ERROR_BYTES: usize = 2_000;
+
+/// Applies a script in `nft`'s own syntax.
+pub async fn apply(script: &str) -> io::Result<()> {
+    let mut child = Command::new("nft")
+        .args(["--file", "-"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(|error| {
+            let hint = format!("failed to run nft (Debian package nftables): {error}");
+            io::Error::new(error.kind(), hint)
+        })?;
+    let mut input = child.stdin.take().expect("stdin was requested as a pipe");
+    let write = async move { input.write_all(script.as_bytes()).await };
+    let (written, output) = tokio::join!(write, child.wait_with_output());
+    let output = output?;
+    if output.status.success() {
+        return written;
+    }
+    let complaint = &output.stderr[..output.stderr.len().min(MAX_ERROR_BYTES)];
+    Err(io::Error::other(format!(
+        "nft rejected the rules: {}",
+        String::from_utf8_lossy(complaint).trim()
+    )))
+}
+
+/// Removes a table of the `ip` family. It is no error if there is none.
+pub async fn delete_table(name: &str) -> io::Result<()> {
+    apply(&format!("add table ip {name}\ndelete table ip {name}\n")).await
+}

@@ -1,0 +1,42 @@
+//! The operator's choices for a node's network.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+/// How pods reach the pods of other nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum PodNetworkMode {
+    /// Encapsulated in UDP, which works over any IP network.
+    #[default]
+    Vxlan,
+    /// By plain routes, for nodes that share a link.
+    Routes,
+    /// The CNI configuration in this directory does it, and the agent manages no link or route.
+    Cni { config_dir: PathBuf },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NetworkConfig {
+    pub mode: PodNetworkMode,
+    /// The pods' MTU. `None`: that of the interface with the node's address, less the encapsulation.
+    pub mtu: Option<u32>,
+    pub service_proxy: bool,
+    /// The name servers of `ClusterFirst` pods. Empty: the agent's own server.
+    pub cluster_dns: Vec<IpAddr>,
+    pub cluster_domain: String,
+    /// Names the upstream name servers. `None`: the host's file, or systemd-resolved's list where that is a stub.
+    pub resolv_conf: Option<PathBuf>,
+}
+
+impl Default for NetworkConfig {
+    fn default() -> Self {
+        Self {
+            mode: PodNetworkMode::default(),
+            mtu: None,
+            service_proxy: true,
+            cluster_dns: Vec::new(),
+            cluster_domain: "cluster.local".to_owned(),
+            resolv_conf: None,
+        }
+    }
+}

@@ -1,0 +1,1 @@
+//! Kubernetes' streaming protocols for exec, attach and port-forward.

@@ -1,0 +1,150 @@
+//! Serves `WatchCluster`: the Services, EndpointSlices and Nodes that an agent computes its node's network from.
+//!
+//! Each call reads the event stream at its own pace, so a slow agent delays nobody and needs no queue here.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_protocol::has_nodes_of;
+use agent_protocol::proto::{self, ClusterUpdate, WatchClusterRequest};
+use eventstore::{Folded, Key, Object, View};
+use eventstore_disk::Events;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::AgentIdentity;
+use crate::core::Core;
+
+const NODES: &str = "nodes";
+const RESOURCES: [&str; 3] = [NODES, "services", "discovery.k8s.io/endpointslices"];
+/// A message ends with the object that takes it past this size.
+const MESSAGE_BYTES: usize = 512 << 10;
+const EVENTS_PER_READ: usize = 256;
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) async fn open(
+    core: &Core,
+    identity: &AgentIdentity,
+    request: &WatchClusterRequest,
+) -> Result<BoxStream<'static, Result<ClusterUpdate, Status>>, Status> {
+    if !identity.may_be(&request.node_name, false) {
+        let node = &request.node_name;
+        let refusal = format!("the certificate is not that of node {node:?}");
+        return Err(Status::permission_denied(refusal));
+    }
+    let view = core
+        .not_older_than(request.min_revision, Instant::now() + CATCH_UP_TIMEOUT)
+        .await
+        .map_err(|behind| Status::unavailable(behind.to_string()))?;
+    if !has_nodes_of(&view.cluster.to_string(), &request.cluster_id) {
+        return Err(Status::failed_precondition(format!(
+            "this is cluster {}, the agent belongs to {}",
+            view.cluster, request.cluster_id
+        )));
+    }
+    let events = core.store().all_events(view.revision);
+    let events = events.map_err(|error| Status::unavailable(error.to_string()))?;
+    let feed = Feed {
+        pending: snapshot(&view),
+        revision: view.revision,
+        synced: false,
+        events,
+    };
+    let updates = futures::stream::try_unfold(feed, |mut feed| async {
+        let update = feed.next().await?;
+        Ok(Some((update, feed)))
+    });
+    Ok(updates.boxed())
+}
+
+/// A key and its object, `None` if it was deleted.
+type Change = (Key, Option<Arc<Object>>);
+
+struct Feed {
+    pending: VecDeque<Change>,
+    /// The revision that the agent is at once it has all of `pending`.
+    revision: u64,
+    synced: bool,
+    events: Events,
+}
+
+impl Feed {
+    async fn next(&mut self) -> Result<ClusterUpdate, Status> {
+        while self.synced && self.pending.is_empty() {
+            let events = self.events.next_batch(EVENTS_PER_READ).await;
+            let events = events.map_err(|error| Status::unavailable(error.to_string()))?;
+            let changes = events.iter().flat_map(|event| &event.objects);
+            for change in changes.filter(|change| affects_network(change)) {
+                self.revision = change.revision;
+                self.pending
+                    .push_back((change.key.clone(), change.after.clone()));
+            }
+        }
+        let (mut objects, mut bytes) = (Vec::new(), 0);
+        while bytes < MESSAGE_BYTES
+            && let Some((key, object)) = self.pending.pop_front()
+        {
+            let object = message(&key, object.as_deref(), self.revision);
+            bytes += prost::Message::encoded_len(&object);
+            objects.push(object);
+        }
+        self.synced |= self.pending.is_empty();
+        Ok(ClusterUpdate {
+            objects,
+            revision: self.revision,
+            synced: self.synced,
+        })
+    }
+}
+
+fn snapshot(view: &View) -> VecDeque<Change> {
+    let objects = RESOURCES
+        .iter()
+        .flat_map(|resource| view.list(resource, None));
+    objects
+        .map(|object| (object.key.clone(), Some(object.clone())))
+        .collect()
+}
+
+/// Most changes of a Node are to its conditions, which no other node needs.
+fn affects_network(change: &Folded) -> bool {
+    match &*change.key.resource {
+        NODES => change.before.as_deref().map(node) != change.after.as_deref().map(node),
+        resource => RESOURCES.contains(&resource),
+    }
+}
+
+fn node(object: &Object) -> Value {
+    let whole = object.to_value();
+    let mut part = json!({"metadata": {}, "spec": {}, "status": {}});
+    for (section, field) in [
+        ("metadata", "name"),
+        ("metadata", "creationTimestamp"),
+        ("metadata", "labels"),
+        ("spec", "podCIDR"),
+        ("spec", "podCIDRs"),
+        ("status", "addresses"),
+    ] {
+        if !whole[section][field].is_null() {
+            part[section][field] = whole[section][field].clone();
+        }
+    }
+    part
+}
+
+fn message(key: &Key, object: Option<&Object>, revision: u64) -> proto::Object {
+    proto::Object {
+        resource: key.resource.to_string(),
+        namespace: key.namespace.to_string(),
+        name: key.name.to_string(),
+        json: object.map(|object| match &*key.resource {
+            NODES => node(object).to_string().into_bytes(),
+            _ => object.bytes.to_vec(),
+        }),
+        revision: object.map_or(revision, Object::revision),
+    }
+}
