@@ -87,6 +87,11 @@ pub struct PodSpec {
     pub share_process_namespace: bool,
     pub hostname: String,
     pub subdomain: String,
+    #[serde(rename = "setHostnameAsFQDN")]
+    pub set_hostname_as_fqdn: bool,
+    pub hostname_override: String,
+    /// Whether the Services of the pod's namespace become environment variables. Unset means true.
+    pub enable_service_links: Option<bool>,
     pub host_aliases: Vec<HostAlias>,
     pub security_context: PodSecurityContext,
     pub node_name: String,
