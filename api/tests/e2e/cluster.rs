@@ -37,6 +37,13 @@ pub fn reckon() -> &'static str {
     &PROGRAM
 }
 
+/// Held while a cluster runs. Under `cargo test` all tests share one process, and so one network namespace.
+pub fn alone() -> MutexGuard<'static, ()> {
+    MACHINE
+        .lock()
+        .unwrap_or_else(|poisoned| poisoned.into_inner())
+}
+
 pub struct Options<'a> {
     pub agents: u32,
     pub simulated_nodes: u32,
@@ -74,9 +81,7 @@ impl Cluster {
 
     /// All but starting it: images may be put into `DIR/images` first.
     pub fn prepare(options: Options) -> Self {
-        let alone = MACHINE
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner());
+        let alone = alone();
         let folder = tempfile::Builder::new()
             .prefix("reckon-")
             .tempdir()

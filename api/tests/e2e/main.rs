@@ -14,6 +14,8 @@ mod disk_full;
 mod disk_stalled;
 mod disks;
 mod fenced;
+mod five_hosts;
+mod hosts;
 mod image;
 mod kill_loop;
 mod kubectl_verbs;

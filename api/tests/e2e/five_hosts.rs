@@ -1,0 +1,1 @@
+//! Three servers and two agents on five hosts, installed with the commands of docs/install.md, run the guestbook.
