@@ -428,6 +428,7 @@ impl SimCluster {
             default_not_ready_toleration_s: 5,
             service_cidr: Config::SERVICE_CIDR.to_owned(),
             cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
+            pod_facing_ip: None,
             retention: self.retention,
             snapshots: SNAPSHOTS,
             archive: None,

@@ -4,7 +4,7 @@ use crate::core::QueueLimits;
 use raft::{NodeConfig, Timings, WhoseDisk};
 use seams::Peer;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
@@ -36,6 +36,8 @@ pub struct Config {
     pub service_cidr: String,
     /// The range that each node's pod CIDR is allocated from.
     pub cluster_cidr: String,
+    /// The address at which pods reach servers that advertise a loopback address, each on its own port.
+    pub pod_facing_ip: Option<IpAddr>,
     pub retention: HistoryRetention,
     pub snapshots: Snapshots,
     /// How long the leader may be silent before another stands for election: one of [`Self::ELECTION_TIMEOUTS_MS`].
@@ -205,7 +207,9 @@ impl Config {
         let archive = self.archive.clone().map(|url| ("archive", url));
         let reserve = Some(self.disk_reserve).filter(|own| *own != DiskReserve::default());
         let reserve = reserve.map(|own| ("disk-reserve", own.to_string()));
-        let all = archive.into_iter().chain(kept).chain(reserve);
+        let pods = Some(self.cluster_cidr.clone()).filter(|own| own != Self::CLUSTER_CIDR);
+        let pods = pods.map(|own| ("cluster-cidr", own));
+        let all = archive.into_iter().chain(kept).chain(reserve).chain(pods);
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))
             .collect()
@@ -290,6 +294,7 @@ mod tests {
             default_not_ready_toleration_s: Config::DEFAULT_NOT_READY_TOLERATION_S,
             service_cidr: Config::SERVICE_CIDR.to_owned(),
             cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
+            pod_facing_ip: None,
             retention: HistoryRetention::default(),
             snapshots: Snapshots::default(),
             archive: None,

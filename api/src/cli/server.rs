@@ -316,6 +316,7 @@ async fn config(args: Args) -> Result<Config> {
         default_not_ready_toleration_s: args.tunables.default_not_ready_toleration_seconds,
         service_cidr: Config::SERVICE_CIDR.to_string(),
         cluster_cidr: Config::CLUSTER_CIDR.to_string(),
+        pod_facing_ip: None,
         retention: HistoryRetention {
             all: args.tunables.history_retention,
             ephemeral: args.tunables.ephemeral_history_retention,

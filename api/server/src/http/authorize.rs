@@ -16,8 +16,8 @@ const MONITORING_PATHS: &[&str] = &["/metrics", "/metrics/slis"];
 const PUBLIC_PATHS: &[&str] = &["/healthz", "/livez", "/readyz", "/version"];
 /// Open to all who want to join: the authority's certificate, which is no secret, and the door where a token is shown.
 const JOIN_PATHS: &[(&str, &str)] = &[("get", "/reckon/v1/ca"), ("post", "/reckon/v1/join")];
-/// Open to whoever is known (ClusterRole system:discovery).
-const DISCOVERY_PATHS: &[&str] = &["/api", "/apis", "/openapi"];
+/// Open to whoever is known (ClusterRole system:discovery), and the servers' addresses, which agents follow.
+const DISCOVERY_PATHS: &[&str] = &["/api", "/apis", "/openapi", "/reckon/v1/servers"];
 /// Questions about oneself (ClusterRole system:basic-user): group and resource, to be created.
 const SELF_REVIEWS: &[(&str, &str)] = &[
     ("authentication.k8s.io", "selfsubjectreviews"),
@@ -200,6 +200,25 @@ mod tests {
             (&nobody, "GET", "/readyz/ping", ""),
             (&nobody, "GET", "/reckon/v1/ca", ""),
             (&nobody, "POST", "/reckon/v1/join", ""),
+            (&ann, "GET", "/reckon/v1/servers", ""),
+            (
+                &nobody,
+                "GET",
+                "/reckon/v1/servers",
+                "forbidden: User \"system:anonymous\" cannot get path \"/reckon/v1/servers\"",
+            ),
+            (
+                &ann,
+                "POST",
+                "/reckon/v1/tokens",
+                "forbidden: User \"ann\" cannot post path \"/reckon/v1/tokens\"",
+            ),
+            (
+                &ann,
+                "POST",
+                "/reckon/v1/certificates",
+                "forbidden: User \"ann\" cannot post path \"/reckon/v1/certificates\"",
+            ),
             (
                 &ann,
                 "GET",

@@ -160,6 +160,7 @@ pub(crate) async fn start(place: Place) -> Server {
         default_not_ready_toleration_s: 300,
         service_cidr: Config::SERVICE_CIDR.into(),
         cluster_cidr: Config::CLUSTER_CIDR.into(),
+        pod_facing_ip: None,
         retention: setup.retention,
         snapshots: crate::config::Snapshots::default(),
         archive: setup.archive,
