@@ -1,2 +1,361 @@
 //! Several hosts on one link. Each is a network namespace with its own host name; a bridge in the test's namespace joins them, so the
 //! test is one more machine on that link. They share the file system, and each has a directory in it.
+//!
+//! Dropping `Hosts` removes the agents' containers and ends all processes. If the test failed, it first prints their logs.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use nix::unistd::geteuid;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::cluster::{alone, run, said_by};
+use crate::{unwell, wait};
+
+/// The test's own address on the link, and the hosts' default gateway. No route leads on from it.
+pub const WORKSTATION: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 254);
+const BRIDGE: &str = "hosts";
+/// An agent may take a minute to stop its pods.
+const STOP: Duration = Duration::from_secs(100);
+/// Lines of each log that a failed test shows.
+const SHOWN_LINES: usize = 40;
+
+pub struct Hosts {
+    hosts: Vec<Host>,
+    folder: TempDir,
+    _alone: MutexGuard<'static, ()>,
+}
+
+pub struct Host {
+    pub name: String,
+    /// On its interface `eth0`.
+    pub address: Ipv4Addr,
+    folder: PathBuf,
+    daemons: Mutex<BTreeMap<String, Daemon>>,
+}
+
+/// A process that was started in the background, and may have ended since.
+struct Daemon {
+    command_line: Vec<String>,
+    child: Child,
+    /// Differs from the child's under sudo.
+    pid: String,
+}
+
+impl Hosts {
+    /// One host for each name, at 198.51.100.1, .2 and so on.
+    pub fn new(names: &[&str]) -> Self {
+        let mut all = Self {
+            _alone: alone(),
+            hosts: Vec::new(),
+            folder: tempfile::Builder::new().prefix("hosts-").tempdir().unwrap(),
+        };
+        ip(
+            as_root("ip"),
+            &format!(
+                "link add {BRIDGE} type bridge
+                 address add {WORKSTATION}/24 dev {BRIDGE}
+                 link set {BRIDGE} up"
+            ),
+        );
+        for (number, name) in (1..).zip(names) {
+            all.hosts.push(Host {
+                name: name.to_string(),
+                address: Ipv4Addr::new(198, 51, 100, number),
+                folder: all.folder.path().join(name),
+                daemons: Mutex::default(),
+            });
+            all.host(name).create();
+        }
+        all
+    }
+
+    pub fn host(&self, name: &str) -> &Host {
+        let found = self.hosts.iter().find(|host| host.name == name);
+        found.unwrap_or_else(|| panic!("there is no host {name}"))
+    }
+
+    /// A path on the workstation.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    /// The workstation's kubeconfig. The test writes it.
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.path("kubeconfig")
+    }
+
+    /// kubectl on the workstation, not yet started.
+    pub fn kubectl_command(&self, arguments: &[&str]) -> Command {
+        let kubectl = std::env::var("RECKON_KUBECTL").unwrap_or_else(|_| "kubectl".to_string());
+        let mut command = Command::new(kubectl);
+        command
+            .env("HOME", self.folder.path())
+            .env("KUBECONFIG", self.kubeconfig())
+            .env_remove("KUBERC")
+            .args(arguments);
+        command
+    }
+
+    /// The standard output of a kubectl that must succeed.
+    pub fn kubectl(&self, arguments: &[&str]) -> String {
+        succeed(&mut self.kubectl_command(arguments), "")
+    }
+
+    pub fn kubectl_json(&self, arguments: &[&str]) -> Value {
+        serde_json::from_str(&self.kubectl(&[arguments, &["-o", "json"]].concat())).unwrap()
+    }
+
+    /// `kubectl apply -f -`
+    pub fn apply(&self, manifest: &str) {
+        succeed(&mut self.kubectl_command(&["apply", "-f", "-"]), manifest);
+    }
+
+    /// Runs while the test panics, so it must not panic itself.
+    fn print_diagnostics(&self) {
+        let list = |kind: &str| -> Value {
+            let arguments = ["get", kind, "-A", "-o", "json", "--request-timeout=5s"];
+            let output = self.kubectl_command(&arguments).output();
+            let listed = output.map(|output| output.stdout).unwrap_or_default();
+            serde_json::from_slice(&listed).unwrap_or_default()
+        };
+        if self.kubeconfig().exists() {
+            let unhealthy = unwell::say(&list("nodes"), &list("pods"));
+            eprintln!("--- unhealthy nodes and pods:\n{unhealthy}");
+        }
+        for host in &self.hosts {
+            for name in host.daemons().keys() {
+                let log = host.log(name);
+                let lines: Vec<&str> = log.lines().collect();
+                let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+                eprintln!("--- the end of the log of {name} on {}:\n{end}", host.name);
+            }
+        }
+    }
+}
+
+impl Drop for Hosts {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.print_diagnostics();
+        }
+        std::thread::scope(|scope| {
+            for host in &self.hosts {
+                scope.spawn(|| host.destroy());
+            }
+        });
+        let _ = as_root("ip").args(["link", "delete", BRIDGE]).status();
+        let _ = as_root("rm").arg("-rf").arg(self.folder.path()).status();
+    }
+}
+
+impl Host {
+    /// A path in this host's directory.
+    pub fn path(&self, name: &str) -> String {
+        self.folder.join(name).display().to_string()
+    }
+
+    /// A program to run on this host as root, not yet started. `ip netns exec` would hide /sys/fs/cgroup from runc.
+    pub fn command(&self, program: &str) -> Command {
+        let mut command = as_root("nsenter");
+        command.args(self.namespaces()).arg(program);
+        command
+    }
+
+    /// The standard output of a command line that must succeed.
+    pub fn run(&self, command_line: &[&str]) -> String {
+        succeed(self.command(command_line[0]).args(&command_line[1..]), "")
+    }
+
+    /// Starts a process in the background under this name. Its output is appended to `NAME.log`.
+    pub fn start(&self, name: &str, command_line: &[impl AsRef<str>]) {
+        let command_line: Vec<String> = command_line.iter().map(|w| w.as_ref().into()).collect();
+        let pid_file = self.path(&format!("{name}.pid"));
+        fs::write(&pid_file, "").unwrap();
+        let mut options = File::options();
+        let log = options.create(true).append(true);
+        let log = log.open(self.path(&format!("{name}.log"))).unwrap();
+        let child = self
+            .command("sh")
+            .args(["-c", r#"echo $$ > "$0"; exec "$@""#, &pid_file])
+            .args(&command_line)
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn()
+            .unwrap();
+        let pid = wait::until("the pid file", 30, || {
+            let text = fs::read_to_string(&pid_file).unwrap();
+            text.strip_suffix('\n').map(str::to_string).ok_or("empty")
+        });
+        let daemon = Daemon {
+            command_line,
+            child,
+            pid,
+        };
+        let before = self.daemons().insert(name.to_string(), daemon);
+        let was_running = before.is_some_and(|mut before| before.end("KILL"));
+        assert!(!was_running, "{name} was still running on {}", self.name);
+    }
+
+    /// Starts a process that has ended with the command line that it had.
+    pub fn start_again(&self, name: &str) {
+        let command_line = self.daemons()[name].command_line.clone();
+        self.start(name, &command_line);
+    }
+
+    /// Sends a signal (`TERM`, `KILL`) to a running process and waits for its end.
+    pub fn stop(&self, name: &str, signal: &str) {
+        let was_running = self.daemons().get_mut(name).unwrap().end(signal);
+        assert!(was_running, "{name} had already ended on {}", self.name);
+    }
+
+    pub fn log(&self, name: &str) -> String {
+        fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default()
+    }
+
+    fn daemons(&self) -> MutexGuard<'_, BTreeMap<String, Daemon>> {
+        let locked = self.daemons.lock();
+        locked.unwrap_or_else(|poisoned| poisoned.into_inner())
+    }
+
+    /// The options of both `unshare` and `nsenter` for the files that keep the namespaces alive.
+    fn namespaces(&self) -> [String; 2] {
+        ["net", "uts"].map(|kind| format!("--{kind}={}", self.path(kind)))
+    }
+
+    /// The bridge's end of this host's cable.
+    fn port(&self) -> String {
+        format!("host{}", self.address.octets()[3])
+    }
+
+    fn create(&self) {
+        fs::create_dir(&self.folder).unwrap();
+        for kind in ["net", "uts"] {
+            File::create(self.path(kind)).unwrap();
+        }
+        let mut unshare = as_root("unshare");
+        unshare.args(self.namespaces());
+        succeed(unshare.args(["hostname", &self.name]), "");
+        let (port, namespace, address) = (self.port(), self.path("net"), self.address);
+        ip(
+            as_root("ip"),
+            &format!(
+                "link add {port} type veth peer name eth0 netns {namespace}
+                 link set {port} master {BRIDGE} up"
+            ),
+        );
+        ip(
+            self.command("ip"),
+            &format!(
+                "link set lo up
+                 address add {address}/24 dev eth0
+                 link set eth0 up
+                 route add default via {WORKSTATION}"
+            ),
+        );
+    }
+
+    /// May run while the test panics, so it must not panic itself.
+    fn destroy(&self) {
+        for daemon in self.daemons().values_mut() {
+            let (program, arguments) = (daemon.command_line[0].clone(), &daemon.command_line[1..]);
+            let arguments = arguments.to_vec();
+            if arguments.first().is_none_or(|command| command != "agent") {
+                daemon.end("KILL");
+            } else if !daemon.end("USR1") || !daemon.succeeded() {
+                let mut remove = self.command(&program);
+                let _ = remove.args(arguments).arg("--remove").output();
+            }
+        }
+        let _ = as_root("ip")
+            .args(["link", "delete", &self.port()])
+            .output();
+        let namespaces = [self.path("net"), self.path("uts")];
+        let _ = as_root("umount").args(namespaces).output();
+    }
+}
+
+impl Daemon {
+    /// Signals the process and waits for its end; kills it if that takes too long. False if it had ended before.
+    fn end(&mut self, signal: &str) -> bool {
+        if !self.is_running() {
+            return false;
+        }
+        self.signal(signal);
+        let deadline = Instant::now() + STOP;
+        while self.is_running() {
+            if Instant::now() > deadline {
+                self.signal("KILL");
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        true
+    }
+
+    fn signal(&self, signal: &str) {
+        let script = format!("kill -{signal} {}", self.pid);
+        let _ = as_root("sh").args(["-c", &script]).output();
+    }
+
+    fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+
+    fn succeeded(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(Some(status)) if status.success())
+    }
+}
+
+/// The standard output of a command that must succeed.
+pub fn succeed(command: &mut Command, input: &str) -> String {
+    let output = run(command, input);
+    assert!(output.status.success(), "{command:?}: {}", said_by(&output));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// A path in `../shared`, the inputs that lie beside the checkout, if it exists.
+pub fn shared(name: &str) -> Option<PathBuf> {
+    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared");
+    Some(beside.join(name)).filter(|path| path.exists())
+}
+
+fn ip(mut ip: Command, batch: &str) {
+    succeed(ip.args(["-batch", "-"]), &format!("{batch}\n"));
+}
+
+fn as_root(program: &str) -> Command {
+    if geteuid().is_root() {
+        return Command::new(program);
+    }
+    let mut command = Command::new("sudo");
+    command.args(["-n", program]);
+    command
+}
+
+#[test]
+fn hosts_have_their_own_names_and_reach_each_other() {
+    let hosts = Hosts::new(&["one", "two"]);
+    let (one, two) = (hosts.host("one"), hosts.host("two"));
+    assert_eq!(two.run(&["hostname"]), "two\n");
+    fs::write(one.path("index.html"), "hello").unwrap();
+    one.start("web", &["busybox", "httpd", "-f", "-h", &one.path("")]);
+    let url = format!("http://{}/", one.address);
+    let get = || run(two.command("busybox").args(["wget", "-qO-", &url]), "").stdout;
+    let answers = || {
+        wait::until("an answer", 30, || {
+            (get() == b"hello").then_some(()).ok_or(())
+        })
+    };
+    answers();
+    one.stop("web", "KILL");
+    assert_eq!(get(), b"");
+    one.start_again("web");
+    answers();
+}
