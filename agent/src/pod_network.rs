@@ -19,6 +19,10 @@ impl PodNetwork {
         }
     }
 
+    pub fn cluster_domain(&self) -> &str {
+        "cluster.local"
+    }
+
     /// `Err` says what the pod's sandbox and containers must wait for.
     pub fn ready(&self, _pod: &Pod) -> Result<(), String> {
         Ok(())
