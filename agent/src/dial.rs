@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
 use crate::proto::agents_client::AgentsClient;
-use crate::proto::{AgentMessage, ServerMessage};
+use crate::proto::{AgentMessage, ClusterUpdate, ServerMessage, WatchClusterRequest};
 
 /// Messages that wait to be sent on one session. Past it the sender waits.
 pub const UP_QUEUE: usize = 64;
@@ -45,7 +45,17 @@ pub enum DialError {
 pub trait Dialer: Send + Sync {
     /// A new session with `server`, one of the list that the agent was given. The first message is up to the caller.
     async fn dial(&self, server: &str) -> Result<Connection, DialError>;
+
+    /// Calls `WatchCluster` on the server that was dialled last, which holds the session. `None`: that server does not have the call.
+    async fn watch_cluster(
+        &self,
+        _request: WatchClusterRequest,
+    ) -> Result<Option<ClusterUpdates>, DialError> {
+        Ok(None)
+    }
 }
+
+pub type ClusterUpdates = BoxStream<'static, Result<ClusterUpdate, DialError>>;
 
 /// Who the agent is to a server, in PEM.
 #[derive(Clone)]
@@ -62,6 +72,7 @@ pub struct Credentials {
 pub struct TonicDialer {
     tls: ClientTlsConfig,
     channels: Arc<Mutex<HashMap<String, Channel>>>,
+    last_dialled: Mutex<String>,
 }
 
 impl TonicDialer {
@@ -75,10 +86,11 @@ impl TonicDialer {
         TonicDialer {
             tls,
             channels: Arc::default(),
+            last_dialled: Mutex::default(),
         }
     }
 
-    pub(crate) async fn channel(&self, server: &str) -> Result<Channel, DialError> {
+    async fn channel(&self, server: &str) -> Result<Channel, DialError> {
         let mut channels = self.channels.lock().await;
         if let Some(channel) = channels.get(server) {
             return Ok(channel.clone());
@@ -108,6 +120,7 @@ impl Dialer for TonicDialer {
     /// `server` is an https URL: `https://127.0.0.1:6443`.
     async fn dial(&self, server: &str) -> Result<Connection, DialError> {
         let channel = self.channel(server).await?;
+        server.clone_into(&mut *self.last_dialled.lock().await);
         let mut client = AgentsClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
@@ -133,6 +146,21 @@ impl Dialer for TonicDialer {
             up,
             down: futures::stream::once(open).try_flatten().boxed(),
         })
+    }
+
+    async fn watch_cluster(
+        &self,
+        request: WatchClusterRequest,
+    ) -> Result<Option<ClusterUpdates>, DialError> {
+        let server = self.last_dialled.lock().await.clone();
+        let mut client = AgentsClient::new(self.channel(&server).await?)
+            .max_decoding_message_size(MAX_MESSAGE_BYTES);
+        let broken = |status: tonic::Status| DialError::Broken(told(&status));
+        match client.watch_cluster(request).await {
+            Ok(response) => Ok(Some(response.into_inner().map_err(broken).boxed())),
+            Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+            Err(status) => Err(broken(status)),
+        }
     }
 }
 
