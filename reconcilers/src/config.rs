@@ -7,11 +7,13 @@ use crate::event_retention::EventRetention;
 use crate::garbage::Garbage;
 use crate::namespace::Namespaces;
 use crate::node_health::NodeHealth;
+use crate::node_ipam::NodeIpam;
 use crate::pod_garbage::PodGarbage;
 use crate::replica_set::{Admission, ReplicaSets};
 use crate::scheduler::Scheduler;
 use crate::service_account::ServiceAccounts;
 use crate::taint_eviction::TaintEviction;
+use ipnet::Ipv4Net;
 
 /// Later an object, so that it has history too.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +29,10 @@ pub struct Config {
     pub root_ca_pem: String,
     /// How long an Event object is kept after it was last seen.
     pub event_ttl_ms: i64,
+    /// The range that nodes get their pod CIDRs from. None: nothing is allocated.
+    pub cluster_cidr: Option<Ipv4Net>,
+    /// The range of cluster IPs, which no pod CIDR may overlap.
+    pub service_cidr: Option<Ipv4Net>,
 }
 
 impl Default for Config {
@@ -37,6 +43,8 @@ impl Default for Config {
             default_unreachable_toleration_s: 300,
             root_ca_pem: String::new(),
             event_ttl_ms: 60 * 60 * 1000,
+            cluster_cidr: None,
+            service_cidr: None,
         }
     }
 }
@@ -49,6 +57,10 @@ pub fn all(config: &Config) -> Vec<Box<dyn Reconciler>> {
     };
     vec![
         Box::new(NodeHealth),
+        Box::new(NodeIpam {
+            cluster_cidr: config.cluster_cidr,
+            service_cidr: config.service_cidr,
+        }),
         Box::new(TaintEviction),
         Box::new(Deployments),
         Box::new(ReplicaSets { admission }),

@@ -72,6 +72,16 @@ pub fn tell(world: &World, about: &Thing, tale: &Tale, now: Time) -> Option<Chan
     Some(put(&key, &object))
 }
 
+/// Like `tell`, but None while the same Event exists: for a lasting state, which would otherwise be reported at every decision.
+pub fn tell_once(world: &World, about: &Thing, tale: &Tale, now: Time) -> Option<Change> {
+    tell(world, about, tale, now).filter(|event| world.thing(&event.key).is_none())
+}
+
+/// The name of the object that an Event written by `tell` is about.
+pub fn subject_name(event: &Key) -> Option<&str> {
+    Some(event.name.rsplit_once('.')?.0)
+}
+
 fn involved(about: &Thing) -> Value {
     let key = &about.object.key;
     let mut involved = json!({ "kind": &*about.meta.kind });

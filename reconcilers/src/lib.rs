@@ -16,6 +16,7 @@ mod events;
 mod garbage;
 mod namespace;
 mod node_health;
+mod node_ipam;
 mod pod_garbage;
 mod reconciler;
 mod replica_set;
@@ -32,8 +33,8 @@ pub use due::Due;
 pub use reconciler::{Decision, Draft, Reconciler, RoundState, Waiting, Wakes};
 pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
 pub use world::{
-    Deployment, EndpointSlice, EventView, HostPort, IntOrPercent, Kind, Meta, Namespace, Node,
-    NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodPhase, PortUse, PreferredTerm, ReplicaSet,
-    Requirement, Resources, Selector, Service, ServicePort, Strategy, Taint, TargetPort, Thing,
-    Toleration, Touched, World,
+    CidrHolder, Deployment, EndpointSlice, EventView, HostPort, IntOrPercent, Kind, Meta,
+    Namespace, Node, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodCidrs, PodPhase, PortUse,
+    PreferredTerm, ReplicaSet, Requirement, Resources, Selector, Service, ServicePort, Strategy,
+    Taint, TargetPort, Thing, Toleration, Touched, World,
 };

@@ -4,6 +4,7 @@
 //! `wakes` is the only place where an event is looked at, and all it may say is which keys have to be decided again.
 //! A reconciler must never keep anything between two decisions: what must be remembered is folded.
 
+use crate::node_ipam::FreeCidrs;
 use crate::scheduler::Placed;
 use crate::{Touched, World};
 use eventstore::{Change, Expectation, Intent, Key, Time};
@@ -71,10 +72,11 @@ pub struct Draft {
     pub changes: Vec<Change>,
 }
 
-/// What the decisions of one round know of each other. Only the scheduler needs it: what it has just placed.
+/// What the decisions of one round know of each other. Each part is computed by the first decision that needs it.
 #[derive(Debug, Default)]
 pub struct RoundState {
     pub(crate) placed: Option<Placed>,
+    pub(crate) free_cidrs: Option<FreeCidrs>,
 }
 
 /// Every "not yet" has its type. Prints as a sentence for people.
@@ -101,6 +103,8 @@ pub enum Waiting {
     Content { left: usize },
     /// Dependents that block their owner's deletion.
     Dependents { left: usize },
+    /// The cluster CIDR has no free range for the node.
+    PodCidr,
     /// A grace that runs until then.
     Grace { until: Time },
     /// The key's object can't be read as its kind.
@@ -132,6 +136,7 @@ impl fmt::Display for Waiting {
             Self::Finalizers { finalizers } => write!(f, "finalizers: {}", finalizers.join(", ")),
             Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
             Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
+            Self::PodCidr => f.write_str("no pod CIDR is available"),
             Self::Grace { until } => write!(f, "until {until}"),
             Self::Unreadable { why } => write!(f, "cannot be read: {why}"),
             Self::Broken { why } => write!(f, "its decision panicked: {why}"),

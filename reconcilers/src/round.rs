@@ -4,7 +4,7 @@
 //! it would kill each leader in turn. It must never look at anything but its arguments: `replay` runs it again years later.
 
 use crate::due::Taken;
-use crate::events::{Severity, Tale, tell};
+use crate::events::{Severity, Tale, tell_once};
 use crate::world::resource;
 use crate::{Decision, Draft, Due, Reconciler, RoundState, Waiting, World};
 use eventstore::{Intent, Key, Time, What};
@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
-pub const LOGIC: u32 = 2;
+pub const LOGIC: u32 = 3;
 
 /// Of an Event's message, as Kubernetes has it: a panic may print a whole object.
 const MESSAGE_BYTES_MAX: usize = 1_024;
@@ -178,8 +178,8 @@ fn warning(
         reason: "FailedReconcile",
         message,
     };
-    let event = tell(world, about, &tale, now)?;
-    world.thing(&event.key).is_none().then(|| Draft {
+    let event = tell_once(world, about, &tale, now)?;
+    Some(Draft {
         intent: Intent::Reconcile {
             what: "tell of a decision that is set aside".into(),
         },

@@ -3,6 +3,7 @@
 //! | command | does |
 //! |---|---|
 //! | `node NAME cpu [KEY=VALUE:EFFECT …]` | a Node, ready, with taints; came through the API |
+//! | `cidrs CLUSTER SERVICE` | a leader with these ranges takes over |
 //! | `session NAME open\|lost` | an agent's session |
 //! | `deployment NAME replicas image`, `replicaset NAME replicas`, `pod NAME cpu`, `service NAME`, `namespace NAME` | one of these |
 //! | `patch KEY JSON` | a merge patch |
@@ -10,7 +11,7 @@
 //! | `ready [N]`, `unready N` | that many bound pods (all) become ready, in the order of names |
 //! | `gone` | agents confirm that deleted pods are gone |
 //! | `advance SECONDS`, `round`, `settle` | time, one round, rounds until rest; these print what was done |
-//! | `show`, `cat KEY [field …]`, `events`, `waiting` | look |
+//! | `show`, `cat KEY [field …]`, `column RESOURCE field …`, `events`, `waiting` | look |
 
 // The scripts are files, and a variable says whether to write them; the reconcilers themselves may do neither.
 #![allow(clippy::disallowed_methods)]
@@ -106,6 +107,10 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words[..] {
         ["namespace", name] => bed.namespace(name),
+        ["cidrs", cluster, service] => bed.configure(|config| {
+            config.cluster_cidr = Some(cluster.parse().unwrap());
+            config.service_cidr = Some(service.parse().unwrap());
+        }),
         ["node", name, cpu, ref taints @ ..] => {
             let mut object = node(name, cpu);
             let taint = |taint: &&str| {
@@ -183,6 +188,13 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
                 value = value[*field].clone();
             }
             writeln!(out, "{}", serde_json::to_string_pretty(&value).unwrap()).unwrap();
+        }
+        ["column", resource, ref path @ ..] => {
+            for object in bed.list(resource) {
+                let value = path.iter().fold(&object, |value, field| &value[*field]);
+                let name = object["metadata"]["name"].as_str().unwrap();
+                writeln!(out, "{name}: {value}").unwrap();
+            }
         }
         ["events"] => {
             for event in bed.list("events") {

@@ -81,6 +81,19 @@ struct Leader {
     broken: BrokenDecisions,
 }
 
+/// The reconcilers' part of a server's configuration.
+pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> Config {
+    Config {
+        node_grace_ms: server.node_grace_s as i64 * 1000,
+        default_not_ready_toleration_s: server.default_not_ready_toleration_s,
+        default_unreachable_toleration_s: server.default_not_ready_toleration_s,
+        root_ca_pem,
+        cluster_cidr: server.cluster_cidr.parse().ok(),
+        service_cidr: server.service_cidr.parse().ok(),
+        ..Config::default()
+    }
+}
+
 /// Runs until the task is aborted.
 pub async fn run(core: Core, config: Config, broken: BrokenDecisions) -> Result<(), LeaderError> {
     let worker = core.seams().runtime.worker("rounds")?;

@@ -232,13 +232,7 @@ impl Parts {
             ..Settings::from(config)
         };
         let api = Api::new(core.clone(), settings, Some(Arc::new(hub.clone())));
-        let reconcilers = reconcilers::Config {
-            node_grace_ms: config.node_grace_s as i64 * 1000,
-            default_not_ready_toleration_s: config.default_not_ready_toleration_s,
-            default_unreachable_toleration_s: config.default_not_ready_toleration_s,
-            root_ca_pem,
-            ..reconcilers::Config::default()
-        };
+        let reconcilers = leader::reconciler_config(config, root_ca_pem);
         let mut beside = vec![
             tokio::spawn(found::run(core.clone(), config.clone())).abort_handle(),
             tokio::spawn(members::keep(core.clone())).abort_handle(),

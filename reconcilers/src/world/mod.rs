@@ -14,6 +14,7 @@ mod namespace;
 mod node;
 mod node_use;
 mod pod;
+mod pod_cidrs;
 mod quantity;
 mod replica_set;
 mod selector;
@@ -30,6 +31,7 @@ pub use namespace::{Namespace, Phase};
 pub use node::{Node, Taint};
 pub use node_use::{NodeUse, PortUse, weight_of};
 pub use pod::{HostPort, NodeTerm, Pod, PodPhase, PreferredTerm, Toleration};
+pub use pod_cidrs::{CidrHolder, PodCidrs};
 pub use quantity::Resources;
 pub use replica_set::ReplicaSet;
 pub use selector::{Operator, Requirement, Selector};
@@ -63,6 +65,7 @@ pub struct World {
     uses: OrdMap<Text, NodeUse>,
     /// The revision of a node's `~binds` key: see `binds_key`.
     binds: OrdMap<Text, u64>,
+    pod_cidrs: PodCidrs,
 }
 
 /// The hidden resource with one key a node, written by every bind that is not the scheduler's: by the server, in the proposal that
@@ -265,10 +268,17 @@ impl World {
 
     pub fn node(&self, name: &str) -> Option<(&Arc<Thing>, &Node)> {
         let thing = self.things.get(&Key::new(resource::NODES, "", name))?;
-        match &thing.kind {
-            Kind::Node(node) => Some((thing, node)),
-            _ => None,
-        }
+        Some((thing, thing.node()?))
+    }
+
+    /// Every readable Node, in the order of names.
+    pub fn nodes(&self) -> impl Iterator<Item = (&Arc<Thing>, &Node)> {
+        self.list(resource::NODES, None)
+            .filter_map(|thing| Some((thing, thing.node()?)))
+    }
+
+    pub fn pod_cidrs(&self) -> &PodCidrs {
+        &self.pod_cidrs
     }
 
     /// The key that every bind by others writes, for a node.
@@ -324,6 +334,7 @@ impl World {
     fn index(&mut self, thing: &Arc<Thing>) {
         let key = &thing.object.key;
         self.by_uid.insert(thing.object.uid(), key.clone());
+        self.pod_cidrs.add(thing);
         for owner in &thing.meta.owners {
             self.dependents.insert((owner.uid, key.clone()));
         }
@@ -353,6 +364,7 @@ impl World {
     fn unindex(&mut self, thing: &Arc<Thing>) {
         let key = &thing.object.key;
         self.by_uid.remove(&thing.object.uid());
+        self.pod_cidrs.remove(thing);
         for owner in &thing.meta.owners {
             self.dependents.remove(&(owner.uid, key.clone()));
         }

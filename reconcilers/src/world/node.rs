@@ -4,7 +4,9 @@ use super::Resources;
 use super::json::{ConditionJson, or_default, time};
 use super::thing::Read;
 use eventstore::{Text, Time};
+use ipnet::IpNet;
 use serde::Deserialize;
+use std::net::IpAddr;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
@@ -15,6 +17,10 @@ pub struct Node {
     /// Its condition Ready: "True", "False" or "Unknown"; None when it has none yet.
     pub ready: Option<String>,
     pub ready_reason: String,
+    /// `spec.podCIDRs`, or `spec.podCIDR`, without host bits.
+    pub pod_cidrs: Vec<IpNet>,
+    pub internal_ips: Vec<IpAddr>,
+    pub external_ips: Vec<IpAddr>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -43,6 +49,19 @@ struct SpecJson {
     unschedulable: bool,
     #[serde(deserialize_with = "or_default")]
     taints: Vec<Taint>,
+    #[serde(rename = "podCIDR", deserialize_with = "or_default")]
+    pod_cidr: String,
+    #[serde(rename = "podCIDRs", deserialize_with = "or_default")]
+    pod_cidrs: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct AddressJson {
+    #[serde(rename = "type", deserialize_with = "or_default")]
+    kind: String,
+    #[serde(deserialize_with = "or_default")]
+    address: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -52,6 +71,8 @@ struct StatusJson {
     capacity: Option<Resources>,
     #[serde(deserialize_with = "or_default")]
     conditions: Vec<ConditionJson>,
+    #[serde(deserialize_with = "or_default")]
+    addresses: Vec<AddressJson>,
 }
 
 impl Read for Node {
@@ -63,7 +84,24 @@ impl Read for Node {
             .conditions
             .into_iter()
             .find(|condition| condition.name == "Ready");
+        let addresses = |kind: &str| {
+            let addresses = json.status.addresses.iter();
+            addresses
+                .filter(|address| address.kind == kind)
+                .filter_map(|address| address.address.parse().ok())
+                .collect()
+        };
+        let pod_cidrs = match json.spec.pod_cidrs.as_slice() {
+            [] => std::slice::from_ref(&json.spec.pod_cidr),
+            listed => listed,
+        };
         Self {
+            pod_cidrs: pod_cidrs
+                .iter()
+                .filter_map(|cidr| Some(cidr.parse::<IpNet>().ok()?.trunc()))
+                .collect(),
+            internal_ips: addresses("InternalIP"),
+            external_ips: addresses("ExternalIP"),
             unschedulable: json.spec.unschedulable,
             taints: json.spec.taints,
             // The API fills allocatable from capacity; a node written before that has only one of them.

@@ -60,6 +60,13 @@ impl Thing {
         }
     }
 
+    pub fn node(&self) -> Option<&Node> {
+        match &self.kind {
+            Kind::Node(node) => Some(node),
+            _ => None,
+        }
+    }
+
     /// All that holds its deletion: `metadata.finalizers`, and of a namespace `spec.finalizers` too.
     pub fn finalizers(&self) -> impl Iterator<Item = &Text> {
         let own = match &self.kind {

@@ -21,6 +21,7 @@ pub struct Bed {
     pub state: State,
     pub world: World,
     pub due: Due,
+    pub config: Config,
     pub reconcilers: Vec<Box<dyn Reconciler>>,
     pub now: Time,
     pub waiting: BTreeMap<(String, Key), String>,
@@ -53,6 +54,7 @@ impl Bed {
             state: State::default(),
             world: World::default(),
             due: Due::default(),
+            config: config.clone(),
             reconcilers: all(config),
             now: Time::parse("2026-11-21T08:00:00Z").unwrap(),
             waiting: BTreeMap::new(),
@@ -75,6 +77,14 @@ impl Bed {
         .unwrap();
         bed.namespace("default");
         bed
+    }
+
+    /// A leader with another configuration takes over.
+    pub fn configure(&mut self, change: impl FnOnce(&mut Config)) {
+        change(&mut self.config);
+        self.reconcilers = all(&self.config);
+        self.due = Due::default();
+        self.due.everything(&self.reconcilers, &self.world);
     }
 
     pub fn namespace(&mut self, name: &str) {
