@@ -429,6 +429,7 @@ impl SimCluster {
             service_cidr: Config::SERVICE_CIDR.to_owned(),
             cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
             pod_facing_ip: None,
+            load_balancer: true,
             retention: self.retention,
             snapshots: SNAPSHOTS,
             archive: None,

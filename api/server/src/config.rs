@@ -38,6 +38,8 @@ pub struct Config {
     pub cluster_cidr: String,
     /// The address at which pods reach servers that advertise a loopback address, each on its own port.
     pub pod_facing_ip: Option<IpAddr>,
+    /// Whether LoadBalancer Services without a class get the nodes' addresses.
+    pub load_balancer: bool,
     pub retention: HistoryRetention,
     pub snapshots: Snapshots,
     /// How long the leader may be silent before another stands for election: one of [`Self::ELECTION_TIMEOUTS_MS`].
@@ -212,6 +214,7 @@ impl Config {
         let all = archive.into_iter().chain(kept).chain(reserve).chain(pods);
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))
+            .chain((!self.load_balancer).then(|| "--no-load-balancer".to_owned()))
             .collect()
     }
 
@@ -295,6 +298,7 @@ mod tests {
             service_cidr: Config::SERVICE_CIDR.to_owned(),
             cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
             pod_facing_ip: None,
+            load_balancer: true,
             retention: HistoryRetention::default(),
             snapshots: Snapshots::default(),
             archive: None,

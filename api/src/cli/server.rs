@@ -317,6 +317,7 @@ async fn config(args: Args) -> Result<Config> {
         service_cidr: Config::SERVICE_CIDR.to_string(),
         cluster_cidr: Config::CLUSTER_CIDR.to_string(),
         pod_facing_ip: None,
+        load_balancer: true,
         retention: HistoryRetention {
             all: args.tunables.history_retention,
             ephemeral: args.tunables.ephemeral_history_retention,

@@ -161,6 +161,7 @@ pub(crate) async fn start(place: Place) -> Server {
         service_cidr: Config::SERVICE_CIDR.into(),
         cluster_cidr: Config::CLUSTER_CIDR.into(),
         pod_facing_ip: None,
+        load_balancer: true,
         retention: setup.retention,
         snapshots: crate::config::Snapshots::default(),
         archive: setup.archive,
