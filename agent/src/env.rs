@@ -29,9 +29,10 @@ pub enum EnvError {
     Resource(String),
 }
 
-/// The whole environment in order: what comes later replaces what came before under the same name.
+/// The whole environment in order: the Service variables, `envFrom`, `env`. A later variable replaces an earlier one of the same name.
 pub fn environment(
     container: &Container,
+    service_variables: Vec<(String, String)>,
     downward: &Downward<'_>,
     objects: &Objects,
 ) -> Result<Vec<(String, String)>, EnvError> {
@@ -43,6 +44,9 @@ pub fn environment(
             names.push(name);
         }
     };
+    for (name, value) in service_variables {
+        set(&mut values, name, value);
+    }
     for from in &container.env_from {
         let references = [
             (Source::ConfigMap, &from.config_map_ref),
@@ -275,7 +279,7 @@ mod tests {
             allocatable_cpu_milli: 4000,
             allocatable_memory: 1024,
         };
-        let found = environment(&pod.spec.containers[0], &downward, &objects()).unwrap();
+        let found = environment(&pod.spec.containers[0], vec![], &downward, &objects()).unwrap();
         let found: Vec<String> = found
             .into_iter()
             .map(|(name, value)| format!("{name}={value}"))
@@ -307,6 +311,43 @@ mod tests {
     }
 
     #[test]
+    fn service_variables_can_be_referred_to_and_overridden() {
+        let pod = pod();
+        let downward = Downward {
+            pod: &pod,
+            pod_ips: &[],
+            host_ip: "",
+            allocatable_cpu_milli: 0,
+            allocatable_memory: 0,
+        };
+        let container: Container = serde_json::from_value(json!({"name": "c", "env": [
+            {"name": "URL", "value": "redis://$(DB_SERVICE_HOST):$(DB_SERVICE_PORT)"},
+            {"name": "DB_SERVICE_PORT", "value": "1"},
+        ]}))
+        .unwrap();
+        let pair = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        let services = [
+            ("DB_SERVICE_HOST", "10.96.0.7"),
+            ("DB_SERVICE_PORT", "6379"),
+        ];
+        assert_eq!(
+            environment(
+                &container,
+                services.map(pair).to_vec(),
+                &downward,
+                &objects()
+            )
+            .unwrap(),
+            [
+                ("DB_SERVICE_HOST", "10.96.0.7"),
+                ("DB_SERVICE_PORT", "1"),
+                ("URL", "redis://10.96.0.7:6379"),
+            ]
+            .map(pair)
+        );
+    }
+
+    #[test]
     fn what_is_missing_has_kubernetes_words() {
         let pod = pod();
         let downward = Downward {
@@ -321,7 +362,7 @@ mod tests {
                 json!({"name": "c", "env": [{"name": "X", "valueFrom": source}]}),
             )
             .unwrap();
-            environment(&container, &downward, &objects())
+            environment(&container, vec![], &downward, &objects())
                 .unwrap_err()
                 .to_string()
         };

@@ -5,6 +5,7 @@
 //! all at once (`atomic`). It blocks on the disk: call it off the async threads. It never follows a path out of a volume.
 
 pub mod atomic;
+pub mod hosts;
 mod sources;
 
 use std::fs;
@@ -225,7 +226,7 @@ pub fn mounts(
     }
     let mounted =
         |path: &str, mounts: &[cri::Mount]| mounts.iter().any(|mount| mount.container_path == path);
-    if !pod.spec.host_network && !mounted("/etc/hosts", &mounts) {
+    if hosts::is_managed(pod) && !mounted("/etc/hosts", &mounts) {
         mounts.push(file_mount("/etc/hosts", &dirs.etc_hosts()));
     }
     let message_path = container
@@ -275,46 +276,6 @@ fn inside(base: &Path, sub: &str) -> Result<PathBuf, VolumeError> {
         }
     }
     Ok(path)
-}
-
-/// Writes the pod's /etc/hosts: its own address and names, and its host aliases.
-pub fn write_etc_hosts(dirs: &PodDirs, pod: &Pod, ips: &[String]) -> Result<(), VolumeError> {
-    let path = dirs.etc_hosts();
-    fs::create_dir_all(&dirs.root).map_err(at(&dirs.root))?;
-    fs::write(&path, etc_hosts(pod, ips)).map_err(at(&path))
-}
-
-fn etc_hosts(pod: &Pod, ips: &[String]) -> String {
-    let mut text = String::from(
-        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::0\tip6-localnet\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n",
-    );
-    let hostname = hostname(pod);
-    for ip in ips {
-        text.push_str(&match pod.spec.subdomain.as_str() {
-            "" => format!("{ip}\t{hostname}\n"),
-            subdomain => {
-                format!(
-                    "{ip}\t{hostname}.{subdomain}.{}.svc.cluster.local\t{hostname}\n",
-                    pod.metadata.namespace
-                )
-            }
-        });
-    }
-    for alias in &pod.spec.host_aliases {
-        text.push_str(&format!("{}\t{}\n", alias.ip, alias.hostnames.join("\t")));
-    }
-    text
-}
-
-/// `spec.hostname`, else the pod's name, at most 63 bytes as Linux and DNS have it.
-pub fn hostname(pod: &Pod) -> String {
-    let name = if pod.spec.hostname.is_empty() {
-        &pod.metadata.name
-    } else {
-        &pod.spec.hostname
-    };
-    let cut: String = name.chars().take(63).collect();
-    cut.trim_end_matches(['-', '.']).to_owned()
 }
 
 /// Unmounts and removes all of the pod's files. Nothing there is fine.

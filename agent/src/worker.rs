@@ -34,6 +34,9 @@ pub use handle::Handle;
 
 /// The wait after the runtime has failed to answer.
 const RUNTIME_RETRY: Duration = Duration::from_secs(1);
+/// How often a pod that waits for the node's network checks it again.
+const NETWORK_RETRY: Duration = Duration::from_millis(250);
+
 /// What all workers of a node share.
 pub struct NodeContext {
     pub runtime: Arc<dyn ContainerRuntime>,
@@ -160,7 +163,8 @@ impl Worker {
             }
             match self.act(plan.actions).await {
                 act::Done::All | act::Done::Told => {}
-                act::Done::Failed => self.wait_a_moment().await,
+                act::Done::Failed => self.pause(RUNTIME_RETRY).await,
+                act::Done::NetworkNotReady => self.pause(NETWORK_RETRY).await,
                 act::Done::Gone => break,
             }
         }
@@ -450,10 +454,10 @@ impl Worker {
         }
     }
 
-    async fn wait_a_moment(&mut self) {
+    async fn pause(&mut self, duration: Duration) {
         tokio::select! {
             () = self.handle.notify.notified() => {}
-            () = sleep(RUNTIME_RETRY) => {}
+            () = sleep(duration) => {}
         }
     }
 

@@ -94,6 +94,8 @@ pub struct Memory {
     pub volumes_ready: bool,
     /// The sandbox or the volumes could not be made.
     pub pod_problem: Option<Problem>,
+    /// Set while the pod waits for the node's network: when the next `NetworkNotReady` event is due.
+    pub network_event_at: Option<Timestamp>,
     /// By container name: no image, a missing ConfigMap, a failed creation.
     pub problems: BTreeMap<String, Problem>,
     /// By container id.

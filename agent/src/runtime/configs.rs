@@ -42,7 +42,7 @@ pub fn sandbox(
         hostname: if spec.host_network {
             String::new()
         } else {
-            volumes::hostname(pod)
+            volumes::hosts::kernel_hostname(pod, node.network.cluster_domain())
         },
         log_directory: log_directory.to_owned(),
         dns_config: Some(node.network.dns_config(pod)),

@@ -206,23 +206,6 @@ fn sub_paths_stay_inside() {
 }
 
 #[test]
-fn hosts_and_hostname() {
-    let pod = pod(json!({
-        "containers": [], "hostname": "web-0", "subdomain": "web",
-        "hostAliases": [{"ip": "192.0.2.9", "hostnames": ["x", "y.z"]}],
-    }));
-    let text = etc_hosts(&pod, &["10.1.2.3".to_owned()]);
-    assert!(
-        text.contains("10.1.2.3\tweb-0.web.d.svc.cluster.local\tweb-0\n"),
-        "{text}"
-    );
-    assert!(text.ends_with("192.0.2.9\tx\ty.z\n"), "{text}");
-    let mut long = pod;
-    long.spec.hostname = format!("{}-{}", "a".repeat(62), "b");
-    assert_eq!(hostname(&long), "a".repeat(62));
-}
-
-#[test]
 fn cleaning_up_unmounts() {
     let root = tempfile::tempdir().unwrap();
     let medium = if nix::unistd::geteuid().is_root() {

@@ -1,5 +1,6 @@
 //! Carries out a pod's actions. Each failure becomes a `Problem` in the memory, with a back-off, for the next plan and the status to see.
 
+mod network;
 mod start;
 
 use std::path::Path;
@@ -32,6 +33,8 @@ pub(super) enum Done {
     Told,
     /// One failed and the rest was left: to be tried again in a moment.
     Failed,
+    /// A sandbox or container was skipped because the node's network is not ready.
+    NetworkNotReady,
     /// Nothing of the pod is left.
     Gone,
 }
@@ -50,6 +53,7 @@ pub(super) struct Act {
 
 impl Act {
     pub async fn run(mut self, actions: Vec<Action>) -> (Done, Memory) {
+        let mut done = Done::All;
         for action in actions {
             if self.interrupt.is_cancelled() {
                 break;
@@ -59,13 +63,21 @@ impl Act {
                 // Without volumes or a sandbox nothing else can be; a container that can't be started keeps no other from starting.
                 Done::Told if self.memory.pod_problem.is_some() => break,
                 Done::Told => {}
+                Done::NetworkNotReady => done = Done::NetworkNotReady,
                 ended @ (Done::Failed | Done::Gone) => return (ended, self.memory),
             }
         }
-        (Done::All, self.memory)
+        (done, self.memory)
     }
 
     async fn one(&mut self, action: Action) -> Done {
+        let creates = matches!(
+            action,
+            Action::RunSandbox { .. } | Action::StartContainer { .. }
+        );
+        if creates && !self.network_is_ready() {
+            return Done::NetworkNotReady;
+        }
         let runtime = self.context.runtime.clone();
         let outcome = match action {
             Action::PrepareVolumes => return self.prepare_volumes().await,
@@ -116,7 +128,7 @@ impl Act {
             if ips.is_empty() {
                 Ok(())
             } else {
-                volumes::write_etc_hosts(&dirs, &pod, &ips)
+                volumes::hosts::write(&dirs, &pod, &ips, context.facts.network.cluster_domain())
             }
         })
         .await;
@@ -190,7 +202,8 @@ impl Act {
             Some(sandbox) => sandbox.ips,
             None => Vec::new(),
         };
-        volumes::write_etc_hosts(&self.dirs, &self.pod, &self.ips)
+        let domain = self.context.facts.network.cluster_domain();
+        volumes::hosts::write(&self.dirs, &self.pod, &self.ips, domain)
             .map_err(|error| RuntimeError::Failed(error.to_string()))
     }
 

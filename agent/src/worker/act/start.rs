@@ -81,10 +81,18 @@ impl Act {
             allocatable_cpu_milli: self.context.allocatable_cpu_milli,
             allocatable_memory: self.context.allocatable_memory,
         };
-        let mut env = env::environment(spec, &downward, &self.context.objects)
-            .map_err(|error| config(error.to_string()))?;
-        if !env.iter().any(|(name, _)| name == "HOSTNAME") {
-            env.insert(0, ("HOSTNAME".to_owned(), volumes::hostname(&self.pod)));
+        let network = &self.context.facts.network;
+        let mut env = env::environment(
+            spec,
+            network.service_env(&self.pod),
+            &downward,
+            &self.context.objects,
+        )
+        .map_err(|error| config(error.to_string()))?;
+        // On the host's network the runtime sets the host's name.
+        if !self.pod.spec.host_network && !env.iter().any(|(name, _)| name == "HOSTNAME") {
+            let hostname = volumes::hosts::kernel_hostname(&self.pod, network.cluster_domain());
+            env.insert(0, ("HOSTNAME".to_owned(), hostname));
         }
         let expand = |text: &str| {
             env::expand(text, &|name| {
