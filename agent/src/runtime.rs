@@ -53,6 +53,14 @@ pub struct ExecOutput {
     pub stderr: Vec<u8>,
 }
 
+/// A request for a URL of the runtime's streaming server.
+#[derive(Debug, Clone)]
+pub enum StreamRequest {
+    Exec(k8s_cri::v1::ExecRequest),
+    Attach(k8s_cri::v1::AttachRequest),
+    PortForward(k8s_cri::v1::PortForwardRequest),
+}
+
 /// An image that is there.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Image {
@@ -90,6 +98,8 @@ pub trait ContainerRuntime: Send + Sync {
         command: &[String],
         timeout: Duration,
     ) -> Result<ExecOutput, RuntimeError>;
+    /// A URL that serves the request once.
+    async fn stream_url(&self, request: StreamRequest) -> Result<String, RuntimeError>;
     /// The log file was renamed: write to a new one under the old name.
     async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError>;
     async fn image(&self, reference: &str) -> Result<Option<Image>, RuntimeError>;

@@ -351,6 +351,25 @@ impl ContainerRuntime for CriRuntime {
         })
     }
 
+    async fn stream_url(&self, request: StreamRequest) -> Result<String, RuntimeError> {
+        let mut runtime = self.runtime.clone();
+        let url = match request {
+            StreamRequest::Exec(request) => {
+                let answer = runtime.exec(within(request, CALL_TIMEOUT)).await;
+                answer.map(|answer| answer.into_inner().url)
+            }
+            StreamRequest::Attach(request) => {
+                let answer = runtime.attach(within(request, CALL_TIMEOUT)).await;
+                answer.map(|answer| answer.into_inner().url)
+            }
+            StreamRequest::PortForward(request) => {
+                let answer = runtime.port_forward(within(request, CALL_TIMEOUT)).await;
+                answer.map(|answer| answer.into_inner().url)
+            }
+        };
+        url.map_err(error)
+    }
+
     async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError> {
         let request = cri::ReopenContainerLogRequest {
             container_id: id.to_owned(),

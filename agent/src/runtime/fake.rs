@@ -225,6 +225,10 @@ impl ContainerRuntime for FakeRuntime {
         Ok(ExecOutput::default())
     }
 
+    async fn stream_url(&self, _: StreamRequest) -> Result<String, RuntimeError> {
+        Err(RuntimeError::Failed("no streaming server".into()))
+    }
+
     async fn reopen_log(&self, _: &str) -> Result<(), RuntimeError> {
         Ok(())
     }
