@@ -12,6 +12,7 @@ pub mod images;
 mod jitter;
 pub mod link;
 pub mod logs;
+mod network;
 pub mod network_config;
 pub mod node;
 pub mod objects;

@@ -12,7 +12,10 @@ pub enum PodNetworkMode {
     /// By plain routes, for nodes that share a link.
     Routes,
     /// The CNI configuration in this directory does it, and the agent manages no link or route.
-    Cni { config_dir: PathBuf },
+    Cni {
+        config_dir: PathBuf,
+        bin_dir: PathBuf,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

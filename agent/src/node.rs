@@ -261,7 +261,7 @@ fn free_pids() -> Option<u64> {
 }
 
 /// The address that this machine has towards others; nothing is sent.
-fn own_address() -> IpAddr {
+pub(crate) fn own_address() -> IpAddr {
     let loopback = IpAddr::from([127, 0, 0, 1]);
     // TEST-NET-1 (RFC 5737): routed as any other, answered by nobody.
     UdpSocket::bind("0.0.0.0:0")

@@ -1,40 +1,204 @@
 //! What a pod's worker needs from the node's network: whether a sandbox can start, its resolver configuration, and the Services'
 //! environment variables.
 
-use std::sync::Arc;
+use std::net::{IpAddr, Ipv4Addr};
 
+use agent_dns::pod_resolver::{PodDns, resolv_conf};
+use agent_dns::{HostResolver, service_env};
+use agent_network::cluster::{Cluster, ClusterWatch};
 use k8s_cri::v1 as cri;
+use tokio::sync::watch;
 
+use crate::network_config::NetworkConfig;
 use crate::pod::Pod;
 
-#[derive(Debug, Clone, Default)]
+/// Whether the node can give a pod an address. `dns` is where the agent's DNS server listens.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Attachment {
+    Waiting(String),
+    Ready {
+        dns: Ipv4Addr,
+    },
+    /// The pods that run are served, but no new one may start.
+    Draining {
+        dns: Ipv4Addr,
+        reason: String,
+    },
+}
+
+impl Attachment {
+    pub fn dns_address(&self) -> Option<Ipv4Addr> {
+        match self {
+            Self::Waiting(_) => None,
+            Self::Ready { dns } | Self::Draining { dns, .. } => Some(*dns),
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
 pub struct PodNetwork {
-    host_resolv_conf: Arc<str>,
+    config: NetworkConfig,
+    cluster: ClusterWatch,
+    /// The server is of a release that sends no Services. Pods then start without them, as they did in that release.
+    unsupported: watch::Receiver<bool>,
+    attachment: watch::Receiver<Attachment>,
+}
+
+/// A ready network of a cluster without Services, on a host without name servers.
+impl Default for PodNetwork {
+    fn default() -> Self {
+        let config = NetworkConfig {
+            resolv_conf: Some("/dev/null".into()),
+            ..NetworkConfig::default()
+        };
+        let dns = Ipv4Addr::LOCALHOST;
+        Self::connected(
+            config,
+            watch::channel(Some(Cluster::default())).1,
+            watch::channel(false).1,
+            watch::channel(Attachment::Ready { dns }).1,
+        )
+    }
 }
 
 impl PodNetwork {
-    pub fn new(host_resolv_conf: &str) -> Self {
+    #[cfg(test)]
+    pub fn new(_: &str) -> Self {
+        Self::default()
+    }
+
+    pub(crate) fn connected(
+        config: NetworkConfig,
+        cluster: ClusterWatch,
+        unsupported: watch::Receiver<bool>,
+        attachment: watch::Receiver<Attachment>,
+    ) -> Self {
         Self {
-            host_resolv_conf: host_resolv_conf.into(),
+            config,
+            cluster,
+            unsupported,
+            attachment,
         }
     }
 
     pub fn cluster_domain(&self) -> &str {
-        "cluster.local"
+        &self.config.cluster_domain
     }
 
     /// `Err` says what the pod's sandbox and containers must wait for.
-    pub fn ready(&self, _pod: &Pod) -> Result<(), String> {
-        Ok(())
+    pub fn ready(&self, pod: &Pod) -> Result<(), String> {
+        if self.cluster.borrow().is_none() && !*self.unsupported.borrow() {
+            return Err("the node has not received the cluster's Services yet".to_owned());
+        }
+        let needs_dns = pod.spec.dns_policy == "ClusterFirstWithHostNet";
+        match &*self.attachment.borrow() {
+            Attachment::Waiting(reason) if needs_dns || !pod.spec.host_network => {
+                Err(reason.clone())
+            }
+            Attachment::Draining { reason, .. } if !pod.spec.host_network => Err(reason.clone()),
+            _ => Ok(()),
+        }
     }
 
     /// The pod's `/etc/resolv.conf`, by its `dnsPolicy` and `dnsConfig`.
     pub fn dns_config(&self, pod: &Pod) -> cri::DnsConfig {
-        crate::runtime::configs::dns(pod, &self.host_resolv_conf)
+        let host = HostResolver::read(self.config.resolv_conf.as_deref()).unwrap_or_else(|error| {
+            tracing::warn!(%error, "failed to read the host's resolver configuration");
+            HostResolver::default()
+        });
+        let own = &pod.spec.dns_config;
+        let options = own.options.iter();
+        let pod = PodDns {
+            namespace: &pod.metadata.namespace,
+            policy: &pod.spec.dns_policy,
+            host_network: pod.spec.host_network,
+            nameservers: &own.nameservers,
+            searches: &own.searches,
+            options: options
+                .map(|option| (option.name.as_str(), option.value.as_deref()))
+                .collect(),
+        };
+        let conf = resolv_conf(&pod, &self.name_servers(), self.cluster_domain(), &host);
+        cri::DnsConfig {
+            servers: conf.servers,
+            searches: conf.searches,
+            options: conf.options,
+        }
+    }
+
+    /// Empty while the agent's own server has no records, which gives pods the host's name servers.
+    fn name_servers(&self) -> Vec<IpAddr> {
+        if !self.config.cluster_dns.is_empty() || self.cluster.borrow().is_none() {
+            return self.config.cluster_dns.clone();
+        }
+        let own = self.attachment.borrow().dns_address();
+        own.into_iter().map(IpAddr::from).collect()
     }
 
     /// `KUBERNETES_SERVICE_HOST` and the like. A container's own variables override them, and may refer to them.
-    pub fn service_env(&self, _pod: &Pod) -> Vec<(String, String)> {
-        Vec::new()
+    pub fn service_env(&self, pod: &Pod) -> Vec<(String, String)> {
+        let links = pod.spec.enable_service_links.unwrap_or(true);
+        let cluster = self.cluster.borrow().clone().unwrap_or_default();
+        service_env::variables(&cluster, &pod.metadata.namespace, links)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_pod_waits_for_what_it_needs() {
+        let dns = Ipv4Addr::new(10, 44, 0, 1);
+        let waiting = Attachment::Waiting("no CIDR".into());
+        let ready = Attachment::Ready { dns };
+        let reason = "drain".to_owned();
+        let draining = Attachment::Draining { dns, reason };
+        let no_services = Err("the node has not received the cluster's Services yet");
+        for (synced, unsupported, attachment, host_network, policy, expected) in [
+            (false, false, &ready, false, "ClusterFirst", no_services),
+            (false, true, &ready, false, "ClusterFirst", Ok("")),
+            (true, false, &ready, false, "ClusterFirst", Ok("10.44.0.1")),
+            (true, false, &waiting, false, "Default", Err("no CIDR")),
+            (true, false, &waiting, true, "ClusterFirst", Ok("")),
+            (
+                true,
+                false,
+                &waiting,
+                true,
+                "ClusterFirstWithHostNet",
+                Err("no CIDR"),
+            ),
+            (true, false, &draining, false, "ClusterFirst", Err("drain")),
+            (
+                true,
+                false,
+                &draining,
+                true,
+                "ClusterFirstWithHostNet",
+                Ok("10.44.0.1"),
+            ),
+        ] {
+            let network = PodNetwork {
+                cluster: watch::channel(synced.then(Cluster::default)).1,
+                unsupported: watch::channel(unsupported).1,
+                attachment: watch::channel(attachment.clone()).1,
+                ..PodNetwork::default()
+            };
+            let pod = Pod::parse(&json!({
+                "metadata": {"name": "a", "namespace": "shop", "uid": "1"},
+                "spec": {"hostNetwork": host_network, "dnsPolicy": policy, "containers": [{"name": "a"}]},
+            }));
+            let pod = pod.unwrap();
+            let servers = network
+                .ready(&pod)
+                .map(|()| network.dns_config(&pod).servers.join(","));
+            assert_eq!(
+                servers,
+                expected.map(str::to_owned).map_err(str::to_owned),
+                "{attachment:?} {host_network} {policy}"
+            );
+        }
     }
 }

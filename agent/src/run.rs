@@ -16,17 +16,18 @@ use std::time::Duration;
 
 use serde_json::Value;
 use thiserror::Error;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::WallClock;
-use crate::cni::{self, Names, Network};
+use crate::cni::Names;
 use crate::containerd::{self, Containerd, ContainerdError};
 use crate::dial::Dialer;
 use crate::images::{self, ImageError, Importer};
 use crate::jitter::Jitter;
 use crate::link::{self, LinkConfig};
-use crate::network_config::NetworkConfig;
+use crate::network::NodeNetwork;
+use crate::network_config::{NetworkConfig, PodNetworkMode};
 use crate::node::{Health, Machine};
 use crate::objects::Objects;
 use crate::outbox::Outbox;
@@ -115,6 +116,8 @@ pub enum AgentError {
     InUse(PathBuf),
     #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },
+    #[error("failed to set up the node's network: {0}")]
+    Network(io::Error),
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
 }
@@ -132,7 +135,10 @@ pub async fn run(
     dialer: Arc<dyn Dialer>,
     shutdown: impl Future<Output = StopMode> + Send,
 ) -> Result<(), AgentError> {
-    let installed = containerd::find_installed()?;
+    let mut installed = containerd::find_installed()?;
+    if let PodNetworkMode::Cni { bin_dir, .. } = &config.network.mode {
+        installed.cni_bin = bin_dir.clone();
+    }
     let agent = Agent::prepare(config, installed).await?;
     agent.run(dialer, shutdown).await
 }
@@ -142,7 +148,7 @@ struct Agent {
     /// Held while the agent runs.
     _lock: fs::File,
     names: Names,
-    network: Network,
+    network: Arc<NodeNetwork>,
     containerd: Arc<Containerd>,
     context: Arc<NodeContext>,
     machine: Machine,
@@ -180,13 +186,21 @@ impl Agent {
             images::build_pause(&pause)?;
         }
         let names = Names::derive(&config.cluster, &config.node_name);
-        let cni_dir = data.join("cni");
-        let network = cni::configure(&names, &cni_dir).map_err(io(&cni_dir))?;
+        let node_ip = *config.node_ip.get_or_insert_with(crate::node::own_address);
+        let network = NodeNetwork::open(
+            config.network.clone(),
+            &config.node_name,
+            node_ip,
+            names.clone(),
+            &data.join("cni"),
+        )
+        .await
+        .map_err(AgentError::Network)?;
         let containerd = Containerd::start(
             installed,
             &data.join("containerd"),
             &names.id(),
-            &network.config_dir,
+            &network.cni_config_dir(),
             images::PAUSE_IMAGE,
         )
         .await?;
@@ -203,7 +217,7 @@ impl Agent {
             importer.import(&pause).await?;
         }
         importer.scan().await;
-        let machine = Self::machine(&config, &network, runtime.version().await?);
+        let machine = Self::machine(&config, runtime.version().await?);
         let context = Arc::new(NodeContext {
             runtime,
             archives: tokio::sync::Mutex::new(importer),
@@ -212,9 +226,7 @@ impl Agent {
             facts: NodeFacts {
                 cgroup_parent: names.cgroup_parent(),
                 memory_bytes: machine.memory_bytes,
-                network: crate::pod_network::PodNetwork::new(
-                    &fs::read_to_string("/etc/resolv.conf").unwrap_or_default(),
-                ),
+                network: network.for_pods(),
             },
             host_ip: machine.ip.clone(),
             allocatable_cpu_milli: machine.cpu_milli,
@@ -228,21 +240,20 @@ impl Agent {
             config,
             _lock: lock,
             names,
-            network,
+            network: Arc::new(network),
             containerd: Arc::new(containerd),
             context,
             machine,
         })
     }
 
-    fn machine(config: &AgentConfig, network: &Network, runtime_version: String) -> Machine {
+    fn machine(config: &AgentConfig, runtime_version: String) -> Machine {
         let mut machine = Machine::look(
             &config.node_name,
             &config.data_dir,
             config.node_ip,
             config.pods,
         );
-        machine.pod_cidr = network.subnet.clone();
         machine.runtime_version = runtime_version;
         machine.labels = config.labels.clone();
         machine
@@ -258,6 +269,8 @@ impl Agent {
         let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
         let status = Arc::new(Mutex::new(Value::Null));
         let mut tasks = JoinSet::new();
+        let (opened, sessions) = watch::channel(Seen::default());
+        self.network.spawn(&mut tasks, dialer.clone(), sessions);
         tasks.spawn(link::keep(
             LinkConfig {
                 node_name: self.config.node_name.clone(),
@@ -271,7 +284,7 @@ impl Agent {
             commands,
             outgoing,
             self.describe(&health, &status),
-            self.remember(),
+            self.remember(opened),
         ));
         tasks.spawn(rounds::import(self.context.clone()));
         tasks.spawn(rounds::rotate_logs(self.context.clone()));
@@ -316,6 +329,7 @@ impl Agent {
         status: &Arc<Mutex<Value>>,
     ) -> link::DescribeNode {
         let (machine, dir) = (self.machine.clone(), self.config.data_dir.clone());
+        let network = self.network.clone();
         let (health, status, clock) = (
             health.clone(),
             status.clone(),
@@ -327,13 +341,16 @@ impl Agent {
             let health = health.lock().expect(MOVES).clone();
             let now = machine.status(&dir, &health, clock(), &before);
             *status.lock().expect(MOVES) = now.clone();
+            let mut machine = machine.clone();
+            machine.pod_cidr = network.pod_cidr().unwrap_or_default();
             machine.object(&now)
         })
     }
 
-    fn remember(&self) -> link::Remember {
+    fn remember(&self, opened: watch::Sender<Seen>) -> link::Remember {
         let path = self.config.data_dir.join("session.json");
         Arc::new(move |seen| {
+            opened.send_replace(seen.clone());
             let fresh = path.with_extension("new");
             let written = serde_json::to_vec(seen)
                 .map_err(io::Error::other)

@@ -3,4 +3,5 @@
 
 pub mod cluster;
 pub mod nft;
+pub mod pods;
 pub mod proxy;

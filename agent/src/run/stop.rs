@@ -10,8 +10,9 @@ use nix::unistd::Pid;
 use tokio::time::timeout;
 
 use super::{AgentError, Pods};
-use crate::cni::{self, Names, Network};
+use crate::cni::Names;
 use crate::containerd::Containerd;
+use crate::network::NodeNetwork;
 use crate::volumes;
 use crate::worker::NodeContext;
 
@@ -23,7 +24,7 @@ const REMOVE_WAIT: Duration = Duration::from_millis(50);
 pub(super) async fn remove_all(
     context: &NodeContext,
     containerd: &Containerd,
-    network: &Network,
+    network: &NodeNetwork,
     names: &Names,
     data_dir: &Path,
     pods: Pods,
@@ -38,9 +39,9 @@ pub(super) async fn remove_all(
     }
     remove_what_is_left(context).await;
     containerd.stop().await?;
-    let (network, names, data_dir) = (network.clone(), names.clone(), data_dir.to_owned());
+    network.remove().await;
+    let (names, data_dir) = (names.clone(), data_dir.to_owned());
     let removed = tokio::task::spawn_blocking(move || {
-        cni::remove(&network, &names, &data_dir.join("cni"));
         for mounted in volumes::mounts_below(&data_dir).unwrap_or_default() {
             let _ = nix::mount::umount2(&mounted, nix::mount::MntFlags::MNT_DETACH);
         }

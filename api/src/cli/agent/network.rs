@@ -24,6 +24,9 @@ pub struct Flags {
     /// With --pod-network cni: the directory of the CNI configuration
     #[arg(long, value_name = "DIR", default_value = "/etc/cni/net.d")]
     cni_config_dir: PathBuf,
+    /// With --pod-network cni: the directory of the plugins that it names
+    #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
+    cni_bin_dir: PathBuf,
     /// The pods' MTU [default: that of the node's interface, less 50 with VXLAN]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(576..=65_485))]
     mtu: Option<u32>,
@@ -49,6 +52,7 @@ impl Flags {
                 Mode::Routes => PodNetworkMode::Routes,
                 Mode::Cni => PodNetworkMode::Cni {
                     config_dir: self.cni_config_dir,
+                    bin_dir: self.cni_bin_dir,
                 },
             },
             mtu: self.mtu,

@@ -1,0 +1,186 @@
+//! The flat pod network: a bridge for this node's pods, a route to every other node's, and masquerading of what leaves the cluster.
+//!
+//! `plan` computes the routes from the Nodes; [`PodRoutes`] writes them. Every write is idempotent, so repeating it repairs what somebody
+//! else removed.
+
+mod masquerade;
+mod netlink;
+pub mod plan;
+
+use std::io;
+use std::net::Ipv4Addr;
+
+use ipnet::Ipv4Net;
+
+use crate::nft;
+use netlink::{Netlink, NextHop};
+use plan::Plan;
+
+/// What VXLAN over IPv4 adds to each packet.
+const VXLAN_OVERHEAD: u32 = 50;
+const ETHERNET_MTU: u32 = 1500;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Backend {
+    Vxlan,
+    /// The other nodes are the next hops, so they must be on this node's link.
+    Routes,
+}
+
+#[derive(Debug, Clone)]
+pub struct PodRoutesConfig {
+    pub backend: Backend,
+    pub node_ip: Ipv4Addr,
+    /// `None`: that of the interface with `node_ip`, less the encapsulation.
+    pub mtu: Option<u32>,
+    pub bridge: String,
+    /// The VXLAN device, shared by the agents of one cluster on this host.
+    pub tunnel: String,
+    /// The nftables table.
+    pub table: String,
+    /// The metric of this cluster's routes. It tells them from another cluster's, and lets an operator's own routes win.
+    pub route_metric: u32,
+}
+
+pub struct PodRoutes {
+    config: PodRoutesConfig,
+    mtu: u32,
+    netlink: Netlink,
+}
+
+/// The address of the bridge, which is the pods' default gateway.
+pub fn gateway(subnet: Ipv4Net) -> Ipv4Addr {
+    Ipv4Addr::from(u32::from(subnet.network()) + 1)
+}
+
+impl PodRoutes {
+    /// Changes nothing yet.
+    pub async fn open(config: PodRoutesConfig) -> io::Result<Self> {
+        let netlink = Netlink::connect()?;
+        let underlay = netlink.mtu_at(config.node_ip).await?;
+        let underlay = underlay.filter(|_| !config.node_ip.is_loopback());
+        let overhead = match config.backend {
+            Backend::Vxlan => VXLAN_OVERHEAD,
+            Backend::Routes => 0,
+        };
+        let detected = underlay.unwrap_or(ETHERNET_MTU).saturating_sub(overhead);
+        Ok(Self {
+            mtu: config.mtu.unwrap_or(detected),
+            config,
+            netlink,
+        })
+    }
+
+    /// The MTU of pods' interfaces.
+    pub fn mtu(&self) -> u32 {
+        self.mtu
+    }
+
+    /// Makes the bridge the gateway of `subnet`, and masquerades what leaves the cluster from there. Without a plan, the pod CIDRs that an
+    /// earlier run exempted stay exempt.
+    pub async fn set_local(&self, subnet: Ipv4Net, plan: Option<&Plan>) -> io::Result<()> {
+        let address = Ipv4Net::new_assert(gateway(subnet), subnet.prefix_len());
+        let bridge = self
+            .netlink
+            .ensure_bridge(&self.config.bridge, mac(address.addr()))
+            .await?;
+        self.netlink.set_only_address(bridge, address).await?;
+        nft::apply(&masquerade::script(&self.config.table, subnet, plan)).await
+    }
+
+    /// Routes each remote pod CIDR to its node, and removes this cluster's other routes. A node that cannot be routed to does not keep the
+    /// others from it; the first error is returned.
+    pub async fn set_remote(&self, subnet: Ipv4Net, plan: &Plan) -> io::Result<()> {
+        let tunnel = self.set_tunnel(subnet, plan).await?;
+        let metric = self.config.route_metric;
+        let mut stale = self.netlink.routes(metric).await?;
+        let mut outcome = Ok(());
+        for (&cidr, &node_ip) in &plan.remote {
+            stale.remove(&cidr);
+            let routed = self.route(cidr, node_ip, tunnel).await.map_err(|error| {
+                let hint = match self.config.backend {
+                    Backend::Routes => " (plain routes need all nodes on one link)",
+                    Backend::Vxlan => "",
+                };
+                io::Error::other(format!(
+                    "failed to route {cidr} to {node_ip}{hint}: {error}"
+                ))
+            });
+            outcome = outcome.and(routed);
+        }
+        for route in stale.into_values() {
+            outcome = outcome.and(self.netlink.delete_route(route).await);
+        }
+        if let Some(tunnel) = tunnel {
+            let wanted = plan.remote.iter();
+            let wanted = wanted.flat_map(|(cidr, node_ip)| [cidr.network(), *node_ip]);
+            let pruned = self.netlink.retain_neighbours(tunnel, wanted.collect());
+            outcome = outcome.and(pruned.await);
+        }
+        outcome
+    }
+
+    /// The VXLAN device exists only while there is a remote node, so that a cluster on one machine opens no port.
+    async fn set_tunnel(&self, subnet: Ipv4Net, plan: &Plan) -> io::Result<Option<u32>> {
+        let PodRoutesConfig {
+            tunnel, node_ip, ..
+        } = &self.config;
+        if self.config.backend != Backend::Vxlan || plan.remote.is_empty() {
+            self.netlink.delete_link(tunnel).await?;
+            return Ok(None);
+        }
+        let device = self
+            .netlink
+            .ensure_vxlan(tunnel, *node_ip, mac(*node_ip), self.mtu)
+            .await?;
+        // The source of what the host sends or masquerades into the tunnel. Replies to it come back through the tunnel.
+        let source = Ipv4Net::from(subnet.network());
+        self.netlink.add_address(device, source).await?;
+        Ok(Some(device))
+    }
+
+    async fn route(&self, cidr: Ipv4Net, node_ip: Ipv4Addr, tunnel: Option<u32>) -> io::Result<()> {
+        let hop = match tunnel {
+            Some(device) => {
+                let peer = cidr.network();
+                self.netlink
+                    .set_vxlan_peer(device, peer, mac(node_ip), node_ip)
+                    .await?;
+                NextHop::OnLink { device, peer }
+            }
+            None => NextHop::Gateway(node_ip),
+        };
+        let metric = self.config.route_metric;
+        self.netlink.replace_route(cidr, hop, metric).await
+    }
+
+    /// Removes the bridge, the tunnel, the routes and the table.
+    pub async fn remove(&self) -> io::Result<()> {
+        let routes = self.netlink.routes(self.config.route_metric).await?;
+        for route in routes.into_values() {
+            self.netlink.delete_route(route).await?;
+        }
+        self.netlink.delete_link(&self.config.tunnel).await?;
+        self.netlink.delete_link(&self.config.bridge).await?;
+        nft::delete_table(&self.config.table).await
+    }
+}
+
+/// Gives the loopback interface this address, or takes it away.
+pub async fn set_loopback_address(address: Ipv4Addr, present: bool) -> io::Result<()> {
+    /// Loopback has this index in every network namespace.
+    const LOOPBACK: u32 = 1;
+    let netlink = Netlink::connect()?;
+    if present {
+        netlink.add_address(LOOPBACK, address.into()).await
+    } else {
+        let other = |held: Ipv4Net| held.addr() != address;
+        netlink.retain_addresses(LOOPBACK, other).await
+    }
+}
+
+/// A locally administered address that every node derives alike, so that none has to be published.
+fn mac(address: Ipv4Addr) -> [u8; 6] {
+    let [a, b, c, d] = address.octets();
+    [0x02, 0x72, a, b, c, d]
+}

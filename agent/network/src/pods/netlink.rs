@@ -1,0 +1,273 @@
+//! The links, addresses, neighbours and routes of the pod network, over rtnetlink.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+
+use futures::TryStreamExt;
+use ipnet::Ipv4Net;
+use nix::errno::Errno;
+use rtnetlink::packet_route::AddressFamily;
+use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage};
+use rtnetlink::packet_route::link::{LinkAttribute, LinkMessage};
+use rtnetlink::packet_route::neighbour::{
+    NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage,
+};
+use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol};
+use rtnetlink::{Handle, LinkBridge, LinkUnspec, LinkVxlan, RouteMessageBuilder};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Linux's traditional VXLAN port, which flannel and k3s use too.
+const VXLAN_PORT: u16 = 8472;
+const VXLAN_ID: u32 = 114;
+/// Marks our routes (`ip route show proto 114`). No routing daemon has registered this number.
+const ROUTE_PROTOCOL: u8 = 114;
+
+pub(super) enum NextHop {
+    Gateway(Ipv4Addr),
+    OnLink { device: u32, peer: Ipv4Addr },
+}
+
+pub(super) struct Netlink {
+    handle: Handle,
+    _connection: AbortOnDropHandle<()>,
+}
+
+impl Netlink {
+    pub fn connect() -> io::Result<Self> {
+        let (connection, handle, _) = rtnetlink::new_connection()?;
+        Ok(Self {
+            handle,
+            _connection: AbortOnDropHandle::new(tokio::spawn(connection)),
+        })
+    }
+
+    async fn link(&self, name: &str) -> io::Result<Option<LinkMessage>> {
+        let mut links = self.handle.link().get().match_name(name).execute();
+        match links.try_next().await.map_err(to_io) {
+            Err(error) if error.raw_os_error() == Some(Errno::ENODEV as i32) => Ok(None),
+            other => other,
+        }
+    }
+
+    /// Returns the index of the link.
+    async fn create_link(&self, name: &str, link: LinkMessage) -> io::Result<u32> {
+        match self.handle.link().add(link).execute().await.map_err(to_io) {
+            // Another agent on this host may have been faster.
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+                let message = format!("failed to create the interface {name}: {error}");
+                Err(io::Error::new(error.kind(), message))
+            }
+            _ => match self.link(name).await? {
+                Some(link) => Ok(link.header.index),
+                None => Err(io::Error::other(format!(
+                    "failed to create the interface {name}: another one uses its VXLAN port and id"
+                ))),
+            },
+        }
+    }
+
+    async fn change_link(&self, link: LinkMessage) -> io::Result<()> {
+        self.handle.link().set(link).execute().await.map_err(to_io)
+    }
+
+    pub async fn delete_link(&self, name: &str) -> io::Result<()> {
+        let Some(link) = self.link(name).await? else {
+            return Ok(());
+        };
+        let deletion = self.handle.link().del(link.header.index);
+        deletion.execute().await.map_err(to_io)
+    }
+
+    /// A new bridge gets a fixed `mac`. It would otherwise borrow a port's, and change it when that pod goes.
+    pub async fn ensure_bridge(&self, name: &str, mac: [u8; 6]) -> io::Result<u32> {
+        let index = match self.link(name).await? {
+            Some(link) => link.header.index,
+            None => {
+                let bridge = LinkBridge::new(name).address(mac.to_vec());
+                self.create_link(name, bridge.build()).await?
+            }
+        };
+        let up = LinkUnspec::new_with_index(index).up();
+        self.change_link(up.build()).await?;
+        Ok(index)
+    }
+
+    /// `mac` derives from `local`, so a device with another one is of an earlier node address, and is replaced.
+    pub async fn ensure_vxlan(
+        &self,
+        name: &str,
+        local: Ipv4Addr,
+        mac: [u8; 6],
+        mtu: u32,
+    ) -> io::Result<u32> {
+        let address = LinkAttribute::Address(mac.to_vec());
+        let index = match self.link(name).await? {
+            Some(link) if link.attributes.contains(&address) => link.header.index,
+            _ => {
+                self.delete_link(name).await?;
+                let vxlan = LinkVxlan::new(name, VXLAN_ID)
+                    .port(VXLAN_PORT)
+                    .local(local)
+                    .learning(false)
+                    .address(mac.to_vec());
+                self.create_link(name, vxlan.build()).await?
+            }
+        };
+        let up = LinkUnspec::new_with_index(index).mtu(mtu).up();
+        self.change_link(up.build()).await?;
+        Ok(index)
+    }
+
+    async fn addresses(&self) -> io::Result<Vec<(Ipv4Net, AddressMessage)>> {
+        let all = self.handle.address().get().execute();
+        let all: Vec<AddressMessage> = all.try_collect().await.map_err(to_io)?;
+        let ipv4 = all.into_iter().filter_map(|message| {
+            let address = message.attributes.iter().find_map(|found| match found {
+                AddressAttribute::Local(IpAddr::V4(address)) => Some(*address),
+                _ => None,
+            })?;
+            let address = Ipv4Net::new(address, message.header.prefix_len).ok()?;
+            Some((address, message))
+        });
+        Ok(ipv4.collect())
+    }
+
+    /// The MTU of the interface that has this address.
+    pub async fn mtu_at(&self, address: Ipv4Addr) -> io::Result<Option<u32>> {
+        let mut addresses = self.addresses().await?.into_iter();
+        let Some((_, found)) = addresses.find(|(held, _)| held.addr() == address) else {
+            return Ok(None);
+        };
+        let request = self.handle.link().get().match_index(found.header.index);
+        let link = request.execute().try_next().await.map_err(to_io)?;
+        let mut attributes = link.into_iter().flat_map(|link| link.attributes);
+        Ok(attributes.find_map(|attribute| match attribute {
+            LinkAttribute::Mtu(mtu) => Some(mtu),
+            _ => None,
+        }))
+    }
+
+    pub async fn add_address(&self, link: u32, address: Ipv4Net) -> io::Result<()> {
+        let (ip, prefix) = (address.addr().into(), address.prefix_len());
+        let request = self.handle.address().add(link, ip, prefix).replace();
+        request.execute().await.map_err(to_io)
+    }
+
+    pub async fn retain_addresses(
+        &self,
+        link: u32,
+        keep: impl Fn(Ipv4Net) -> bool,
+    ) -> io::Result<()> {
+        for (address, message) in self.addresses().await? {
+            if message.header.index == link && !keep(address) {
+                let deletion = self.handle.address().del(message);
+                deletion.execute().await.map_err(to_io)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn set_only_address(&self, link: u32, address: Ipv4Net) -> io::Result<()> {
+        self.retain_addresses(link, |held| held == address).await?;
+        self.add_address(link, address).await
+    }
+
+    /// Frames for the next hop `peer` go to `mac`, and those for `mac` are sent to `host`.
+    pub async fn set_vxlan_peer(
+        &self,
+        device: u32,
+        peer: Ipv4Addr,
+        mac: [u8; 6],
+        host: Ipv4Addr,
+    ) -> io::Result<()> {
+        let neighbours = self.handle.neighbours();
+        let forwarding = neighbours.add_bridge(device, &mac).destination(host.into());
+        let forwarding = forwarding.flags(NeighbourFlags::Own).replace();
+        forwarding.execute().await.map_err(to_io)?;
+        let arp = neighbours.add(device, peer.into()).link_layer_address(&mac);
+        arp.replace().execute().await.map_err(to_io)
+    }
+
+    /// Removes the device's ARP and forwarding entries for other addresses than these.
+    pub async fn retain_neighbours(&self, device: u32, keep: BTreeSet<Ipv4Addr>) -> io::Result<()> {
+        for family in [AddressFamily::Inet, AddressFamily::Bridge] {
+            let entries = self.handle.neighbours().get().set_address_family(family);
+            let entries: Vec<_> = entries.execute().try_collect().await.map_err(to_io)?;
+            for entry in entries {
+                let stale = destination(&entry).is_some_and(|address| !keep.contains(&address));
+                if entry.header.ifindex == device && stale {
+                    let deletion = self.handle.neighbours().del(entry);
+                    deletion.execute().await.map_err(to_io)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Our routes with this metric, by destination.
+    pub async fn routes(&self, metric: u32) -> io::Result<BTreeMap<Ipv4Net, RouteMessage>> {
+        let all = RouteMessageBuilder::<Ipv4Addr>::new().build();
+        let mut all = self.handle.route().get(all).execute();
+        let mut ours = BTreeMap::new();
+        while let Some(route) = all.try_next().await.map_err(to_io)? {
+            if route.header.protocol != RouteProtocol::from(ROUTE_PROTOCOL)
+                || !route.attributes.contains(&RouteAttribute::Priority(metric))
+            {
+                continue;
+            }
+            let destination = route.attributes.iter().find_map(|found| match found {
+                RouteAttribute::Destination(RouteAddress::Inet(network)) => {
+                    Ipv4Net::new(*network, route.header.destination_prefix_length).ok()
+                }
+                _ => None,
+            });
+            ours.extend(destination.map(|destination| (destination, route)));
+        }
+        Ok(ours)
+    }
+
+    pub async fn replace_route(&self, to: Ipv4Net, hop: NextHop, metric: u32) -> io::Result<()> {
+        let route = RouteMessageBuilder::<Ipv4Addr>::new()
+            .destination_prefix(to.network(), to.prefix_len())
+            .protocol(RouteProtocol::from(ROUTE_PROTOCOL))
+            .priority(metric);
+        let route = match hop {
+            NextHop::Gateway(host) => route.gateway(host),
+            NextHop::OnLink { device, peer } => {
+                route.gateway(peer).output_interface(device).onlink()
+            }
+        };
+        let request = self.handle.route().add(route.build()).replace();
+        request.execute().await.map_err(to_io)
+    }
+
+    pub async fn delete_route(&self, route: RouteMessage) -> io::Result<()> {
+        self.handle
+            .route()
+            .del(route)
+            .execute()
+            .await
+            .map_err(to_io)
+    }
+}
+
+fn destination(entry: &NeighbourMessage) -> Option<Ipv4Addr> {
+    entry.attributes.iter().find_map(|found| match found {
+        NeighbourAttribute::Destination(NeighbourAddress::Inet(address)) => Some(*address),
+        // A forwarding entry is of the bridge family, whose addresses are not decoded.
+        NeighbourAttribute::Destination(NeighbourAddress::Other(bytes)) => {
+            <[u8; 4]>::try_from(bytes.as_slice())
+                .ok()
+                .map(Ipv4Addr::from)
+        }
+        _ => None,
+    })
+}
+
+fn to_io(error: rtnetlink::Error) -> io::Error {
+    match error {
+        rtnetlink::Error::NetlinkError(message) => message.to_io(),
+        other => io::Error::other(other),
+    }
+}

@@ -1,0 +1,181 @@
+//! The iptables rules that concern this agent: those of the CNI plugins, and the exceptions to a firewall that drops forwarded packets.
+
+use std::process::Command;
+
+use super::Names;
+
+/// Docker and ufw set the policy of FORWARD to DROP, which an accepting rule in another nftables table cannot override.
+pub fn allow_forwarding(names: &Names) {
+    let rules = list("filter");
+    if !rules.lines().any(|rule| rule == "-P FORWARD DROP") {
+        return;
+    }
+    let (bridge, comment) = (names.bridge(), names.network());
+    let matches: [&[&str]; 3] = [
+        &["-i", &bridge],
+        &["-o", &bridge],
+        // A node port whose endpoint is on another node.
+        &["-m", "conntrack", "--ctstate", "DNAT"],
+    ];
+    for matched in matches {
+        let rule = [
+            matched,
+            &["-m", "comment", "--comment", &comment, "-j", "ACCEPT"],
+        ]
+        .concat();
+        let listed = format!("-A FORWARD {}", rule.join(" "));
+        if !rules
+            .lines()
+            .any(|held| split_quoted(held).join(" ") == listed)
+        {
+            iptables("filter", &[&["-A", "FORWARD"], &rule[..]].concat());
+        }
+    }
+}
+
+/// The last release let the bridge plugin masquerade all that left a pod's node, by a rule and a chain for each pod.
+pub fn remove_pod_masquerading(names: &Names) {
+    let comment = format!("name: \"{}\"", names.network());
+    remove_rules("nat", |word| word.starts_with(&comment));
+}
+
+/// Also the rules of pods whose removal the plugins did not see.
+pub fn remove_all(names: &Names) {
+    let network = names.network();
+    for table in ["nat", "filter"] {
+        remove_rules(table, |word| word.contains(&network));
+    }
+    remove_port_chains();
+}
+
+/// Removes each rule with a matching comment, and the CNI chain that it jumps to.
+fn remove_rules(table: &str, is_ours: impl Fn(&str) -> bool) {
+    let rules = list(table);
+    for rule in rules.lines().filter_map(|rule| rule.strip_prefix("-A ")) {
+        let words = split_quoted(rule);
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let after = |option: &str| {
+            words
+                .iter()
+                .skip_while(|word| **word != option)
+                .nth(1)
+                .copied()
+        };
+        if !after("--comment").is_some_and(&is_ours) {
+            continue;
+        }
+        iptables(table, &[&["-D"], &words[..]].concat());
+        if let Some(chain) = after("-j").filter(|chain| chain.starts_with("CNI-")) {
+            iptables(table, &["-F", chain]);
+            iptables(table, &["-X", chain]);
+        }
+    }
+}
+
+fn list(table: &str) -> String {
+    output("iptables", &["-w", "5", "-t", table, "-S"]).unwrap_or_default()
+}
+
+fn iptables(table: &str, arguments: &[&str]) {
+    run("iptables", &[&["-w", "5", "-t", table], arguments].concat());
+}
+
+/// The portmap plugin never removes its shared chains. They can go once no port is mapped, because it creates them when needed.
+fn remove_port_chains() {
+    for program in ["iptables", "ip6tables"] {
+        let nat =
+            |arguments: &[&str]| run(program, &[&["-w", "5", "-t", "nat"], arguments].concat());
+        let Some(rules) = output(program, &["-w", "5", "-t", "nat", "-S"]) else {
+            continue;
+        };
+        let rules: Vec<&str> = rules.lines().collect();
+        let mapped = |rule: &&str| {
+            rule.starts_with("-A CNI-HOSTPORT-DNAT ") || rule.starts_with("-N CNI-DN-")
+        };
+        if !rules.contains(&"-N CNI-HOSTPORT-DNAT") || rules.iter().any(mapped) {
+            continue;
+        }
+        let chains = [
+            "CNI-HOSTPORT-DNAT",
+            "CNI-HOSTPORT-MASQ",
+            "CNI-HOSTPORT-SETMARK",
+        ];
+        let jumps = |rule: &&&str| {
+            chains
+                .iter()
+                .any(|chain| rule.ends_with(&format!("-j {chain}")))
+        };
+        for rule in rules
+            .iter()
+            .filter(jumps)
+            .filter_map(|rule| rule.strip_prefix("-A "))
+        {
+            let words = split_quoted(rule);
+            let words: Vec<&str> = std::iter::once("-D")
+                .chain(words.iter().map(String::as_str))
+                .collect();
+            nat(&words);
+        }
+        for chain in chains {
+            nat(&["-F", chain]);
+            nat(&["-X", chain]);
+        }
+    }
+}
+
+/// Words of `iptables -S`, where a comment is in quotes.
+fn split_quoted(text: &str) -> Vec<String> {
+    let (mut words, mut word, mut quoted, mut escaped) = (Vec::new(), String::new(), false, false);
+    for c in text.chars() {
+        match c {
+            _ if escaped => {
+                word.push(c);
+                escaped = false;
+            }
+            '\\' => escaped = true,
+            '"' => quoted = !quoted,
+            ' ' if !quoted => words.push(std::mem::take(&mut word)),
+            c => word.push(c),
+        }
+    }
+    words.push(word);
+    words.retain(|word| !word.is_empty());
+    words
+}
+
+fn run(program: &str, arguments: &[&str]) {
+    if let Err(error) = Command::new(program).args(arguments).output() {
+        tracing::warn!(program, %error, "failed to run a program");
+    }
+}
+
+fn output(program: &str, arguments: &[&str]) -> Option<String> {
+    let output = Command::new(program).args(arguments).output().ok()?;
+    output
+        .status
+        .success()
+        .then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quoted_comment_is_one_word() {
+        let rule = r#"POSTROUTING -m comment --comment "name: \"x\" id: \"y\"" -j CNI-1"#;
+        let comment = r#"name: "x" id: "y""#;
+        assert_eq!(
+            split_quoted(rule),
+            [
+                "POSTROUTING",
+                "-m",
+                "comment",
+                "--comment",
+                comment,
+                "-j",
+                "CNI-1"
+            ]
+        );
+    }
+}

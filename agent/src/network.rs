@@ -1,0 +1,205 @@
+//! Runs a node's network: the watch of the cluster, the pod network, the Service proxy and the DNS server.
+//!
+//! What is written to the kernel stays there when the agent stops. Only [`NodeNetwork::remove`] takes it away.
+
+mod attach;
+mod host;
+mod watch;
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_dns::{HostResolver, Server, ServerConfig};
+use agent_network::cluster::{Cluster, ClusterWatch};
+use agent_network::nft;
+use agent_network::pods::{self, Backend, PodRoutes, PodRoutesConfig};
+use tokio::sync::watch::{Receiver, Sender};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::cni::{self, CniDir, Names};
+use crate::dial::Dialer;
+use crate::network_config::{NetworkConfig, PodNetworkMode};
+use crate::pod_network::{Attachment, PodNetwork};
+use crate::session::Seen;
+
+/// Where the DNS server listens if the agent has no bridge of its own. NodeLocal DNSCache uses the same address.
+const LINK_LOCAL_DNS: Ipv4Addr = Ipv4Addr::new(169, 254, 20, 10);
+const DNS_PORT: u16 = 53;
+const BIND_RETRY: Duration = Duration::from_secs(5);
+
+pub(crate) struct NodeNetwork {
+    config: NetworkConfig,
+    node_name: String,
+    node_ip: Ipv4Addr,
+    names: Names,
+    cni: CniDir,
+    /// `None` with an existing CNI configuration.
+    routes: Option<PodRoutes>,
+    cluster: Sender<Option<Cluster>>,
+    /// The session's server is of a release that does not send the cluster.
+    unsupported: Sender<bool>,
+    attachment: Sender<Attachment>,
+}
+
+impl NodeNetwork {
+    /// Changes nothing in the kernel yet. `dir` keeps the CNI configuration and the pods' addresses.
+    pub async fn open(
+        config: NetworkConfig,
+        node_name: &str,
+        node_ip: IpAddr,
+        names: Names,
+        dir: &Path,
+    ) -> io::Result<Self> {
+        let node_ip = match node_ip {
+            IpAddr::V4(address) => address,
+            IpAddr::V6(address) => {
+                tracing::warn!(%address, "the node's address is IPv6; its pods cannot reach pods on other nodes");
+                Ipv4Addr::LOCALHOST
+            }
+        };
+        // A file that was named and cannot be read is an error now, not at the first pod.
+        HostResolver::read(config.resolv_conf.as_deref())?;
+        host::raise_open_file_limit()?;
+        let backend = match &config.mode {
+            PodNetworkMode::Vxlan => Some(Backend::Vxlan),
+            PodNetworkMode::Routes => Some(Backend::Routes),
+            PodNetworkMode::Cni { .. } => None,
+        };
+        let routes = backend.map(|backend| {
+            PodRoutes::open(PodRoutesConfig {
+                backend,
+                node_ip,
+                mtu: config.mtu,
+                bridge: names.bridge(),
+                tunnel: names.tunnel(),
+                table: names.pods_table(),
+                route_metric: names.route_metric(),
+            })
+        });
+        Ok(Self {
+            routes: futures::future::OptionFuture::from(routes)
+                .await
+                .transpose()?,
+            cni: CniDir::open(dir)?,
+            node_name: node_name.to_owned(),
+            node_ip,
+            names,
+            config,
+            cluster: Sender::new(None),
+            unsupported: Sender::new(false),
+            attachment: Sender::new(Attachment::Waiting(
+                "the node has no pod CIDR yet".to_owned(),
+            )),
+        })
+    }
+
+    /// Where containerd finds the CNI configuration.
+    pub fn cni_config_dir(&self) -> PathBuf {
+        match &self.config.mode {
+            PodNetworkMode::Cni { config_dir, .. } => config_dir.clone(),
+            _ => self.cni.config_dir(),
+        }
+    }
+
+    /// The pod CIDR of an earlier run, which a Node that is created anew must keep.
+    pub fn pod_cidr(&self) -> Option<String> {
+        let subnet = self.routes.as_ref().and(self.cni.subnet());
+        subnet.map(|subnet| subnet.to_string())
+    }
+
+    pub fn for_pods(&self) -> PodNetwork {
+        PodNetwork::connected(
+            self.config.clone(),
+            self.cluster.subscribe(),
+            self.unsupported.subscribe(),
+            self.attachment.subscribe(),
+        )
+    }
+
+    /// `sessions` gets a value whenever a session opens.
+    pub fn spawn(
+        self: &Arc<Self>,
+        tasks: &mut JoinSet<()>,
+        dialer: Arc<dyn Dialer>,
+        sessions: Receiver<Seen>,
+    ) {
+        let watcher = watch::Watcher {
+            node_name: self.node_name.clone(),
+            dialer,
+            cluster: self.cluster.clone(),
+            unsupported: self.unsupported.clone(),
+        };
+        tasks.spawn(watcher.run(sessions));
+        let network = self.clone();
+        tasks.spawn(async move { network.keep_attached().await });
+        if self.config.cluster_dns.is_empty() {
+            let (config, cluster) = (self.config.clone(), self.cluster.subscribe());
+            tasks.spawn(keep_dns(config, cluster, self.attachment.subscribe()));
+        }
+    }
+
+    /// Takes the links, routes and rules out of the kernel. The sandboxes must be gone, and the tasks stopped.
+    pub async fn remove(&self) {
+        let own = match &self.routes {
+            Some(routes) => routes.remove().await,
+            None if self.config.cluster_dns.is_empty() => {
+                pods::set_loopback_address(LINK_LOCAL_DNS, false).await
+            }
+            None => Ok(()),
+        };
+        let services = nft::delete_table(&self.names.services_table()).await;
+        if let Err(error) = own.and(services) {
+            tracing::warn!(%error, "failed to remove the node's network");
+        }
+        let names = self.names.clone();
+        let _ = tokio::task::spawn_blocking(move || cni::iptables::remove_all(&names)).await;
+        self.cni.forget();
+    }
+}
+
+/// Serves DNS at the node's current address for it.
+async fn keep_dns(
+    config: NetworkConfig,
+    cluster: ClusterWatch,
+    mut attachment: Receiver<Attachment>,
+) {
+    loop {
+        let address = attachment.borrow_and_update().dns_address();
+        let serve = async {
+            match address {
+                Some(address) => serve_dns(address, &config, &cluster).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = serve => return,
+            moved = attachment.wait_for(|now| now.dns_address() != address) => {
+                if moved.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+async fn serve_dns(address: Ipv4Addr, config: &NetworkConfig, cluster: &ClusterWatch) {
+    let address = SocketAddr::from((address, DNS_PORT));
+    loop {
+        let config = ServerConfig {
+            domain: config.cluster_domain.clone(),
+            resolv_conf: config.resolv_conf.clone(),
+        };
+        match Server::bind(address, config).await {
+            Ok(server) => return server.run(cluster.clone()).await,
+            Err(error) => tracing::error!(
+                %address, %error,
+                "failed to start the cluster DNS server; bind the host's own DNS server to specific addresses, or use --cluster-dns"
+            ),
+        }
+        sleep(BIND_RETRY).await;
+    }
+}

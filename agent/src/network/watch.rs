@@ -1,0 +1,100 @@
+//! Keeps the node's copy of the cluster's Services, EndpointSlices and Nodes up to date.
+//!
+//! The watch follows the session: it is opened on the session's server, and again with each new session. The last complete version stays
+//! published meanwhile.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_network::cluster::{Cluster, ObjectName};
+use futures::TryStreamExt;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::dial::{DialError, Dialer};
+use crate::proto::WatchClusterRequest;
+use crate::session::Seen;
+
+const RETRY: Duration = Duration::from_secs(1);
+
+pub(super) struct Watcher {
+    pub node_name: String,
+    pub dialer: Arc<dyn Dialer>,
+    pub cluster: watch::Sender<Option<Cluster>>,
+    /// Set while the session's server is of a release without `WatchCluster`.
+    pub unsupported: watch::Sender<bool>,
+}
+
+enum Ended {
+    Closed,
+    Unsupported,
+}
+
+impl Watcher {
+    /// `sessions` gets a value when a session opens. Runs until its sender is dropped.
+    pub async fn run(self, mut sessions: watch::Receiver<Seen>) {
+        if sessions.changed().await.is_err() {
+            return;
+        }
+        loop {
+            let session = sessions.borrow_and_update().clone();
+            tokio::select! {
+                () = self.follow_session(&session) => {}
+                next = sessions.wait_for(|next| next.epoch != session.epoch) => {
+                    if next.is_err() {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn follow_session(&self, session: &Seen) {
+        let mut revision = session.revision;
+        loop {
+            match self.follow(session, &mut revision).await {
+                Ok(Ended::Closed) => {}
+                Ok(Ended::Unsupported) => {
+                    tracing::warn!(
+                        "the server is too old to send Services and Nodes; routes, Service rules and DNS records are not updated until it is upgraded"
+                    );
+                    self.unsupported.send_replace(true);
+                    // An upgrade restarts the server, which opens a new session.
+                    return std::future::pending().await;
+                }
+                Err(error) => tracing::debug!(%error, "failed to watch the cluster; retrying"),
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// One call, from its snapshot to its end.
+    async fn follow(&self, session: &Seen, revision: &mut u64) -> Result<Ended, DialError> {
+        let request = WatchClusterRequest {
+            node_name: self.node_name.clone(),
+            min_revision: *revision,
+            cluster_id: session.cluster_id.clone(),
+        };
+        let Some(mut updates) = self.dialer.watch_cluster(request).await? else {
+            return Ok(Ended::Unsupported);
+        };
+        let mut cluster = Cluster::default();
+        while let Some(update) = updates.try_next().await? {
+            for object in update.objects {
+                let name = ObjectName::new(&object.namespace, &object.name);
+                if let Err(error) = cluster.set(&object.resource, name, object.json.as_deref()) {
+                    let (resource, namespace, name) =
+                        (object.resource, object.namespace, object.name);
+                    tracing::warn!(resource, namespace, name, %error, "failed to parse an object; ignoring it");
+                }
+            }
+            if update.synced {
+                *revision = update.revision;
+                self.cluster.send_replace(Some(cluster.clone()));
+                self.unsupported
+                    .send_if_modified(|unsupported| std::mem::replace(unsupported, false));
+            }
+        }
+        Ok(Ended::Closed)
+    }
+}
