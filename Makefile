@@ -1,7 +1,7 @@
 # Two commands for everyone: `make up` and `make test`. Each installs what is missing from the distribution, builds, and runs.
 #
-# The build cache lies outside the clone, so that RocksDB is built once for all clones and both commands, and a clone that is made anew in
-# the same place is quick. Everything is built as the user who calls; only `reckon up` with agents takes root, through sudo.
+# The build cache is outside the clone, so that all clones share RocksDB and a fresh clone in the same place builds quickly. Everything is
+# built as the calling user; agents and the tests' network namespaces take root, through sudo. docs/development.md has the details.
 
 ifneq ($(shell uname -s),Linux)
 $(error Reckon runs on Linux only, for its nodes are Linux containers; this is $(shell uname -s))
@@ -20,55 +20,76 @@ export ROCKSDB_STATIC := 1
 # These would override what .cargo/config.toml sets, and build everything twice.
 unexport RUSTFLAGS CC CXX
 
-# `.ci/rocksdb` builds the library if the cache has none, and says where it is.
-CARGO := ROCKSDB_LIB_DIR=$$(.ci/rocksdb) && export ROCKSDB_LIB_DIR && cargo
+# Development builds link a prebuilt RocksDB where one can be had. Release builds compile it for the target CPU.
+WITH_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb-prebuilt) && export ROCKSDB_LIB_DIR &&
+WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb) && export ROCKSDB_LIB_DIR &&
+WITH_TEST_TOOLS := RECKON_KUBECTL=$$(.ci/kubectl) && RECKON_MOTO=$$(.ci/moto) && export RECKON_KUBECTL RECKON_MOTO && $(WITH_ROCKSDB)
+# The log's benchmarks need etcd's client and other features of common dependencies, so only `test-full` builds them.
+PACKAGES := --workspace --exclude reckon-benchmarks
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
+RELEASE := $(CARGO_TARGET_DIR)/release/reckon
+RELEASE_PGO := $(CARGO_TARGET_DIR)/optimized/reckon
 # Flags for `reckon up`: make up ARGS='--agents 0 --simulated-nodes 100'
 ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-release build build-tests lint exchanges release bench-log clean target packages-build packages-run packages-test packages-release sudo
+.PHONY: help up test test-full quick test-release test-release-pgo build build-tests lint exchanges compatibility release release-pgo package \
+	bench-log bench-network clean target packages-build packages-run packages-test packages-release sudo
 
 help:
-	@echo "make up [ARGS=…]   build, and start a cluster on this machine ('reckon up ARGS'; see 'reckon up --help')"
-	@echo "make test          build, and run every test, end-to-end ones included"
-	@echo "make build         build the one binary, target/debug/reckon"
-	@echo "make lint          formatting, and clippy with warnings denied"
-	@echo "make exchanges     replay what a real kube-apiserver answered, and count what is answered the same"
-	@echo "make release       build the program for production, optimised by profiles of itself: takes up to an hour"
-	@echo "make test-release  run the end-to-end tests on that program"
-	@echo "make bench-log     measure that program beside etcd, on a machine that does nothing else: takes long (BENCH='writes --help': parts of it)"
-	@echo "make clean         remove what was built from this clone ($(CARGO_TARGET_DIR))"
+	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
+	@echo "make test              lint, build, and run the tests, end-to-end ones included"
+	@echo "make test-full         the same, and the long suites: 100 seeds, the rolling upgrade, the packages"
+	@echo "make quick P=PACKAGE   build one package without optimisation and run its tests (ARGS: a filter)"
+	@echo "make build             build the program, target/debug/reckon"
+	@echo "make lint              formatting, clippy, and the linters of the scripts"
+	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
+	@echo "make release           build the program for production, target/release/reckon"
+	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
+	@echo "make package           build a .deb and a tarball of the release build, in target/packages"
+	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
+	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
+	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
+	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
 up: $(if $(AGENTLESS),,packages-run) build
 	$(if $(AGENTLESS),,$(SUDO)) $(RECKON) up $(ARGS)
 
-# The tests come last: the runner's closing lines are what counts. One more at a time than there are cores, for one of them waits mostly.
-test: packages-run packages-test sudo lint build-tests
-	@.ci/exchanges $(RECKON)
-	@kubectl=$$(.ci/kubectl); echo "kubectl: $$kubectl"; export RECKON_KUBECTL=$$kubectl RECKON_MOTO=$$(.ci/moto); \
-	if [ -n "$(SUDO)" ]; then (while kill -0 $$$$ 2>/dev/null; do sudo -n -v; sleep 50; done) >/dev/null 2>&1 & fi; \
-	if cargo nextest --version >/dev/null 2>&1; \
-	then $(CARGO) nextest run --workspace --locked --no-fail-fast --test-threads $$(($$(nproc) + 1)); \
-	else $(CARGO) test --workspace --locked --no-fail-fast; fi
+# The tests come last, so that the output ends with the runner's summary.
+test: packages-run packages-test sudo lint compatibility
+	@$(WITH_TEST_TOOLS) .ci/tests short $(PACKAGES)
+
+test-full: packages-run packages-test sudo lint compatibility
+	@$(WITH_ROCKSDB) cargo check --locked
+	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
+	@$(WITH_ROCKSDB) cargo test --locked --package reckon-benchmarks
+	@$(WITH_TEST_TOOLS) RECKON_RELEASED=$$(.ci/released) && RECKON_INSTALLED=$$(.ci/installed) && \
+	export RECKON_RELEASED RECKON_INSTALLED && .ci/tests full $(PACKAGES)
+
+quick: packages-build packages-run packages-test target
+	@$(WITH_TEST_TOOLS) .ci/quick $(P) $(ARGS)
 
 build: packages-build target
-	@$(CARGO) build --locked
+	@$(WITH_ROCKSDB) cargo build --locked
 
-# The program too. Tests turn on features of their own, so `build` beside this would compile all our crates a second time.
+# Builds the program too. Tests turn on features of their own, so `build` beside this would compile our packages a second time.
 build-tests: packages-build target
-	@$(CARGO) test --workspace --locked --no-run
+	@$(WITH_ROCKSDB) cargo test $(PACKAGES) --locked --no-run
 
-# `check` sees that the program does without those features.
-lint: packages-build target
+# With kube-apiserver's recorded answers, and with the data and flags of earlier releases.
+compatibility: build-tests packages-test sudo
+	@.ci/isolated .ci/exchanges $(RECKON)
+	@.ci/compatibility $(RECKON)
+
+lint: packages-build packages-test target
 	cargo fmt --all --check
-	@$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
-	@$(CARGO) check --locked
+	@.ci/lint-scripts
+	@$(WITH_ROCKSDB) cargo clippy $(PACKAGES) --all-targets --locked -- -D warnings
 	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
 
-# A folder of that name is somebody's own, made by cargo without make.
+# A real directory of that name was made by cargo without make, and is left alone.
 target:
 	@.ci/target $(CARGO_TARGET_DIR); [ -d target ] && [ ! -L target ] || ln -sfn $(CARGO_TARGET_DIR) target
 
@@ -78,20 +99,29 @@ clean:
 exchanges: build packages-test
 	@.ci/exchanges $(RECKON)
 
-# Not what the tests run, which would wait for it: the same sources, and `.ci/release` sees that it does the same.
-release: packages-build packages-release target
-	@ROCKSDB_LIB_DIR=$$(.ci/rocksdb) && export ROCKSDB_LIB_DIR && .ci/release
+release: packages-build target
+	@$(WITH_RELEASE_ROCKSDB) cargo build --release --locked
+	@echo $(RELEASE)
 
-test-release: release packages-run packages-test sudo
-	@RECKON_PROGRAM=$(CARGO_TARGET_DIR)/optimized/reckon RECKON_KUBECTL=$$(.ci/kubectl) RECKON_MOTO=$$(.ci/moto); \
-	export RECKON_PROGRAM RECKON_KUBECTL RECKON_MOTO; \
-	$(CARGO) test --workspace --locked --test e2e -- --test-threads $$(($$(nproc) + 1))
+release-pgo: packages-build packages-release target
+	@$(WITH_RELEASE_ROCKSDB) .ci/release-pgo
 
-# A benchmark and no test: it asserts nothing, and what it prints is only as good as the machine is idle.
+package: release
+	@packaging/build $(RELEASE) $(CARGO_TARGET_DIR)/packages
+
+test-release: PROGRAM := $(RELEASE)
+test-release-pgo: PROGRAM := $(RELEASE_PGO)
+test-release test-release-pgo: test-%: % packages-run packages-test sudo
+	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(PROGRAM) .ci/tests short $(PACKAGES) --test e2e
+
+# Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
 BENCH := all
-bench-log: release
-	@etcd=$$(.ci/etcd) && echo "etcd: $$etcd" && $(CARGO) build --release --locked -p reckon-benchmarks && \
-	RECKON_ETCD=$$etcd $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(CARGO_TARGET_DIR)/optimized/reckon $(BENCH)
+bench-log: release-pgo
+	@etcd=$$(.ci/etcd) && echo "etcd: $$etcd" && $(WITH_RELEASE_ROCKSDB) cargo build --release --locked -p reckon-benchmarks && \
+	RECKON_ETCD=$$etcd $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE_PGO) $(BENCH)
+
+bench-network: release packages-run packages-test sudo
+	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(RELEASE) cargo test $(PACKAGES) --locked --test kernel --test e2e -- full_bench_ --nocapture --test-threads 1
 
 packages-build packages-run packages-test packages-release: packages-%:
 	@.ci/packages $*
