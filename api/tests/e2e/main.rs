@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
 
 mod agent_alone;
+mod agent_memory;
 mod api;
 mod backup;
 mod bad_input;
@@ -23,12 +24,15 @@ mod lagging;
 mod logs;
 mod machine;
 mod members;
+mod networked;
 mod no_majority;
 mod node_lost;
 mod past;
+mod pod_network;
 mod pods;
 mod process;
 mod recovery;
+mod released_upgrade;
 mod restore;
 mod retention;
 mod rollout;

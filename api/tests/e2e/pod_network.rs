@@ -1,0 +1,1 @@
+//! The pod network across hosts: VXLAN, plain routes, and an existing CNI configuration.
