@@ -1,1 +1,51 @@
 //! A benchmark: the agent's memory with 100 running pods. `make bench-network` runs it.
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::cluster::reckon;
+use crate::networked::{Networked, pod};
+use crate::wait;
+
+const PODS: usize = 100;
+
+#[test]
+fn full_bench_agent_memory() {
+    let cluster = Networked::new(&["server-1", "node-1"]);
+    cluster.start_server("server-1", reckon());
+    cluster.start_agent("node-1", reckon(), &[]);
+    cluster.wait_for_node("node-1");
+    let pid = fs::read_to_string(cluster.hosts.host("node-1").path("reckon.pid")).unwrap();
+    let memory = || {
+        let status = fs::read_to_string(format!("/proc/{}/status", pid.trim())).unwrap();
+        let mib = |field: &str| {
+            let line = status.lines().find_map(|line| line.strip_prefix(field));
+            let kib = line.unwrap().trim().trim_end_matches(" kB");
+            kib.parse::<f64>().unwrap() / 1024.0
+        };
+        let (resident, anonymous, peak) = (mib("VmRSS:"), mib("RssAnon:"), mib("VmHWM:"));
+        format!("{resident:.1} MiB resident ({anonymous:.1} anonymous), {peak:.1} at the peak")
+    };
+    println!("agent without pods: {}", memory());
+
+    let mut template = pod("web", "node-1");
+    template["spec"]["containers"][0]["readinessProbe"]["periodSeconds"] = json!(10);
+    let deployment = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},
+        "spec": {
+            "replicas": PODS, "selector": {"matchLabels": {"app": "web"}},
+            "template": {"metadata": {"labels": {"app": "web"}}, "spec": template["spec"]},
+        },
+    });
+    cluster.hosts.apply(&deployment.to_string());
+    wait::until("all pods to be ready", 600, || {
+        let status = &cluster.hosts.kubectl_json(&["get", "deployment", "web"])["status"];
+        (status["readyReplicas"] == PODS)
+            .then_some(())
+            .ok_or(status.clone())
+    });
+    // Every probe and periodic task has run at least once by then.
+    std::thread::sleep(std::time::Duration::from_secs(30));
+    println!("agent with {PODS} pods: {}", memory());
+}
