@@ -1,1 +1,171 @@
-//! The Service proxy.
+//! The Service proxy: keeps one nftables table in step with the cluster's Services, as kube-proxy's nftables mode does. IPv4 only.
+//!
+//! `service`, `rules`, `ruleset`, `layout` and `script` are pure and decide what the table contains. `table`, `conntrack` and `health`
+//! do the I/O. `layout` describes the path of a packet.
+
+mod conntrack;
+mod health;
+mod host;
+mod layout;
+mod netlink;
+mod rules;
+mod ruleset;
+mod script;
+mod service;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
+
+use self::health::HealthChecks;
+use self::host::Host;
+use self::ruleset::{Ruleset, UdpTargets};
+use self::table::Table;
+use crate::cluster::{Cluster, ClusterWatch};
+
+/// How often the table is checked for a flush, and the node's interfaces are read.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Above this many changed Services, a full rewrite takes less time and memory than an update through `nft`.
+const MAX_SERVICES_PER_UPDATE: usize = 1_000;
+
+#[derive(Debug, Clone)]
+pub struct ProxyConfig {
+    /// The name of the table in the `ip` family. The proxy removes whatever else the table contains.
+    pub table: String,
+    pub node_name: String,
+    pub node_ip: Ipv4Addr,
+}
+
+/// Runs until the sender of `cluster` is dropped, and retries failures. Nothing is written before the first snapshot. The rules stay in
+/// force when it ends: [`crate::nft::delete_table`] removes them.
+pub async fn run(config: ProxyConfig, mut cluster: ClusterWatch) {
+    let (udp_targets, receiver) = watch::channel(UdpTargets::new());
+    let _cleaner = AbortOnDropHandle::new(tokio::spawn(conntrack::run(receiver)));
+    let mut proxy = Proxy {
+        config,
+        programmed: None,
+        uplink: None,
+        next_check: Instant::now(),
+        udp_targets,
+    };
+    let mut health_checks = HealthChecks::default();
+    let mut retry_delay = MIN_RETRY_DELAY;
+    loop {
+        let Ok(snapshot) = cluster.wait_for(Option::is_some).await.map(|c| c.clone()) else {
+            return;
+        };
+        let Some(snapshot) = snapshot else { continue };
+        let closed = match proxy.sync(&snapshot).await {
+            Ok(host) => {
+                health_checks.update(&snapshot, &host);
+                retry_delay = MIN_RETRY_DELAY;
+                let changed = timeout_at(proxy.next_check, cluster.changed()).await;
+                matches!(changed, Ok(Err(_)))
+            }
+            Err(error) => {
+                tracing::warn!(%error, "failed to write the Service rules; retrying");
+                health_checks.report_stale_rules();
+                let retry = Instant::now() + retry_delay;
+                retry_delay = (retry_delay * 2).min(MAX_RETRY_DELAY);
+                timeout_at(retry, cluster.wait_for(|_| false)).await.is_ok()
+            }
+        };
+        if closed {
+            return;
+        }
+    }
+}
+
+struct Proxy {
+    config: ProxyConfig,
+    /// What the kernel holds. `None` if that is unknown, which makes the next write a full one.
+    programmed: Option<(Ruleset, Table)>,
+    uplink: Option<u32>,
+    next_check: Instant,
+    udp_targets: watch::Sender<UdpTargets>,
+}
+
+impl Proxy {
+    /// Brings the table up to date, and returns the view of this node that the rules were computed for.
+    async fn sync(&mut self, cluster: &Cluster) -> io::Result<Host> {
+        if Instant::now() >= self.next_check {
+            self.check().await?;
+            self.next_check = Instant::now() + CHECK_INTERVAL;
+        }
+        let host = Host::new(&self.config, cluster, self.uplink);
+        self.programmed = match self.update(cluster, &host).await {
+            Some(updated) => Some(updated),
+            None => Some(self.rewrite(cluster, &host).await?),
+        };
+        Ok(host)
+    }
+
+    async fn check(&mut self) -> io::Result<()> {
+        let node_ip = self.config.node_ip;
+        self.uplink = blocking(move || host::interface_with(node_ip)).await?;
+        if let Some((ruleset, mut table)) = self.programmed.take() {
+            if table.is_intact(ruleset.host()).await? {
+                table.delete_unused_chains().await;
+                self.programmed = Some((ruleset, table));
+            } else {
+                let table = &self.config.table;
+                tracing::warn!(%table, "another program changed the Service rules; rewriting them");
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes only what has changed. Returns `None` if a full rewrite is needed instead.
+    async fn update(&mut self, cluster: &Cluster, host: &Host) -> Option<(Ruleset, Table)> {
+        let (mut ruleset, mut table) = self.programmed.take()?;
+        let changed = cluster.changed_services(ruleset.cluster());
+        if ruleset.host() != host || changed.len() > MAX_SERVICES_PER_UPDATE {
+            return None;
+        }
+        let change = ruleset.advance(cluster, changed);
+        log_ignored(&change);
+        if let Err(error) = table.update(&change).await {
+            tracing::warn!(%error, "failed to update the Service rules; rewriting them");
+            return None;
+        }
+        if change.udp_targets_changed {
+            self.udp_targets.send_replace(ruleset.udp_targets().clone());
+        }
+        Some((ruleset, table))
+    }
+
+    async fn rewrite(&self, cluster: &Cluster, host: &Host) -> io::Result<(Ruleset, Table)> {
+        let started = Instant::now();
+        let inputs = (host.clone(), cluster.clone());
+        let (ruleset, change) = blocking(move || Ok(Ruleset::new(inputs.0, &inputs.1))).await?;
+        log_ignored(&change);
+        let table = Table::replace(&self.config.table, host, change).await?;
+        self.udp_targets.send_replace(ruleset.udp_targets().clone());
+        let services = cluster.services.len();
+        tracing::info!(services, elapsed = ?started.elapsed(), "wrote the Service rules");
+        Ok((ruleset, table))
+    }
+}
+
+fn log_ignored(change: &ruleset::Change) {
+    for item in &change.added {
+        if let rules::Item::Ignored(reason) = item {
+            tracing::warn!(%reason, "part of a Service is not proxied");
+        }
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await?
+}

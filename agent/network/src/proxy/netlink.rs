@@ -1,0 +1,250 @@
+//! A blocking netfilter netlink socket, and the nftables requests for which `nft` is too slow.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddrV4;
+
+use netlink_packet_core::{
+    NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader,
+    NetlinkMessage, NetlinkPayload, NlasIterator,
+};
+use netlink_packet_netfilter::nftables::{
+    ChainMessage, DataAttribute, ListAttribute, NfTablesMessage, RuleAttribute, RuleMessage,
+    SetElementAttribute, SetElementList, SetElementMessage, SetMessage,
+};
+use netlink_packet_netfilter::none::ControlMessage;
+use netlink_packet_netfilter::{
+    NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily,
+    NetfilterSubsystem,
+};
+use netlink_sys::protocols::NETLINK_NETFILTER;
+use netlink_sys::{Socket, SocketAddr};
+use nix::sys::socket::{setsockopt, sockopt};
+use nix::sys::time::TimeVal;
+
+use super::layout;
+use super::rules::Slot;
+
+/// An element takes 40 bytes, and the list of them is one attribute of at most 64 kB.
+const SLOTS_PER_MESSAGE: usize = 1_500;
+/// The kernel's limit for one datagram of a dump is 32 kB.
+const RECEIVE_BUFFER_BYTES: usize = 64 * 1024;
+const RECEIVE_TIMEOUT_S: i64 = 10;
+const NETFILTER_HEADER_BYTES: usize = 4;
+
+// From linux/netfilter/nf_tables.h.
+const NFTA_CHAIN_TABLE: u16 = 1;
+const NFTA_CHAIN_NAME: u16 = 3;
+const NFTA_SET_TABLE: u16 = 1;
+const NFTA_SET_NAME: u16 = 2;
+
+/// A message from the kernel. It is left undecoded, because it may describe another program's objects.
+#[derive(Debug)]
+pub struct Reply {
+    pub message_type: u16,
+    pub payload: Vec<u8>,
+}
+
+impl NetlinkDeserializable for Reply {
+    type Error = Infallible;
+
+    fn deserialize(header: &NetlinkHeader, payload: &[u8]) -> Result<Self, Infallible> {
+        Ok(Self {
+            message_type: header.message_type,
+            payload: payload.to_vec(),
+        })
+    }
+}
+
+impl Reply {
+    fn string(&self, kind: u16) -> Option<String> {
+        let attributes = NlasIterator::new(self.payload.get(NETFILTER_HEADER_BYTES..)?);
+        let found = attributes
+            .map_while(Result::ok)
+            .find(|attribute| attribute.kind() == kind)?;
+        let text = found.value().split(|byte| *byte == 0).next()?;
+        Some(String::from_utf8_lossy(text).into_owned())
+    }
+}
+
+/// The names of a table's chains and named sets.
+#[derive(Default)]
+pub struct Inventory {
+    pub chains: BTreeSet<String>,
+    pub sets: BTreeSet<String>,
+}
+
+pub struct Netlink {
+    socket: Socket,
+    buffer: Vec<u8>,
+}
+
+impl Netlink {
+    pub fn open() -> io::Result<Self> {
+        let mut socket = Socket::new(NETLINK_NETFILTER)?;
+        socket.bind_auto()?;
+        socket.connect(&SocketAddr::new(0, 0))?;
+        // An error does not repeat the request.
+        socket.set_cap_ack(true)?;
+        setsockopt(
+            &socket,
+            sockopt::ReceiveTimeout,
+            &TimeVal::new(RECEIVE_TIMEOUT_S, 0),
+        )?;
+        Ok(Self {
+            socket,
+            buffer: Vec::with_capacity(RECEIVE_BUFFER_BYTES),
+        })
+    }
+
+    /// Calls `each` for every IPv4 object that the request lists.
+    pub fn dump(
+        &mut self,
+        request: impl Into<NetfilterMessageInner>,
+        each: impl FnMut(Reply),
+    ) -> io::Result<()> {
+        self.exchange(&encode(ipv4(request), NLM_F_DUMP), each)
+    }
+
+    /// Sends a request for an IPv4 object and waits for its acknowledgement.
+    pub fn request(&mut self, request: impl Into<NetfilterMessageInner>) -> io::Result<()> {
+        self.exchange(&encode(ipv4(request), NLM_F_ACK), drop)
+    }
+
+    fn exchange(&mut self, request: &[u8], mut each: impl FnMut(Reply)) -> io::Result<()> {
+        self.socket.send(request, 0)?;
+        loop {
+            self.buffer.clear();
+            match self.socket.recv(&mut self.buffer, 0) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                received => received?,
+            };
+            let mut rest = &self.buffer[..];
+            while !rest.is_empty() {
+                let message =
+                    NetlinkMessage::<Reply>::deserialize(rest).map_err(io::Error::other)?;
+                let length = (message.header.length as usize).next_multiple_of(4);
+                rest = rest.get(length..).unwrap_or_default();
+                match message.payload {
+                    NetlinkPayload::InnerMessage(reply) => each(reply),
+                    NetlinkPayload::Error(error) if error.code.is_some() => {
+                        return Err(error.to_io());
+                    }
+                    NetlinkPayload::Done(done) if done.code < 0 => {
+                        return Err(io::Error::from_raw_os_error(-done.code));
+                    }
+                    NetlinkPayload::Error(_) | NetlinkPayload::Done(_) => return Ok(()),
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    /// Empty if the table does not exist.
+    pub fn inventory(&mut self, table: &str) -> io::Result<Inventory> {
+        let mut inventory = Inventory::default();
+        let chains = NfTablesMessage::GetChain(ChainMessage { attributes: vec![] });
+        self.dump(chains, |chain| {
+            if chain.string(NFTA_CHAIN_TABLE).as_deref() == Some(table) {
+                inventory.chains.extend(chain.string(NFTA_CHAIN_NAME));
+            }
+        })?;
+        let sets = NfTablesMessage::GetSet(SetMessage { attributes: vec![] });
+        self.dump(sets, |set| {
+            if set.string(NFTA_SET_TABLE).as_deref() == Some(table) {
+                // An anonymous set, such as `__set0`, goes with its rule.
+                let name = set.string(NFTA_SET_NAME);
+                inventory
+                    .sets
+                    .extend(name.filter(|name| !name.starts_with("__")));
+            }
+        })?;
+        Ok(inventory)
+    }
+
+    /// Zero if the table or the chain does not exist.
+    pub fn count_rules(&mut self, table: &str, chain: &str) -> io::Result<usize> {
+        let attributes = vec![
+            RuleAttribute::Table(table.to_owned()),
+            RuleAttribute::Chain(chain.to_owned()),
+        ];
+        let mut count = 0;
+        self.dump(NfTablesMessage::GetRule(RuleMessage { attributes }), |_| {
+            count += 1
+        })?;
+        Ok(count)
+    }
+
+    /// Adds elements to the `endpoints` maps, in many transactions.
+    pub fn add_slots<'a>(
+        &mut self,
+        table: &str,
+        generation: u32,
+        slots: impl Iterator<Item = &'a Slot> + Clone,
+    ) -> io::Result<()> {
+        for protocol in layout::PROTOCOLS {
+            let slots = slots.clone().filter(|slot| slot.protocol == protocol);
+            let mut elements = slots.map(slot_element).peekable();
+            while elements.peek().is_some() {
+                let attributes = vec![
+                    SetElementList::Table(table.to_owned()),
+                    SetElementList::Set(layout::endpoints_map(protocol, generation)),
+                    SetElementList::Elements(elements.by_ref().take(SLOTS_PER_MESSAGE).collect()),
+                ];
+                self.transaction(NfTablesMessage::NewSetElement(SetElementMessage {
+                    attributes,
+                }))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn transaction(&mut self, message: NfTablesMessage) -> io::Result<()> {
+        let subsystem = u8::from(NetfilterSubsystem::NfTables).into();
+        let header = NetfilterHeader::new(NetfilterProtoFamily::Unspec, 0, subsystem);
+        let control =
+            |control: ControlMessage| encode(NetfilterMessage::new(header.clone(), control), 0);
+        let batch = [
+            control(ControlMessage::BatchBegin),
+            encode(ipv4(message), NLM_F_CREATE | NLM_F_ACK),
+            control(ControlMessage::BatchEnd),
+        ];
+        self.exchange(&batch.concat(), drop)
+    }
+}
+
+/// Each field of a concatenation is padded to four bytes. `numgen` yields the host's byte order.
+fn slot_element(slot: &Slot) -> ListAttribute<SetElementAttribute> {
+    let padded = |address: SocketAddrV4| {
+        [
+            &address.ip().octets()[..],
+            &address.port().to_be_bytes(),
+            &[0; 2],
+        ]
+        .concat()
+    };
+    let mut key = padded(slot.service);
+    key.extend(slot.index.to_ne_bytes());
+    ListAttribute::Element(vec![
+        SetElementAttribute::Key(DataAttribute::Value(key)),
+        SetElementAttribute::Data(DataAttribute::Value(padded(slot.endpoint))),
+    ])
+}
+
+fn ipv4(message: impl Into<NetfilterMessageInner>) -> NetfilterMessage {
+    NetfilterMessage::new(
+        NetfilterHeader::new(NetfilterProtoFamily::IPv4, 0, 0),
+        message,
+    )
+}
+
+fn encode(message: NetfilterMessage, flags: u16) -> Vec<u8> {
+    let mut header = NetlinkHeader::default();
+    header.flags = NLM_F_REQUEST | flags;
+    let mut message = NetlinkMessage::new(header, NetlinkPayload::from(message));
+    message.finalize();
+    let mut bytes = vec![0; message.buffer_len()];
+    message.serialize(&mut bytes);
+    bytes
+}

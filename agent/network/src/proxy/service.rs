@@ -1,0 +1,155 @@
+//! Reads a Service as the proxy sees it: for each port, the addresses that clients connect to and the endpoints that may answer.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+
+use super::host::Host;
+use crate::cluster::{Cluster, Endpoint, ObjectName, Protocol, Service, ServicePort, ServiceType};
+
+/// A destination that the proxy captures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Frontend {
+    /// `None` for a node port, which is served on every local address except loopback.
+    pub address: Option<Ipv4Addr>,
+    pub protocol: Protocol,
+    pub port: u16,
+}
+
+impl fmt::Display for Frontend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let protocol = self.protocol.lowercase();
+        match self.address {
+            Some(address) => write!(f, "{address}:{}/{protocol}", self.port),
+            None => write!(f, "node port {}/{protocol}", self.port),
+        }
+    }
+}
+
+/// In order of precedence, for when two Services name the same frontend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FrontendKind {
+    ClusterIp,
+    NodePort,
+    LoadBalancer,
+    ExternalIp,
+}
+
+/// The Service and its IPv4 cluster IP, if this proxy is responsible for it.
+pub fn proxied<'a>(cluster: &'a Cluster, name: &ObjectName) -> Option<(&'a Service, Ipv4Addr)> {
+    let service = cluster.services.get(name)?;
+    if service.headless || service.other_proxy || service.service_type == ServiceType::ExternalName
+    {
+        return None;
+    }
+    Some((service, unicast(&service.cluster_ips).next()?))
+}
+
+/// A Service's ports, without repeats of a protocol and number.
+pub fn ports(service: &Service) -> impl Iterator<Item = &ServicePort> {
+    let mut seen = BTreeSet::new();
+    let ports = service.ports.iter();
+    ports.filter(move |port| port.port != 0 && seen.insert((port.protocol, port.port)))
+}
+
+/// The frontends that a port asks for, each once.
+pub fn frontends(
+    service: &Service,
+    cluster_ip: Ipv4Addr,
+    port: &ServicePort,
+) -> Vec<(Frontend, FrontendKind)> {
+    let frontend = |address, number| Frontend {
+        address,
+        protocol: port.protocol,
+        port: number,
+    };
+    let at = |kind| move |address| (frontend(Some(address), port.port), kind);
+    let mut frontends = vec![at(FrontendKind::ClusterIp)(cluster_ip)];
+    if service.service_type != ServiceType::ClusterIp {
+        let number = port.node_port.filter(|number| *number != 0);
+        frontends.extend(number.map(|number| (frontend(None, number), FrontendKind::NodePort)));
+    }
+    if service.service_type == ServiceType::LoadBalancer {
+        frontends.extend(unicast(&service.load_balancer_ips).map(at(FrontendKind::LoadBalancer)));
+    }
+    frontends.extend(unicast(&service.external_ips).map(at(FrontendKind::ExternalIp)));
+    frontends.sort_unstable();
+    frontends.dedup_by_key(|(frontend, _)| *frontend);
+    frontends
+}
+
+fn unicast(addresses: &[IpAddr]) -> impl Iterator<Item = Ipv4Addr> {
+    addresses.iter().filter_map(|address| match address {
+        IpAddr::V4(address) if is_routable(*address) => Some(*address),
+        _ => None,
+    })
+}
+
+/// Loopback and link-local addresses would expose the node's private services, such as a cloud's metadata server.
+fn is_routable(address: Ipv4Addr) -> bool {
+    !(address.is_unspecified()
+        || address.is_loopback()
+        || address.is_link_local()
+        || address.is_multicast()
+        || address.is_broadcast())
+}
+
+/// The endpoints of one Service port.
+pub struct Endpoints<'a> {
+    usable: Vec<(SocketAddrV4, &'a Endpoint)>,
+    pub unroutable: Vec<Ipv4Addr>,
+}
+
+impl<'a> Endpoints<'a> {
+    pub fn of(cluster: &'a Cluster, service: &ObjectName, port: &ServicePort) -> Self {
+        let (mut usable, mut unroutable) = (Vec::new(), Vec::new());
+        for slice in cluster.slices_of(service) {
+            let target = slice.ports.iter().find(|target| {
+                target.name == port.name && target.protocol == port.protocol && target.port != 0
+            });
+            let Some(target) = target else { continue };
+            for endpoint in &slice.endpoints {
+                match endpoint.address {
+                    IpAddr::V4(address) if is_routable(address) => {
+                        usable.push((SocketAddrV4::new(address, target.port), endpoint));
+                    }
+                    IpAddr::V4(address) => unroutable.push(address),
+                    IpAddr::V6(_) => {}
+                }
+            }
+        }
+        Self { usable, unroutable }
+    }
+
+    /// Where new connections go: the ready endpoints, or without any, those that still serve while they terminate (KEP-1669).
+    pub fn select(&self, on_node: impl Fn(Option<&str>) -> bool) -> Vec<SocketAddrV4> {
+        let ready = self.matching(|e| e.ready && on_node(e.node_name.as_deref()));
+        if !ready.is_empty() {
+            return ready;
+        }
+        self.matching(|e| e.serving && e.terminating && on_node(e.node_name.as_deref()))
+    }
+
+    /// The endpoints that existing flows may stay with.
+    pub fn serving(&self) -> Vec<SocketAddrV4> {
+        self.matching(|endpoint| endpoint.ready || endpoint.serving)
+    }
+
+    pub fn ready_on(&self, host: &Host) -> Vec<SocketAddrV4> {
+        self.matching(|e| e.ready && e.node_name.as_deref().is_some_and(|node| host.runs(node)))
+    }
+
+    /// The endpoints whose own connections pass this node's rules. One that names no node may be among them.
+    pub fn possible_clients(&self, host: &Host) -> Vec<SocketAddrV4> {
+        self.matching(|e| e.node_name.as_deref().is_none_or(|node| host.runs(node)))
+    }
+
+    /// Sorted, and each once.
+    fn matching(&self, wanted: impl Fn(&Endpoint) -> bool) -> Vec<SocketAddrV4> {
+        let matching = self.usable.iter().filter(|(_, endpoint)| wanted(endpoint));
+        let mut addresses: Vec<_> = matching.map(|(address, _)| *address).collect();
+        addresses.sort_unstable();
+        addresses.dedup();
+        addresses
+    }
+}

@@ -1,0 +1,8 @@
+//! Sends real packets between network namespaces that the tests make. Needs root, `ip` and `nft`.
+#![allow(clippy::unwrap_used)]
+
+mod namespace;
+mod proxy_benchmark;
+mod proxy_lifecycle;
+mod proxy_traffic;
+mod testbed;
