@@ -5,6 +5,7 @@ use crate::deployment::Deployments;
 use crate::endpoint_slice::EndpointSlices;
 use crate::event_retention::EventRetention;
 use crate::garbage::Garbage;
+use crate::load_balancer::LoadBalancers;
 use crate::namespace::Namespaces;
 use crate::node_health::NodeHealth;
 use crate::node_ipam::NodeIpam;
@@ -19,7 +20,7 @@ use ipnet::Ipv4Net;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// How long a node that came through an agent may stay without a session before it counts as lost. The shell proposes
-    /// `session lost` after it; reconcilers act on that event, so they only repeat it in messages.
+    /// `session lost` after it; reconcilers act on that event, and give lost nodes the same time again after a cluster-wide outage.
     pub node_grace_ms: i64,
     /// What a pod made by a controller tolerates `node.kubernetes.io/not-ready:NoExecute` for, in seconds, unless its template says otherwise.
     pub default_not_ready_toleration_s: i64,
@@ -33,6 +34,20 @@ pub struct Config {
     pub cluster_cidr: Option<Ipv4Net>,
     /// The range of cluster IPs, which no pod CIDR may overlap.
     pub service_cidr: Option<Ipv4Net>,
+    /// The kinds that the API stores. Only an owner of one of these can be proven absent.
+    pub kinds: Vec<ServedKind>,
+    /// Whether LoadBalancer Services without a class get the nodes' addresses.
+    pub load_balancer: bool,
+    /// The TCP port that this server listens on, which a load balancer must not capture.
+    pub server_port: Option<u16>,
+}
+
+/// A kind as owner references name it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServedKind {
+    pub api_version: String,
+    pub kind: String,
+    pub namespaced: bool,
 }
 
 impl Default for Config {
@@ -45,6 +60,9 @@ impl Default for Config {
             event_ttl_ms: 60 * 60 * 1000,
             cluster_cidr: None,
             service_cidr: None,
+            kinds: Vec::new(),
+            load_balancer: true,
+            server_port: None,
         }
     }
 }
@@ -55,13 +73,15 @@ pub fn all(config: &Config) -> Vec<Box<dyn Reconciler>> {
         not_ready_toleration_s: config.default_not_ready_toleration_s,
         unreachable_toleration_s: config.default_unreachable_toleration_s,
     };
-    vec![
+    let mut all: Vec<Box<dyn Reconciler>> = vec![
         Box::new(NodeHealth),
         Box::new(NodeIpam {
             cluster_cidr: config.cluster_cidr,
             service_cidr: config.service_cidr,
         }),
-        Box::new(TaintEviction),
+        Box::new(TaintEviction {
+            node_grace_ms: config.node_grace_ms,
+        }),
         Box::new(Deployments),
         Box::new(ReplicaSets { admission }),
         Box::new(Scheduler),
@@ -70,10 +90,18 @@ pub fn all(config: &Config) -> Vec<Box<dyn Reconciler>> {
         Box::new(ServiceAccounts {
             root_ca_pem: config.root_ca_pem.clone(),
         }),
-        Box::new(Garbage),
+        Box::new(Garbage {
+            kinds: config.kinds.clone(),
+        }),
         Box::new(PodGarbage),
         Box::new(EventRetention {
             ttl_ms: config.event_ttl_ms,
         }),
-    ]
+    ];
+    if config.load_balancer {
+        all.push(Box::new(LoadBalancers {
+            server_port: config.server_port,
+        }));
+    }
+    all
 }

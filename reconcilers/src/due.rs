@@ -5,7 +5,7 @@
 //! Bounded by the world: one entry for each key of each reconciler at most.
 
 use crate::{Reconciler, World};
-use eventstore::{Event, Key, Time};
+use eventstore::{Event, Happened, Key, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, Default)]
@@ -60,6 +60,10 @@ impl Due {
                     self.wake((index, key), !reconciler.first(), woken);
                 }
             }
+        }
+        // A change that apply ignored at the old level may take effect at the new one.
+        if matches!(event.envelope.happened, Happened::LevelRaised { .. }) {
+            self.everything(reconcilers, world);
         }
     }
 

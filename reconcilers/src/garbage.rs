@@ -2,11 +2,12 @@
 //! dependents, or leaves them behind as orphans, as its finalizers say.
 //!
 //! An owner is known by its uid, so that one made again under the same name owns nothing of the one before.
+//! An owner counts as gone only if that can be proven; a reference that cannot be resolved keeps its dependent.
 //! Source: Kubernetes' documentation, "Garbage Collection"; pkg/controller/garbagecollector.
 
 use crate::change::{delete, grow_older, put, put_deleted, remove, unchanged};
 use crate::world::{Kind, Owner, Thing};
-use crate::{Decision, Draft, Reconciler, RoundState, Touched, Waiting, Wakes, World};
+use crate::{Decision, Draft, Reconciler, RoundState, ServedKind, Touched, Waiting, Wakes, World};
 use eventstore::{Change, Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -20,7 +21,9 @@ const ORPHAN: &str = "orphan";
 const MOST_ORPHANS: usize = 500;
 
 #[derive(Debug)]
-pub struct Garbage;
+pub struct Garbage {
+    pub kinds: Vec<ServedKind>,
+}
 
 impl Reconciler for Garbage {
     fn name(&self) -> &'static str {
@@ -35,11 +38,8 @@ impl Reconciler for Garbage {
             return;
         };
         // Its owners may be waiting for it, or for one owner less to hold it.
-        for owner in before.iter().flat_map(|before| &before.meta.owners) {
-            if let Some(owner) = world
-                .of_uid(owner.uid)
-                .filter(|owner| !owner.object.living())
-            {
+        for owner in before.iter().flat_map(|before| before.meta.owner_uids()) {
+            if let Some(owner) = world.of_uid(owner).filter(|owner| !owner.object.living()) {
                 wakes.wake(owner.object.key.clone());
             }
         }
@@ -91,7 +91,7 @@ impl Reconciler for Garbage {
             return Decision::nothing();
         };
         if thing.object.living() {
-            return hold_or_collect(world, thing);
+            return hold_or_collect(world, &self.kinds, thing);
         }
         if thing.meta.has_finalizer(ORPHAN) {
             return orphan(world, thing);
@@ -106,7 +106,7 @@ impl Reconciler for Garbage {
 /// What there is of an owner that a reference names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// It is there and holds its dependents.
+    /// It is there and holds its dependents, or it cannot be proven absent.
     Holds,
     /// It is there, and waits for this dependent to go.
     Waits,
@@ -114,22 +114,41 @@ enum State {
     Gone,
 }
 
-fn state(world: &World, dependent: &Thing, owner: &Owner) -> State {
-    let namespace = &dependent.object.key.namespace;
-    // An owner lies in the dependent's namespace or in none; one in another namespace counts as not there.
-    let found = world.of_uid(owner.uid).filter(|found| {
-        found.object.key.namespace.is_empty() || found.object.key.namespace == *namespace
-    });
-    match found {
-        None => State::Gone,
-        Some(found) if !found.object.living() && found.meta.has_finalizer(FOREGROUND) => {
-            State::Waits
+fn state(world: &World, kinds: &[ServedKind], dependent: &Thing, owner: &Owner) -> State {
+    let Some(uid) = owner.uid else {
+        return State::Holds;
+    };
+    let cluster_scoped = dependent.object.key.namespace.is_empty();
+    match world.of_uid(uid) {
+        Some(found) if may_own(found, dependent) => {
+            if !found.object.living() && found.meta.has_finalizer(FOREGROUND) {
+                State::Waits
+            } else {
+                State::Holds
+            }
         }
-        Some(_) => State::Holds,
+        Some(_) if cluster_scoped => State::Holds,
+        // An owner in another namespace counts as absent, as in Kubernetes.
+        Some(_) | None => {
+            let kind = kinds
+                .iter()
+                .find(|kind| kind.api_version == *owner.api_version && kind.kind == *owner.kind);
+            // A cluster-scoped dependent does not say which namespace to look in.
+            match kind {
+                Some(kind) if !(kind.namespaced && cluster_scoped) => State::Gone,
+                Some(_) | None => State::Holds,
+            }
+        }
     }
 }
 
-fn hold_or_collect(world: &World, thing: &Arc<Thing>) -> Decision {
+/// An owner is cluster-scoped or in its dependent's namespace.
+fn may_own(owner: &Thing, dependent: &Thing) -> bool {
+    let namespace = &owner.object.key.namespace;
+    namespace.is_empty() || *namespace == dependent.object.key.namespace
+}
+
+fn hold_or_collect(world: &World, kinds: &[ServedKind], thing: &Arc<Thing>) -> Decision {
     if thing.meta.owners.is_empty() {
         return Decision::nothing();
     }
@@ -137,7 +156,7 @@ fn hold_or_collect(world: &World, thing: &Arc<Thing>) -> Decision {
         .meta
         .owners
         .iter()
-        .map(|owner| state(world, thing, owner))
+        .map(|owner| state(world, kinds, thing, owner))
         .collect();
     if states.iter().all(|state| *state == State::Holds) {
         return Decision::nothing();
@@ -177,7 +196,10 @@ fn hold_or_collect(world: &World, thing: &Arc<Thing>) -> Decision {
 
 fn without_owners(thing: &Thing, lacking: &[&Owner]) -> Change {
     let mut object = thing.object.to_value();
-    let uids: Vec<String> = lacking.iter().map(|owner| owner.uid.to_string()).collect();
+    let uids: Vec<String> = lacking
+        .iter()
+        .filter_map(|owner| Some(owner.uid?.to_string()))
+        .collect();
     if let Some(owners) = object["metadata"]["ownerReferences"].as_array_mut() {
         owners.retain(|owner| {
             owner["uid"]
@@ -212,7 +234,7 @@ fn orphan(world: &World, owner: &Arc<Thing>) -> Decision {
             .meta
             .owners
             .iter()
-            .filter(|reference| reference.uid == uid)
+            .filter(|reference| reference.uid == Some(uid))
             .collect();
         drafts.push(Draft {
             intent: Intent::Reconcile {
@@ -238,9 +260,11 @@ fn wait_for_dependents(world: &World, owner: &Arc<Thing>) -> Decision {
             .meta
             .owners
             .iter()
-            .any(|reference| reference.uid == uid && reference.block_owner_deletion)
+            .any(|reference| reference.uid == Some(uid) && reference.block_owner_deletion)
     };
-    let left = world.dependents(uid).filter(blocks).count();
+    // A dependent with an invalid reference may never be collected, so it must not block.
+    let dependents = world.dependents(uid).filter(|thing| may_own(owner, thing));
+    let left = dependents.filter(blocks).count();
     if left > 0 {
         return Decision::wait(Waiting::Dependents { left });
     }

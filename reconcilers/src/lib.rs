@@ -14,6 +14,7 @@ mod endpoint_slice;
 mod event_retention;
 mod events;
 mod garbage;
+mod load_balancer;
 mod namespace;
 mod node_health;
 mod node_ipam;
@@ -28,13 +29,13 @@ mod template;
 mod world;
 
 pub use change::MOST_GRACE_S;
-pub use config::{Config, all};
+pub use config::{Config, ServedKind, all};
 pub use due::Due;
 pub use reconciler::{Decision, Draft, Reconciler, RoundState, Waiting, Wakes};
 pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
 pub use world::{
     CidrHolder, Deployment, EndpointSlice, EventView, HostPort, IntOrPercent, Kind, Meta,
-    Namespace, Node, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodCidrs, PodPhase, PortUse,
-    PreferredTerm, ReplicaSet, Requirement, Resources, Selector, Service, ServicePort, Strategy,
-    Taint, TargetPort, Thing, Toleration, Touched, World,
+    Namespace, Node, NodeReadiness, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodCidrs,
+    PodPhase, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector, Service,
+    ServicePort, Strategy, Taint, TargetPort, Thing, Toleration, Touched, World,
 };

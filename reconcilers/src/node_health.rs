@@ -3,12 +3,13 @@
 //! A node that came through an agent lives by its session: when that is lost, the node's conditions become Unknown and its pods unready,
 //! which only the agent's own report undoes. A node that came through the API (no session ever) is what its status says; its eviction by a
 //! stale Lease is not decided here yet. Taints follow the conditions; `taint_eviction` follows the taints.
+//! During an outage (`NodeReadiness::outage`) no node has a NoExecute taint for its health, so nothing is evicted.
 //! One writer: of a node's conditions only where the session is lost, of its taints those named `node.kubernetes.io/…` in `follows`.
 
 use crate::change::{put, unchanged};
 use crate::conditions::{self, Condition};
 use crate::events::{Severity, Tale, tell};
-use crate::world::{Kind, Thing, resource};
+use crate::world::{Kind, Node, Taint, Thing, resource};
 use crate::{Decision, Draft, Reconciler, RoundState, Touched, Wakes, World};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
@@ -19,14 +20,33 @@ pub const NAME: &str = "node-controller";
 /// How many pods one decision marks unready; more follow in the next.
 const MOST_PODS: usize = 500;
 
-const NO_SCHEDULE: &str = "NoSchedule";
-const NO_EXECUTE: &str = "NoExecute";
+pub const NO_SCHEDULE: &str = "NoSchedule";
+pub const NO_EXECUTE: &str = "NoExecute";
+const NOT_READY: &str = "node.kubernetes.io/not-ready";
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
 /// What a kubelet reports of itself, and nobody knows once it is silent.
 const REPORTED: [&str; 4] = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
 
 #[derive(Debug)]
 pub struct NodeHealth;
+
+/// Whether the taint follows from the node's condition Ready.
+pub fn is_health_taint(taint: &Taint) -> bool {
+    matches!(&*taint.key, NOT_READY | UNREACHABLE)
+}
+
+/// Stands for the nodes whose taints have to change because an outage began or ended.
+fn all_affected() -> Key {
+    Key::new(resource::NODES, "", "*")
+}
+
+fn affected(node: &Node, outage: bool) -> bool {
+    let unready = node.ready.as_ref().is_some_and(|ready| ready != "True");
+    let mut taints = node.taints.iter();
+    let evicts = taints.any(|taint| is_health_taint(taint) && &*taint.effect == NO_EXECUTE);
+    unready && evicts == outage
+}
 
 impl Reconciler for NodeHealth {
     fn name(&self) -> &'static str {
@@ -40,13 +60,35 @@ impl Reconciler for NodeHealth {
     fn wakes(&self, touched: &Touched, _: &World, wakes: &mut Wakes) {
         match touched {
             Touched::Session { node, .. } => {
-                wakes.wake(Key::new(resource::NODES, "", node.clone()))
+                wakes.wake(Key::new(resource::NODES, "", node.clone()));
+                wakes.wake(all_affected());
             }
-            Touched::Object { key, .. } if &*key.resource == resource::NODES => {
-                wakes.wake(key.clone())
+            Touched::Object {
+                key, before, after, ..
+            } if &*key.resource == resource::NODES => {
+                wakes.wake(key.clone());
+                let same = before
+                    .as_ref()
+                    .zip(after.as_ref())
+                    .is_some_and(|(before, after)| {
+                        before.meta.labels == after.meta.labels
+                            && before.node().map(|node| &node.ready)
+                                == after.node().map(|node| &node.ready)
+                    });
+                if !same {
+                    wakes.wake(all_affected());
+                }
             }
             Touched::Object { .. } => {}
         }
+    }
+
+    fn stands_for(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
+        (*key == all_affected()).then(|| {
+            let outage = world.readiness().outage();
+            let nodes = world.nodes().filter(|(_, node)| affected(node, outage));
+            nodes.map(|(thing, _)| thing.object.key.clone()).collect()
+        })
     }
 
     fn keys(&self, world: &World, wakes: &mut Wakes) {
@@ -68,7 +110,8 @@ impl Reconciler for NodeHealth {
             forget_reports(&mut object, now);
         }
         let unready = unready(&object);
-        follow(&mut object, node.unschedulable, now);
+        let outage = world.readiness().outage();
+        follow(&mut object, node.unschedulable, outage, now);
         let mut decision = Decision::nothing();
         if object != before {
             decision
@@ -118,7 +161,11 @@ fn forget_reports(object: &mut Value, now: Time) {
 }
 
 /// The taints that follow from a node's state: (key, effect, whether it is there). Source: KEP-166 (taint nodes by condition).
-fn follows(object: &Value, unschedulable: bool) -> Vec<(&'static str, &'static str, bool)> {
+fn follows(
+    object: &Value,
+    unschedulable: bool,
+    outage: bool,
+) -> Vec<(&'static str, &'static str, bool)> {
     let is = |name: &str, status: &str| {
         conditions::find(&object["status"], name)
             .is_some_and(|condition| condition["status"] == status)
@@ -157,17 +204,17 @@ fn follows(object: &Value, unschedulable: bool) -> Vec<(&'static str, &'static s
             Some("False") => (true, false),
             Some(_) => (false, true),
         };
-        for effect in [NO_SCHEDULE, NO_EXECUTE] {
-            taints.push(("node.kubernetes.io/not-ready", effect, not_ready));
-            taints.push(("node.kubernetes.io/unreachable", effect, unreachable));
+        for (effect, allowed) in [(NO_SCHEDULE, true), (NO_EXECUTE, !outage)] {
+            taints.push((NOT_READY, effect, not_ready && allowed));
+            taints.push((UNREACHABLE, effect, unreachable && allowed));
         }
     }
     taints
 }
 
 /// Adds and removes taints, and gives every NoExecute taint the time that its tolerations count from.
-fn follow(object: &mut Value, unschedulable: bool, now: Time) {
-    let wanted = follows(object, unschedulable);
+fn follow(object: &mut Value, unschedulable: bool, outage: bool, now: Time) {
+    let wanted = follows(object, unschedulable, outage);
     let mut taints: Vec<Value> = object["spec"]["taints"]
         .as_array()
         .cloned()
@@ -236,6 +283,18 @@ fn write(world: &World, thing: &Arc<Thing>, before: &Value, object: &Value, now:
             severity: Severity::Normal,
             reason: "NodeNotReady",
             message,
+        };
+        changes.extend(tell(world, thing, &tale, now));
+    }
+    let lost_no_execute = said
+        .iter()
+        .any(|taint| taint.starts_with('-') && taint.ends_with(NO_EXECUTE));
+    if !is_ready && world.readiness().outage() && (was_ready || lost_no_execute) {
+        let tale = Tale {
+            component: NAME,
+            severity: Severity::Warning,
+            reason: "EvictionsPaused",
+            message: "Too many nodes are not ready. Pods are not evicted until enough nodes are back or the lost Nodes are deleted.".to_owned(),
         };
         changes.extend(tell(world, thing, &tale, now));
     }

@@ -4,6 +4,7 @@
 //! `wakes` is the only place where an event is looked at, and all it may say is which keys have to be decided again.
 //! A reconciler must never keep anything between two decisions: what must be remembered is folded.
 
+use crate::load_balancer::{IngressNodes, PortConflicts};
 use crate::node_ipam::FreeCidrs;
 use crate::scheduler::Placed;
 use crate::{Touched, World};
@@ -77,6 +78,10 @@ pub struct Draft {
 pub struct RoundState {
     pub(crate) placed: Option<Placed>,
     pub(crate) free_cidrs: Option<FreeCidrs>,
+    /// When the newest session of a ready node was opened.
+    pub(crate) last_node_return: Option<Time>,
+    pub(crate) port_conflicts: Option<PortConflicts>,
+    pub(crate) ingress_nodes: Option<IngressNodes>,
 }
 
 /// Every "not yet" has its type. Prints as a sentence for people.
@@ -105,6 +110,8 @@ pub enum Waiting {
     Dependents { left: usize },
     /// The cluster CIDR has no free range for the node.
     PodCidr,
+    /// The LoadBalancer Service has no address.
+    LoadBalancer { why: String },
     /// A grace that runs until then.
     Grace { until: Time },
     /// The key's object can't be read as its kind.
@@ -137,6 +144,7 @@ impl fmt::Display for Waiting {
             Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
             Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
             Self::PodCidr => f.write_str("no pod CIDR is available"),
+            Self::LoadBalancer { why } => write!(f, "the load balancer is pending: {why}"),
             Self::Grace { until } => write!(f, "until {until}"),
             Self::Unreadable { why } => write!(f, "cannot be read: {why}"),
             Self::Broken { why } => write!(f, "its decision panicked: {why}"),

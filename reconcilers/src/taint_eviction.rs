@@ -1,13 +1,14 @@
 //! NoExecute taints: a pod that does not tolerate one is deleted at once, one that tolerates it for some seconds after these.
 //!
-//! The time counts from the taint's `timeAdded`, which `node_health` fills in; nothing is remembered here, so a new leader finds the same
-//! deadline. Source: Kubernetes' documentation, "Taint based Evictions".
+//! The time counts from the taint's `timeAdded`, which `node_health` fills in, or from the pod's binding if that is later; nothing is
+//! remembered here, so a new leader finds the same deadline. Source: Kubernetes' documentation, "Taint based Evictions".
 
 use crate::change::{delete_with, unchanged};
 use crate::conditions::{self, Condition};
 use crate::events::{Severity, Tale, tell};
-use crate::scheduler::tolerates;
-use crate::world::{Kind, Node, Pod, Thing, resource};
+use crate::node_health::{NO_EXECUTE, NO_SCHEDULE, is_health_taint};
+use crate::scheduler::first_toleration;
+use crate::world::{Kind, Node, Pod, Taint, Thing, resource};
 use crate::{Decision, Draft, Reconciler, RoundState, Touched, Waiting, Wakes, World};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
@@ -15,8 +16,18 @@ use std::sync::Arc;
 
 pub const NAME: &str = "taint-eviction-controller";
 
+/// Nothing is evicted this soon after a node failed. Nodes that are cut off together are noticed up to a session timeout apart, and
+/// the first of them must not be taken for a single failure.
+const CONFIRM_MS: i64 = 20_000;
+/// How long returning nodes can postpone evictions after an outage. The bound keeps a flapping node from postponing them for ever.
+const MOST_RECOVERY_MS: i64 = 60 * 60 * 1000;
+/// During an outage the taints are about to be removed. If the outage ends first, no change of theirs wakes the pod.
+const OUTAGE_RECHECK_MS: i64 = 1_000;
+
 #[derive(Debug)]
-pub struct TaintEviction;
+pub struct TaintEviction {
+    pub node_grace_ms: i64,
+}
 
 impl Reconciler for TaintEviction {
     fn name(&self) -> &'static str {
@@ -62,7 +73,7 @@ impl Reconciler for TaintEviction {
 
     fn keys(&self, world: &World, wakes: &mut Wakes) {
         for thing in world.list(resource::NODES, None) {
-            if matches!(&thing.kind, Kind::Node(node) if node.taints.iter().any(|taint| &*taint.effect == "NoExecute"))
+            if matches!(&thing.kind, Kind::Node(node) if node.taints.iter().any(|taint| &*taint.effect == NO_EXECUTE))
             {
                 world
                     .pods_on(&thing.object.key.name)
@@ -71,55 +82,95 @@ impl Reconciler for TaintEviction {
         }
     }
 
-    fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
+    fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
         let Some((thing, pod)) = world.pod(key) else {
             return Decision::nothing();
         };
-        let Some((_, node)) = pod.node.as_ref().and_then(|node| world.node(node)) else {
+        let Some((node_thing, node)) = pod.node.as_ref().and_then(|node| world.node(node)) else {
             return Decision::nothing();
         };
         if !thing.object.living() {
             return Decision::nothing();
         }
-        match deadline(node, pod) {
+        let bound = bound_at(thing, pod);
+        let taints = node
+            .taints
+            .iter()
+            .filter(|taint| &*taint.effect == NO_EXECUTE);
+        let deadlines = taints.filter_map(|taint| {
+            let tolerated_ms = match first_toleration(pod, taint) {
+                Some(toleration) => toleration.toleration_seconds?.saturating_mul(1000),
+                None => 0,
+            };
+            let after = |start: Time| match tolerated_ms {
+                ..=0 => start,
+                _ => start.max(bound).plus_ms(tolerated_ms),
+            };
+            if !is_health_taint(taint) && tolerated_ms <= 0 {
+                return Some(Time::default());
+            }
+            // Without its time the taint was added only now: `node_health` writes it, which wakes this again.
+            let added = taint.time_added?;
+            if !is_health_taint(taint) {
+                return Some(after(added));
+            }
+            let start = self.health_start(world, round, node, taint, added);
+            let until = after(start).max(added.plus_ms(CONFIRM_MS));
+            Some(match world.readiness().outage() {
+                true => until.max(now.plus_ms(OUTAGE_RECHECK_MS)),
+                false => until,
+            })
+        });
+        match deadlines.min() {
             None => Decision::nothing(),
             Some(until) if until > now => Decision::wait(Waiting::Grace { until }).again(until),
-            Some(_) => evict(world, thing, now),
+            Some(_) => evict(world, thing, node_thing, now),
         }
     }
 }
 
-/// When the pod has to go; None: it may stay.
-fn deadline(node: &Node, pod: &Pod) -> Option<Time> {
-    let taints = node
-        .taints
-        .iter()
-        .filter(|taint| &*taint.effect == "NoExecute");
-    let deadlines = taints.filter_map(|taint| {
-        let tolerating: Vec<_> = pod
-            .tolerations
-            .iter()
-            .filter(|toleration| tolerates(toleration, taint))
-            .collect();
-        if tolerating.is_empty() {
-            return Some(Time::default());
+impl TaintEviction {
+    /// When tolerations of a health taint start to run. After an outage each node that returns gives the others a fresh grace period.
+    fn health_start(
+        &self,
+        world: &World,
+        round: &mut RoundState,
+        node: &Node,
+        taint: &Taint,
+        added: Time,
+    ) -> Time {
+        // Only an outage makes `node_health` add the NoExecute taint later than the NoSchedule one.
+        let withheld = node.taints.iter().any(|other| {
+            other.key == taint.key
+                && &*other.effect == NO_SCHEDULE
+                && other.time_added.is_some_and(|failed| failed < added)
+        });
+        if !withheld {
+            return added;
         }
-        let shortest = tolerating
-            .iter()
-            .filter_map(|toleration| toleration.toleration_seconds)
-            .min()?;
-        // Without its time the taint was added only now: `node_health` writes it, which wakes this again.
-        let added = taint.time_added?;
-        Some(if shortest <= 0 {
-            Time::default()
-        } else {
-            added.plus_ms(shortest.saturating_mul(1000))
-        })
-    });
-    deadlines.min()
+        let last_return = *round.last_node_return.get_or_insert_with(|| {
+            let sessions = world
+                .readiness()
+                .ready()
+                .filter_map(|name| world.session(name));
+            sessions
+                .map(|session| session.opened)
+                .max()
+                .unwrap_or_default()
+        });
+        let recovering_until = last_return.clamp(added, added.plus_ms(MOST_RECOVERY_MS));
+        recovering_until.plus_ms(self.node_grace_ms.max(CONFIRM_MS))
+    }
 }
 
-fn evict(world: &World, thing: &Arc<Thing>, now: Time) -> Decision {
+/// A pod that was created with its node name may have no condition PodScheduled.
+fn bound_at(thing: &Thing, pod: &Pod) -> Time {
+    let created = thing.object.stamps.created;
+    pod.scheduled_since
+        .map_or(created, |since| since.max(created))
+}
+
+fn evict(world: &World, thing: &Arc<Thing>, node: &Thing, now: Time) -> Decision {
     let mut object = thing.object.to_value();
     let message = "Taint manager: deleting due to NoExecute taint";
     let condition = Condition::new(
@@ -147,7 +198,7 @@ fn evict(world: &World, thing: &Arc<Thing>, now: Time) -> Decision {
         intent: Intent::Evict {
             reason: message.into(),
         },
-        expectations: vec![unchanged(thing)],
+        expectations: vec![unchanged(thing), unchanged(node)],
         changes,
     })
 }

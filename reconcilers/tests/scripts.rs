@@ -6,11 +6,15 @@
 //! | `cidrs CLUSTER SERVICE` | a leader with these ranges takes over |
 //! | `session NAME open\|lost` | an agent's session |
 //! | `deployment NAME replicas image`, `replicaset NAME replicas`, `pod NAME cpu`, `service NAME`, `namespace NAME` | one of these |
-//! | `patch KEY JSON` | a merge patch |
+//! | `load-balancer off` | a leader without the built-in load balancer takes over |
+//! | `put KEY JSON`, `patch KEY JSON` | a new object with these fields; a merge patch |
+//! | `own KEY OWNER [JSON]` | adds a blocking reference to an existing owner, with these fields replaced |
+//! | `join NAME …`, `lose NAME …` | agents open sessions and report their nodes ready; their sessions are lost |
 //! | `delete KEY [finalizer]` | the API's DELETE; the finalizer is the propagation policy's |
 //! | `ready [N]`, `unready N` | that many bound pods (all) become ready, in the order of names |
 //! | `gone` | agents confirm that deleted pods are gone |
 //! | `advance SECONDS`, `round`, `settle` | time, one round, rounds until rest; these print what was done |
+//! | `quietly settle` | the same without printing |
 //! | `show`, `cat KEY [field …]`, `column RESOURCE field …`, `events`, `waiting` | look |
 
 // The scripts are files, and a variable says whether to write them; the reconcilers themselves may do neither.
@@ -26,7 +30,7 @@ use eventstore::Key;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use testbed::{Bed, deployment, node, pod, pod_spec};
+use testbed::{Bed, deployment, merge, node, pod, pod_spec};
 
 #[test]
 fn scripts() {
@@ -157,6 +161,19 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
             let patch = line.splitn(3, ' ').nth(2).unwrap();
             bed.patch(&key(bed, at), &serde_json::from_str(patch).unwrap());
         }
+        ["put", at, ..] => {
+            let key = key(bed, at);
+            let mut object = json!({ "metadata": { "name": &*key.name } });
+            if !key.namespace.is_empty() {
+                object["metadata"]["namespace"] = json!(&*key.namespace);
+            }
+            merge(&mut object, &json_from(&words[2..]));
+            bed.put(&key, &object);
+        }
+        ["own", at, owner, ref replaced @ ..] => own(bed, at, owner, &json_from(replaced)),
+        ["join", ref names @ ..] => names.iter().for_each(|name| join(bed, name)),
+        ["lose", ref names @ ..] => names.iter().for_each(|name| bed.lose_session(name)),
+        ["load-balancer", "off"] => bed.configure(|config| config.load_balancer = false),
         ["delete", at] => bed.delete(&key(bed, at), None),
         ["delete", at, finalizer] => bed.delete(&key(bed, at), Some(finalizer)),
         ["ready"] => ready(bed, usize::MAX),
@@ -180,6 +197,10 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
         ["settle"] => {
             bed.settle();
             told(bed, out);
+        }
+        ["quietly", "settle"] => {
+            bed.settle();
+            bed.told.clear();
         }
         ["show"] => show(bed, out),
         ["cat", at, ref path @ ..] => {
@@ -222,6 +243,46 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
             }
         }
         _ => panic!("no such command: {line}"),
+    }
+}
+
+fn json_from(words: &[&str]) -> Value {
+    match words {
+        [] => json!({}),
+        words => serde_json::from_str(&words.join(" ")).unwrap(),
+    }
+}
+
+fn own(bed: &mut Bed, at: &str, owner: &str, replaced: &Value) {
+    let (at, owner) = (key(bed, at), bed.get(&key(bed, owner)).unwrap());
+    let mut reference = json!({
+        "apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"],
+        "uid": owner["metadata"]["uid"], "blockOwnerDeletion": true,
+    });
+    merge(&mut reference, replaced);
+    let object = bed.get(&at).unwrap();
+    let references = object["metadata"]["ownerReferences"].as_array();
+    let references: Vec<&Value> = references
+        .into_iter()
+        .flatten()
+        .chain([&reference])
+        .collect();
+    bed.patch(
+        &at,
+        &json!({ "metadata": { "ownerReferences": references } }),
+    );
+}
+
+/// The node `n7` has the address 192.0.2.7.
+fn join(bed: &mut Bed, name: &str) {
+    let key = Key::new("nodes", "", name);
+    let mut fresh = node(name, "8");
+    let address = format!("192.0.2.{}", name.trim_start_matches(['n', '0']));
+    fresh["status"]["addresses"] = json!([{ "type": "InternalIP", "address": address }]);
+    bed.open_session(name);
+    match bed.get(&key) {
+        Some(_) => bed.patch(&key, &json!({ "status": fresh["status"] })),
+        None => bed.put(&key, &fresh),
     }
 }
 

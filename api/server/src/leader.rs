@@ -7,8 +7,9 @@
 use crate::core::Core;
 use eventstore::{Act, Actor, Cause, Event, Intent, Proposal, ProposalId, Round, Time};
 use eventstore_disk::Events;
+use kinds::resources::KINDS;
 use reconcilers::{
-    Config, Due, LOGIC, Limits, Reconciler, RoundOutcome, Waiting, World, run_round,
+    Config, Due, LOGIC, Limits, Reconciler, RoundOutcome, ServedKind, Waiting, World, run_round,
 };
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -90,6 +91,13 @@ pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> 
         root_ca_pem,
         cluster_cidr: server.cluster_cidr.parse().ok(),
         service_cidr: server.service_cidr.parse().ok(),
+        kinds: Vec::from_iter(KINDS.iter().map(|kind| ServedKind {
+            api_version: kind.api_version(),
+            kind: kind.kind.to_owned(),
+            namespaced: kind.namespaced,
+        })),
+        load_balancer: server.load_balancer,
+        server_port: Some(server.listen.port()),
         ..Config::default()
     }
 }

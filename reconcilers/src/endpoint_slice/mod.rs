@@ -27,6 +27,29 @@ const MANAGED_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 const MANAGER: &str = "endpointslice-controller.k8s.io";
 const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
+/// The Service that a slice belongs to.
+pub fn service_of(slice: &Thing) -> Option<Key> {
+    let name = slice.meta.labels.get(SERVICE_LABEL)?.clone();
+    Some(Key::new(
+        resource::SERVICES,
+        slice.object.key.namespace.clone(),
+        name,
+    ))
+}
+
+/// The slices of a Service as JSON, whoever manages them.
+pub fn slices_of<'a>(world: &'a World, service: &'a Key) -> impl Iterator<Item = Value> + 'a {
+    world
+        .list(resource::ENDPOINT_SLICES, Some(&service.namespace))
+        .filter(|slice| slice.meta.labels.get(SERVICE_LABEL) == Some(&service.name))
+        .map(|slice| slice.object.to_value())
+}
+
+/// The Service whose slices list the API servers. The leader writes them, not this controller.
+pub fn api_service() -> Key {
+    Key::new(resource::SERVICES, "default", "kubernetes")
+}
+
 #[derive(Debug)]
 pub struct EndpointSlices;
 
@@ -43,12 +66,8 @@ impl Reconciler for EndpointSlices {
             let namespace = &thing.object.key.namespace;
             match &thing.kind {
                 Kind::EndpointSlice(_) => {
-                    if let Some(service) = thing.meta.labels.get(SERVICE_LABEL) {
-                        wakes.wake(Key::new(
-                            resource::SERVICES,
-                            namespace.clone(),
-                            service.clone(),
-                        ));
+                    if let Some(service) = service_of(thing) {
+                        wakes.wake(service);
                     }
                 }
                 Kind::Pod(_) => {

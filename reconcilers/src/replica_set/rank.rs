@@ -72,11 +72,11 @@ fn crowds(world: &World, set: &Thing, active: &[Held]) -> BTreeMap<Text, usize> 
         }
     };
     active.iter().for_each(|held| count(&held.pod.node));
-    let Some(owner) = set.meta.controller() else {
+    let Some(owner) = set.meta.controller_uid() else {
         return crowds;
     };
     for sibling in world
-        .controlled(owner.uid, resource::REPLICA_SETS)
+        .controlled(owner, resource::REPLICA_SETS)
         .filter(|sibling| sibling.object.uid() != set.object.uid())
     {
         for thing in world.controlled(sibling.object.uid(), resource::PODS) {

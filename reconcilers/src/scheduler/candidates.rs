@@ -118,7 +118,7 @@ impl Candidates {
             preferred: pod.preferred_terms.clone(),
             tolerations: pod.tolerations.clone(),
         };
-        let owner = thing.meta.controller().map(|owner| owner.uid);
+        let owner = thing.meta.controller_uid();
         if let Some(known) = owner
             .and_then(|owner| self.asked.get(&owner))
             .filter(|known| known.template == template)

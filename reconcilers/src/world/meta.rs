@@ -2,7 +2,7 @@
 
 use super::json::or_default;
 use eventstore::{Object, Text};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -26,11 +26,20 @@ pub struct Owner {
     pub api_version: Text,
     pub kind: Text,
     pub name: Text,
-    pub uid: Uuid,
+    /// None: the API accepts any string, and this one is not a uid as the servers write them.
+    #[serde(deserialize_with = "canonical_uuid")]
+    pub uid: Option<Uuid>,
     #[serde(default, deserialize_with = "or_default")]
     pub controller: bool,
     #[serde(default, deserialize_with = "or_default")]
     pub block_owner_deletion: bool,
+}
+
+fn canonical_uuid<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Uuid>, D::Error> {
+    let text = String::deserialize(from)?;
+    let mut buffer = Uuid::encode_buffer();
+    let uid = Uuid::try_parse(&text).ok();
+    Ok(uid.filter(|uid| *uid.hyphenated().encode_lower(&mut buffer) == *text))
 }
 
 #[derive(Deserialize)]
@@ -77,6 +86,14 @@ impl Meta {
     /// The one owner that manages it.
     pub fn controller(&self) -> Option<&Owner> {
         self.owners.iter().find(|owner| owner.controller)
+    }
+
+    pub fn controller_uid(&self) -> Option<Uuid> {
+        self.controller()?.uid
+    }
+
+    pub fn owner_uids(&self) -> impl Iterator<Item = Uuid> {
+        self.owners.iter().filter_map(|owner| owner.uid)
     }
 
     pub fn annotation(&self, name: &str) -> Option<&str> {

@@ -12,6 +12,7 @@ mod json;
 mod meta;
 mod namespace;
 mod node;
+mod node_readiness;
 mod node_use;
 mod pod;
 mod pod_cidrs;
@@ -29,6 +30,7 @@ pub use json::rfc3339;
 pub use meta::{Meta, Owner};
 pub use namespace::{Namespace, Phase};
 pub use node::{Node, Taint};
+pub use node_readiness::NodeReadiness;
 pub use node_use::{NodeUse, PortUse, weight_of};
 pub use pod::{HostPort, NodeTerm, Pod, PodPhase, PreferredTerm, Toleration};
 pub use pod_cidrs::{CidrHolder, PodCidrs};
@@ -48,6 +50,8 @@ use uuid::Uuid;
 pub struct World {
     /// Of the last event folded.
     pub revision: u64,
+    /// The log level.
+    pub level: u32,
     things: OrdMap<Key, Arc<Thing>>,
     sessions: OrdMap<Text, Session>,
     by_uid: OrdMap<Uuid, Key>,
@@ -66,6 +70,7 @@ pub struct World {
     /// The revision of a node's `~binds` key: see `binds_key`.
     binds: OrdMap<Text, u64>,
     pod_cidrs: PodCidrs,
+    readiness: NodeReadiness,
 }
 
 /// The hidden resource with one key a node, written by every bind that is not the scheduler's: by the server, in the proposal that
@@ -78,6 +83,11 @@ impl World {
     pub fn from_view(view: &View) -> Self {
         let mut world = Self {
             revision: view.revision,
+            level: view.level,
+            sessions: view
+                .sessions()
+                .map(|(node, session)| (node.clone(), session.clone()))
+                .collect(),
             ..Self::default()
         };
         for object in view.objects() {
@@ -87,15 +97,21 @@ impl World {
                 world.set(&object.key, Some(object));
             }
         }
-        world.sessions = view
-            .sessions()
-            .map(|(node, session)| (node.clone(), session.clone()))
-            .collect();
         world
     }
 
     /// Folds an event and says what it touched, in order.
     pub fn fold(&mut self, event: &Event) -> Vec<Touched> {
+        let touched = self.fold_state(event);
+        for touched in &touched {
+            if let Touched::Session { node, .. } = touched {
+                self.update_readiness(node);
+            }
+        }
+        touched
+    }
+
+    fn fold_state(&mut self, event: &Event) -> Vec<Touched> {
         self.revision = event.revision();
         match &event.envelope.happened {
             Happened::Objects(_) => {
@@ -148,9 +164,11 @@ impl World {
                 });
                 touched.collect()
             }
-            Happened::Founded { .. }
-            | Happened::Round(_)
-            | Happened::LevelRaised { .. }
+            Happened::Founded { level, .. } | Happened::LevelRaised { level } => {
+                self.level = *level;
+                Vec::new()
+            }
+            Happened::Round(_)
             | Happened::Pruned(_)
             | Happened::Held { .. }
             | Happened::Released { .. } => Vec::new(),
@@ -209,12 +227,7 @@ impl World {
             .range((owner, Key::new(resource, "", ""))..)
             .take_while(move |(uid, key)| *uid == owner && &*key.resource == resource)
             .filter_map(|(_, key)| self.things.get(key))
-            .filter(move |thing| {
-                thing
-                    .meta
-                    .controller()
-                    .is_some_and(|controller| controller.uid == owner)
-            })
+            .filter(move |thing| thing.meta.controller_uid() == Some(owner))
     }
 
     /// What lies in a namespace.
@@ -277,6 +290,10 @@ impl World {
             .filter_map(|thing| Some((thing, thing.node()?)))
     }
 
+    pub fn readiness(&self) -> &NodeReadiness {
+        &self.readiness
+    }
+
     pub fn pod_cidrs(&self) -> &PodCidrs {
         &self.pod_cidrs
     }
@@ -318,7 +335,18 @@ impl World {
                 self.things.remove(key);
             }
         }
+        if &*key.resource == resource::NODES {
+            self.update_readiness(&key.name);
+        }
         (before, after)
+    }
+
+    fn update_readiness(&mut self, name: &Text) {
+        let node = self
+            .things
+            .get(&Key::new(resource::NODES, "", name.clone()));
+        self.readiness
+            .update(name, node.map(|node| &**node), self.sessions.get(name));
     }
 
     fn set_hidden(&mut self, key: &Key, object: Option<&Arc<Object>>) {
@@ -335,8 +363,8 @@ impl World {
         let key = &thing.object.key;
         self.by_uid.insert(thing.object.uid(), key.clone());
         self.pod_cidrs.add(thing);
-        for owner in &thing.meta.owners {
-            self.dependents.insert((owner.uid, key.clone()));
+        for owner in thing.meta.owner_uids() {
+            self.dependents.insert((owner, key.clone()));
         }
         if !key.namespace.is_empty() {
             self.contents.insert((key.namespace.clone(), key.clone()));
@@ -365,8 +393,8 @@ impl World {
         let key = &thing.object.key;
         self.by_uid.remove(&thing.object.uid());
         self.pod_cidrs.remove(thing);
-        for owner in &thing.meta.owners {
-            self.dependents.remove(&(owner.uid, key.clone()));
+        for owner in thing.meta.owner_uids() {
+            self.dependents.remove(&(owner, key.clone()));
         }
         self.contents.remove(&(key.namespace.clone(), key.clone()));
         self.orphans.remove(key);

@@ -43,8 +43,8 @@ impl NodeUse {
         for port in &pod.host_ports {
             *self.ports.0.entry(PortUse::key(port)).or_insert(0) += 1;
         }
-        if let Some(owner) = thing.meta.controller() {
-            *self.of_owner.entry(owner.uid).or_insert(0) += 1;
+        if let Some(owner) = thing.meta.controller_uid() {
+            *self.of_owner.entry(owner).or_insert(0) += 1;
         }
     }
 
@@ -57,8 +57,8 @@ impl NodeUse {
         for port in &pod.host_ports {
             less(&mut self.ports.0, &PortUse::key(port));
         }
-        if let Some(owner) = thing.meta.controller() {
-            less(&mut self.of_owner, &owner.uid);
+        if let Some(owner) = thing.meta.controller_uid() {
+            less(&mut self.of_owner, &owner);
         }
     }
 }

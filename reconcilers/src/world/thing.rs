@@ -67,6 +67,13 @@ impl Thing {
         }
     }
 
+    pub fn service(&self) -> Option<&Service> {
+        match &self.kind {
+            Kind::Service(service) => Some(service),
+            _ => None,
+        }
+    }
+
     /// All that holds its deletion: `metadata.finalizers`, and of a namespace `spec.finalizers` too.
     pub fn finalizers(&self) -> impl Iterator<Item = &Text> {
         let own = match &self.kind {

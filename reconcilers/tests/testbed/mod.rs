@@ -10,8 +10,8 @@ use eventstore::{
     Position, Proposal, ProposalId, Salt, State, Time, What,
 };
 use reconcilers::{
-    Config, Decided, Draft, Due, Limits, Reconciler, RoundOutcome, RoundState, World, all,
-    run_round,
+    Config, Decided, Draft, Due, Limits, Reconciler, RoundOutcome, RoundState, ServedKind, World,
+    all, run_round,
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,19 +43,35 @@ const MOST_ROUNDS: usize = 300;
 
 impl Bed {
     pub fn new() -> Self {
-        Self::with(&Config {
-            root_ca_pem: "PEM".to_owned(),
-            ..Config::default()
-        })
+        Self::at_level(eventstore::LEVEL)
     }
 
-    pub fn with(config: &Config) -> Self {
+    pub fn at_level(level: u32) -> Self {
+        let kinds = [
+            ("v1", "ConfigMap", true),
+            ("v1", "Namespace", false),
+            ("v1", "Node", false),
+            ("v1", "Service", true),
+            ("apps/v1", "Deployment", true),
+            ("apps/v1", "ReplicaSet", true),
+        ];
+        let kinds = kinds.map(|(api_version, kind, namespaced)| ServedKind {
+            api_version: api_version.to_owned(),
+            kind: kind.to_owned(),
+            namespaced,
+        });
+        let config = Config {
+            root_ca_pem: "PEM".to_owned(),
+            kinds: kinds.into(),
+            server_port: Some(6443),
+            ..Config::default()
+        };
         let mut bed = Self {
             state: State::default(),
             world: World::default(),
             due: Due::default(),
-            config: config.clone(),
-            reconcilers: all(config),
+            reconcilers: all(&config),
+            config,
             now: Time::parse("2026-11-21T08:00:00Z").unwrap(),
             waiting: BTreeMap::new(),
             told: Vec::new(),
@@ -66,15 +82,8 @@ impl Bed {
             proposals: 0,
         };
         let cluster = uuid::Uuid::from_u128(7);
-        bed.propose(
-            Act::Found {
-                cluster,
-                level: eventstore::LEVEL,
-            },
-            Intent::Found,
-            Vec::new(),
-        )
-        .unwrap();
+        bed.propose(Act::Found { cluster, level }, Intent::Found, Vec::new())
+            .unwrap();
         bed.namespace("default");
         bed
     }
@@ -205,6 +214,11 @@ impl Bed {
 
     pub fn objects(&mut self, changes: Vec<Change>) {
         self.propose(Act::Objects(changes), Intent::Update, Vec::new())
+            .unwrap();
+    }
+
+    pub fn raise_level(&mut self, level: u32) {
+        self.propose(Act::RaiseLevel { level }, Intent::Update, Vec::new())
             .unwrap();
     }
 

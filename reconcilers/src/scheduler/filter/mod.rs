@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 pub use node_affinity::term_holds;
 pub use node_ports::ports_taken;
 pub use resources::lacking;
-pub use taints::{preferred_against, tolerates};
+pub use taints::{first_toleration, preferred_against};
 
 /// What the filters that read only the pod's template and the node say.
 #[derive(Clone, Debug, PartialEq, Eq)]

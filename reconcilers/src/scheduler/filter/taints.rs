@@ -6,14 +6,25 @@ use crate::world::{Node, Pod, Taint, Toleration};
 pub fn filter(node: &Node, pod: &Pod) -> Option<String> {
     let keeps_away = |taint: &&Taint| matches!(&*taint.effect, "NoSchedule" | "NoExecute");
     let taint = node.taints.iter().filter(keeps_away).find(|taint| {
-        !pod.tolerations
-            .iter()
-            .any(|toleration| tolerates(toleration, taint))
+        // A pod that would be evicted at once would be replaced and bound again without end.
+        first_toleration(pod, taint).is_none_or(|toleration| {
+            &*taint.effect == "NoExecute"
+                && toleration
+                    .toleration_seconds
+                    .is_some_and(|seconds| seconds <= 0)
+        })
     })?;
     Some(format!(
         "node(s) had untolerated taint {{{}: {}}}",
         taint.key, taint.value
     ))
+}
+
+/// The toleration that counts for a taint: the first that matches.
+pub fn first_toleration<'a>(pod: &'a Pod, taint: &Taint) -> Option<&'a Toleration> {
+    pod.tolerations
+        .iter()
+        .find(|toleration| tolerates(toleration, taint))
 }
 
 /// An empty key tolerates every key, an empty effect every effect.

@@ -1,6 +1,6 @@
 //! `spec.unschedulable`: a cordoned node takes no new pods, but those that tolerate its taint.
 
-use super::tolerates;
+use super::taints::tolerates;
 use crate::world::{Node, Pod, Taint};
 
 pub const TAINT: &str = "node.kubernetes.io/unschedulable";

@@ -23,7 +23,7 @@ pub fn best(
     thing: &Thing,
     pod: &Pod,
 ) -> Option<usize> {
-    let owner = thing.meta.controller().map(|owner| owner.uid);
+    let owner = thing.meta.controller_uid();
     let most_preferred = fitting
         .iter()
         .map(|(_, preference)| preference >> 20)

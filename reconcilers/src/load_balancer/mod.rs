@@ -1,0 +1,207 @@
+//! The built-in load balancer: writes node addresses into the status of LoadBalancer Services that have no `loadBalancerClass`.
+//!
+//! The agents' proxy rules serve whatever the status lists. `nodes` chooses the addresses and `ports` refuses ports that are in use.
+
+mod nodes;
+mod ports;
+
+use crate::change::{map_at, put, unchanged};
+use crate::conditions::{self, Condition};
+use crate::endpoint_slice::{api_service, service_of};
+use crate::events::{Severity, Tale, tell};
+use crate::world::{Service, Thing, resource};
+use crate::{Decision, Draft, Reconciler, RoundState, Touched, Waiting, Wakes, World};
+use eventstore::{Intent, Key, Time};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+pub use nodes::IngressNodes;
+pub use ports::PortConflicts;
+
+pub const NAME: &str = "service-controller";
+
+const PORT_CONFLICT: &str = "PortConflict";
+
+#[derive(Debug)]
+pub struct LoadBalancers {
+    pub server_port: Option<u16>,
+}
+
+fn is_ours(service: &Service) -> bool {
+    service.load_balancer && !service.has_class
+}
+
+/// It is served here, or its status has leftovers of an earlier type.
+fn concerns(service: &Service) -> bool {
+    is_ours(service) || (!service.load_balancer && (service.has_ingress || service.ports_error))
+}
+
+/// Stands for every Service that `concerns` this controller.
+fn all_services() -> Key {
+    Key::new(resource::SERVICES, "", "*")
+}
+
+impl Reconciler for LoadBalancers {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn wakes(&self, touched: &Touched, world: &World, wakes: &mut Wakes) {
+        let Touched::Object {
+            key, before, after, ..
+        } = touched
+        else {
+            return;
+        };
+        match &*key.resource {
+            resource::SERVICES => {
+                if after
+                    .as_ref()
+                    .and_then(|thing| thing.service())
+                    .is_some_and(concerns)
+                {
+                    wakes.wake(key.clone());
+                }
+                if claimed_ports(before.as_ref()) != claimed_ports(after.as_ref()) {
+                    wakes.wake(all_services());
+                }
+            }
+            resource::NODES => {
+                if before.as_deref().map(nodes::inputs) != after.as_deref().map(nodes::inputs) {
+                    wakes.wake(all_services());
+                }
+            }
+            resource::ENDPOINT_SLICES => {
+                for key in touched.versions().filter_map(|slice| service_of(slice)) {
+                    let service = world.thing(&key).and_then(|thing| thing.service());
+                    if key == api_service() {
+                        wakes.wake(all_services());
+                    } else if service
+                        .is_some_and(|service| is_ours(service) && service.external_local)
+                    {
+                        wakes.wake(key);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn keys(&self, _: &World, wakes: &mut Wakes) {
+        wakes.wake(all_services());
+    }
+
+    fn stands_for(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
+        (*key == all_services()).then(|| {
+            world
+                .list(resource::SERVICES, None)
+                .filter(|thing| thing.service().is_some_and(concerns))
+                .map(|thing| thing.object.key.clone())
+                .collect()
+        })
+    }
+
+    fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
+        let Some(thing) = world.thing(key) else {
+            return Decision::nothing();
+        };
+        let Some(service) = thing.service().filter(|service| concerns(service)) else {
+            return Decision::nothing();
+        };
+        if !is_ours(service) {
+            return write_status(world, thing, &BTreeSet::new(), None, now);
+        }
+        let conflicts = round
+            .port_conflicts
+            .get_or_insert_with(|| PortConflicts::read(world, self.server_port));
+        if let Some(why) = conflicts.of(key) {
+            let waiting = Waiting::LoadBalancer {
+                why: why.to_owned(),
+            };
+            return write_status(world, thing, &BTreeSet::new(), Some(why), now).waiting(waiting);
+        }
+        let nodes = round
+            .ingress_nodes
+            .get_or_insert_with(|| IngressNodes::read(world));
+        let addresses = nodes.addresses(world, key, service);
+        let decision = write_status(world, thing, &addresses, None, now);
+        if !addresses.is_empty() {
+            return decision;
+        }
+        let why = match service.external_local {
+            true => "no ready node has a ready endpoint",
+            false => "no ready node has an address",
+        };
+        decision.waiting(Waiting::LoadBalancer {
+            why: why.to_owned(),
+        })
+    }
+}
+
+/// What a Service takes of the nodes' addresses: protocol, load balancer port, node port.
+fn claimed_ports(thing: Option<&Arc<Thing>>) -> Vec<(&str, Option<i64>, Option<i64>)> {
+    let Some(service) = thing.and_then(|thing| thing.service()) else {
+        return Vec::new();
+    };
+    let ours = is_ours(service);
+    let ports = service
+        .ports
+        .iter()
+        .filter(|port| ours || port.node_port.is_some());
+    ports
+        .map(|port| (&*port.protocol, ours.then_some(port.port), port.node_port))
+        .collect()
+}
+
+/// A conflict is reported by an Event when it appears in the condition, and so only once.
+fn write_status(
+    world: &World,
+    thing: &Thing,
+    addresses: &BTreeSet<IpAddr>,
+    conflict: Option<&str>,
+    now: Time,
+) -> Decision {
+    let mut object = thing.object.to_value();
+    let status = &mut object["status"];
+    let ingress = addresses
+        .iter()
+        .map(|ip| json!({ "ip": ip, "ipMode": "VIP" }));
+    let ingress = Vec::from_iter(ingress);
+    let listed = status["loadBalancer"]["ingress"].as_array();
+    let moved = listed.map_or(&[][..], Vec::as_slice) != ingress.as_slice();
+    if moved {
+        let balancer = map_at(status, "loadBalancer");
+        match ingress.is_empty() {
+            true => balancer.shift_remove("ingress"),
+            false => balancer.insert("ingress".into(), json!(ingress)),
+        };
+    }
+    let mut event = None;
+    let condition_changed = match conflict {
+        None => conditions::remove(status, Service::PORTS_ERROR),
+        Some(why) => {
+            let condition = Condition::new(Service::PORTS_ERROR, "True", PORT_CONFLICT, why);
+            let changed = conditions::set(status, &condition, &json!({}), now);
+            let tale = Tale {
+                component: NAME,
+                severity: Severity::Warning,
+                reason: PORT_CONFLICT,
+                message: format!("The load balancer stays pending: {why}"),
+            };
+            event = tell(world, thing, &tale, now).filter(|_| changed);
+            changed
+        }
+    };
+    if !moved && !condition_changed {
+        return Decision::nothing();
+    }
+    let mut changes = vec![put(&thing.object.key, &object)];
+    changes.extend(event);
+    Decision::propose(Draft {
+        intent: Intent::Status,
+        expectations: vec![unchanged(thing)],
+        changes,
+    })
+}
