@@ -7,8 +7,8 @@ use crate::hashed::{Ahead, Hashed};
 use crate::outcome::{Forgotten, Kept};
 use crate::{
     Act, Actor, Cause, Change, ChangeRecord, Deletion, Digest, Entry, Envelope, Event, Expectation,
-    Expected, Folded, Happened, Key, Object, Outcome, Position, Proposal, ProposalId, Rejection,
-    Retention, Session, Stamps, State, Time, View, What,
+    Expected, Folded, Happened, Key, LEVEL_LATE_GRACE, Object, Outcome, Position, Proposal,
+    ProposalId, Rejection, Retention, Session, Stamps, State, Time, View, What,
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -362,12 +362,12 @@ fn change_all(
                 body,
                 delete_grace_s,
             } => {
-                let (cluster, clock) = (view.cluster, view.clock);
+                let (cluster, clock, level) = (view.cluster, view.clock, view.level);
                 let hashed = hashed.get(index).copied().flatten();
                 let hashed = hashed
                     .unwrap_or_else(|| Hashed::of(proposal.salt.of_change(index as u32), body));
                 let (before, object) = view.change(&change.key, |before| {
-                    let stamps = stamps(cluster, clock, revision, before, *delete_grace_s);
+                    let stamps = stamps(cluster, clock, level, revision, before, *delete_grace_s);
                     Arc::new(Object::stamp_hashed(
                         change.key.clone(),
                         body,
@@ -433,6 +433,7 @@ fn possible(view: &View, changes: &[Change]) -> Result<(), Rejection> {
 fn stamps(
     cluster: Uuid,
     clock: Time,
+    level: u32,
     revision: u64,
     before: Option<&Object>,
     delete_grace_s: Option<i64>,
@@ -447,11 +448,7 @@ fn stamps(
     });
     let stamped = before.and_then(|object| object.stamps.deletion);
     let deletion = match (stamped, asked) {
-        (Some(stamped), Some(asked)) => Some(if asked.at < stamped.at {
-            asked
-        } else {
-            stamped
-        }),
+        (Some(stamped), Some(asked)) => Some(shortened(level, stamped, asked)),
         (stamped, asked) => stamped.or(asked),
     };
     match before {
@@ -466,6 +463,21 @@ fn stamps(
             created: now,
             deletion,
         },
+    }
+}
+
+/// A deletion that is asked for again. Its time never moves later; its grace must still be able to reach 0 after that time, because only
+/// then does removing the last finalizer remove the object.
+fn shortened(level: u32, stamped: Deletion, asked: Deletion) -> Deletion {
+    if asked.at < stamped.at {
+        asked
+    } else if level >= LEVEL_LATE_GRACE && (0..stamped.grace_s).contains(&asked.grace_s) {
+        Deletion {
+            at: stamped.at,
+            grace_s: asked.grace_s,
+        }
+    } else {
+        stamped
     }
 }
 

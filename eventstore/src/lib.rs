@@ -35,5 +35,5 @@ pub use outcome::{Forgotten, Kept, Outcome, Outcomes, Rejection};
 pub use proposal::{Actor, Cause, Expectation, Expected, Intent, Proposal, ProposalId};
 pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
-pub use state::{LEVEL, Session, State, View};
+pub use state::{LEVEL, LEVEL_LATE_GRACE, Session, State, View};
 pub use time::Time;

@@ -12,7 +12,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const LEVEL: u32 = 2;
+pub const LEVEL: u32 = 3;
+
+/// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
+pub const LEVEL_LATE_GRACE: u32 = 3;
 
 #[derive(Clone, Debug, Default)]
 pub struct View {

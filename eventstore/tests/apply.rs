@@ -572,6 +572,43 @@ fn what_may_have_been_forgotten_is_refused() {
 }
 
 #[test]
+fn a_shorter_grace_after_the_deadline_counts_from_level_3() {
+    let a = map("a");
+    // (level, seconds after a deletion with a grace of 30 s, grace asked for, grace recorded)
+    for (level, later_s, asked, recorded) in [
+        (1, 31, 0, 30),
+        (2, 30, 0, 30),
+        (2, 31, 0, 30),
+        (2, 25, 10, 30),
+        (3, 30, 0, 0),
+        (3, 31, 0, 0),
+        (3, 25, 10, 10),
+        (3, 31, 30, 30),
+        (3, 31, 60, 30),
+        (3, 31, Deletion::WITHOUT_GRACE, 30),
+    ] {
+        // The deletion begins before the level is raised.
+        let mut log = Log::founded();
+        log.take(objects(10, vec![delete(&a, "1", 30)]));
+        let deletion = |log: &Log| log.state.view().get(&a).unwrap().stamps.deletion.unwrap();
+        let at = deletion(&log).at;
+        log.take(proposal(11, Act::RaiseLevel { level }));
+        assert_eq!(log.state.view().level, level);
+        log.clock = log.clock.plus_ms(later_s * 1000);
+        log.take(objects(12, vec![delete(&a, "1", asked)]));
+        let expected = Deletion {
+            at,
+            grace_s: recorded,
+        };
+        assert_eq!(
+            deletion(&log),
+            expected,
+            "level {level}, {asked} after {later_s} s"
+        );
+    }
+}
+
+#[test]
 fn stamps() {
     let a = map("a");
     let mut log = Log::founded();

@@ -1,4 +1,5 @@
-//! Pods that nobody will ever confirm gone: on a node that is no more, or being deleted without having a node.
+//! Pods that nobody will ever confirm gone: on a node that is no more, being deleted without having a node, or finished and past
+//! their deletion time.
 //!
 //! A bound pod is else removed by its agent's report that its containers are gone, also one on a lost node: it may still run there.
 //! Source: Kubernetes' pod garbage collector (pkg/controller/podgc).
@@ -7,7 +8,7 @@ use crate::change::{put, put_deleted, remove, unchanged};
 use crate::conditions::{self, Condition};
 use crate::world::{Kind, Pod, PodPhase, Thing, resource};
 use crate::{Decision, Draft, Reconciler, RoundState, Touched, Waiting, Wakes, World};
-use eventstore::{Intent, Key, Time};
+use eventstore::{Intent, Key, LEVEL_LATE_GRACE, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -15,6 +16,9 @@ pub const NAME: &str = "pod-garbage-collector";
 
 /// How old a pod must be before its node counts as missing: a node may be on its way.
 const QUARANTINE_MS: i64 = 40_000;
+
+/// How long after its deletion time a finished pod is left to its agent, which still has volumes and the sandbox to remove.
+const CLEANUP_MS: i64 = 30_000;
 
 #[derive(Debug)]
 pub struct PodGarbage;
@@ -60,8 +64,21 @@ impl Reconciler for PodGarbage {
             return Decision::nothing();
         }
         let Some(node) = &pod.node else {
-            return go(thing, pod, "it was never bound", now);
+            return go(world, thing, pod, "it was never bound", now);
         };
+        if world.node(node).is_some() {
+            return match finished_deadline(thing, pod) {
+                Some(until) if until > now => Decision::nothing().again(until),
+                Some(_) => go(
+                    world,
+                    thing,
+                    pod,
+                    "it has finished and its grace period is over",
+                    now,
+                ),
+                None => Decision::nothing(),
+            };
+        }
         if world
             .session(node)
             .is_some_and(|session| session.lost.is_none())
@@ -74,7 +91,7 @@ impl Reconciler for PodGarbage {
         if until > now {
             return Decision::wait(Waiting::Grace { until }).again(until);
         }
-        go(thing, pod, "its node is no more", now)
+        go(world, thing, pod, "its node is no more", now)
     }
 }
 
@@ -84,15 +101,22 @@ fn wake_pods(node: &str, world: &World, wakes: &mut Wakes) {
         .for_each(|(thing, _)| wakes.wake(thing.object.key.clone()));
 }
 
-/// Unbound and being deleted, or bound to a node that is not there.
+/// Unbound and being deleted, bound to a node that is not there, or finished while its grace period runs.
 fn concerns(world: &World, thing: &Thing, pod: &Pod) -> bool {
     match &pod.node {
         None => !thing.object.living(),
-        Some(node) => world.node(node).is_none(),
+        Some(node) => world.node(node).is_none() || finished_deadline(thing, pod).is_some(),
     }
 }
 
-fn go(thing: &Arc<Thing>, pod: &Pod, why: &str, now: Time) -> Decision {
+/// When a finished pod stops waiting for its agent to set the grace period to 0. The agent does that once, and below
+/// `LEVEL_LATE_GRACE` apply ignores it after the deletion time.
+fn finished_deadline(thing: &Thing, pod: &Pod) -> Option<Time> {
+    let deletion = thing.object.stamps.deletion?;
+    (pod.finished() && deletion.grace_s > 0).then(|| deletion.at.plus_ms(CLEANUP_MS))
+}
+
+fn go(world: &World, thing: &Arc<Thing>, pod: &Pod, why: &str, now: Time) -> Decision {
     let key = &thing.object.key;
     let intent = Intent::Remove { reason: why.into() };
     if thing.meta.finalizers.is_empty() {
@@ -119,9 +143,14 @@ fn go(thing: &Arc<Thing>, pod: &Pod, why: &str, now: Time) -> Decision {
             now,
         );
     }
-    let change = match thing.object.stamps.deletion {
-        Some(deletion) if deletion.grace_s == 0 => put(key, &object),
-        _ => put_deleted(key, &object, 0),
+    // Asking for a grace that apply ignores would be repeated without end. A second is left for the proposal to get there.
+    let grace_settled = thing.object.stamps.deletion.is_some_and(|deletion| {
+        deletion.grace_s == 0
+            || (world.level < LEVEL_LATE_GRACE && deletion.at <= now.plus_ms(1_000))
+    });
+    let change = match grace_settled {
+        true => put(key, &object),
+        false => put_deleted(key, &object, 0),
     };
     let waiting = Waiting::Finalizers {
         finalizers: thing
@@ -131,13 +160,7 @@ fn go(thing: &Arc<Thing>, pod: &Pod, why: &str, now: Time) -> Decision {
             .map(ToString::to_string)
             .collect(),
     };
-    if object == thing.object.to_value()
-        && thing
-            .object
-            .stamps
-            .deletion
-            .is_some_and(|deletion| deletion.grace_s == 0)
-    {
+    if grace_settled && object == thing.object.to_value() {
         return Decision::wait(waiting);
     }
     Decision::propose(Draft {

@@ -13,6 +13,8 @@ use crate::cluster::{Cluster, Options, reckon, said_by};
 use crate::wait;
 use crate::writes::Writes;
 
+/// The highest log level of this program.
+const LEVEL: u64 = 3;
 /// Every 5 s the leader looks whether all can read the next level, and asks each for 2 s at the most.
 const LOOK: Duration = Duration::from_secs(8);
 
@@ -72,7 +74,7 @@ fn server_by_server_to_the_next_level() {
     let said = said_by(&old);
     assert!(
         !old.status.success()
-            && said.contains("the log is at level 2")
+            && said.contains(&format!("the log is at level {LEVEL}"))
             && said.contains("upgrade this server"),
         "{said}"
     );
@@ -127,7 +129,7 @@ fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
 
 fn rises(cluster: &Cluster) {
     wait::until("the level to rise", 60, || match levels(cluster) {
-        levels if levels == [2, 2, 2] => Ok(()),
+        levels if levels == [LEVEL; 3] => Ok(()),
         levels => Err(levels),
     });
 }
