@@ -49,6 +49,8 @@ pub(crate) struct Compared {
     pub unknown: u64,
     /// What differs with nobody to tell who is wrong, as of the last round.
     pub unclear: Option<String>,
+    /// The members whose digest differed from this server's in the last round.
+    pub differing_members: Vec<String>,
 }
 
 #[derive(Clone, Default)]
@@ -146,6 +148,10 @@ async fn round(core: &Core, revision: u64) -> bool {
             None => compared.unknown += 1,
         }
     }
+    let differing = answers
+        .iter()
+        .filter(|(_, answer)| answer.is_some_and(|answer| answer != own));
+    compared.differing_members = differing.map(|(name, _)| name.clone()).collect();
     compared.unclear = match &verdict {
         Verdict::Unclear(why) => Some(why.clone()),
         Verdict::Sound | Verdict::Wrong(_) => None,

@@ -118,7 +118,7 @@ fn service_draft(view: &View, config: &Config) -> Option<Draft> {
 }
 
 /// A step that another leader took before is done as well.
-async fn propose(core: &Core, draft: Draft) -> Result<(), ProposeError> {
+pub(crate) async fn propose(core: &Core, draft: Draft) -> Result<(), ProposeError> {
     let mut request = core.request(
         Actor::Server {
             name: core.name().into(),
@@ -164,7 +164,7 @@ fn namespace(name: &str) -> Value {
     })
 }
 
-/// It selects no pods: the servers are none.
+/// It selects no pods: `api_endpoints` writes its EndpointSlices.
 fn service_object(address: IpAddr, target_port: u16) -> Value {
     json!({
         "kind": "Service", "apiVersion": "v1",

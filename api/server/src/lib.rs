@@ -5,6 +5,7 @@
 //! `log` is the plain key-value interface. `timetravel` reads the past. `divergence` compares the servers' digests, `room` looks after the disks, `damage` says what is to be done about one that lost something. `members` lets servers come and go. `offline` is for a server that does not run. `server` opens the listener and starts all of it; `spare` lets threads rest that it has no use for.
 
 pub mod agents;
+mod api_endpoints;
 pub mod archive;
 pub mod authority;
 mod calls;

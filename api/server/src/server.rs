@@ -144,6 +144,10 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
             error.told(&config.name, damaged)
         })?;
     tokio::spawn(tell_of_certificate(parts.core.clone(), identity.cert_pem));
+    tokio::spawn(crate::api_endpoints::run(
+        parts.core.clone(),
+        config.clone(),
+    ));
     let peers = network.service();
     let listen = Listen {
         api: parts.api.clone(),

@@ -7,6 +7,7 @@
 mod agent_alone;
 mod agent_memory;
 mod api;
+mod api_endpoints;
 mod backup;
 mod bad_input;
 mod cluster;

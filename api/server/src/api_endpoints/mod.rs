@@ -1,0 +1,65 @@
+//! Keeps the EndpointSlices of the Service `default/kubernetes`: the leader lists the members that answer it.
+//!
+//! `addresses` turns advertised `host:port` strings into addresses that pods can reach, and `slices` says what has to be written.
+
+mod addresses;
+mod slices;
+
+use crate::config::Config;
+use crate::core::Core;
+use crate::found;
+use addresses::Resolver;
+use eventstore::Key;
+use raft::MemberStanding;
+use slices::Servers;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// A member this many entries behind makes reads wait. Far more than a healthy member lags under load.
+const MOST_LAG: u64 = 20_000;
+
+/// Never returns.
+pub(crate) async fn run(core: Core, config: Config) {
+    let mut resolver = Resolver::new(&config);
+    loop {
+        sleep(CHECK_EVERY).await;
+        let Some(servers) = servers(&core, &mut resolver).await else {
+            continue;
+        };
+        let Some(draft) = slices::draft(&core.view(), &servers) else {
+            continue;
+        };
+        if let Err(error) = found::propose(&core, draft).await {
+            tracing::debug!(%error, "failed to update the endpoints of default/kubernetes; retrying");
+        }
+    }
+}
+
+/// None: this server does not lead a founded cluster with a majority, or has not looked up every name yet.
+async fn servers(core: &Core, resolver: &mut Resolver) -> Option<Servers> {
+    let standing = core.node().settled_standing().await?;
+    core.view().get(&Key::namespace_object(slices::NAMESPACE))?;
+    if !standing.has_majority() || core.fenced().is_some() {
+        return None;
+    }
+    let diverged = core.comparisons().read().differing_members;
+    let serves = |member: &MemberStanding| {
+        member.answers
+            && member.lag(standing.last_log) <= MOST_LAG
+            && !diverged.contains(&member.name)
+    };
+    let advertised = standing
+        .members
+        .iter()
+        .map(|member| member.address.as_str());
+    let resolved = resolver.resolve(advertised.collect())?;
+    let mut servers = Servers::new();
+    for member in &standing.members {
+        if let Some((port, ip)) = resolved.get(&member.address) {
+            let live = servers.entry(*port).or_default();
+            live.extend(ip.filter(|_| member.voter && serves(member)));
+        }
+    }
+    Some(servers)
+}
