@@ -1,4 +1,4 @@
-//! A minute of kill -9 under a load of writes: a follower, the leader, two at once, all three. Everything is as it was acknowledged last:
+//! A loop of kill -9 under a load of writes: a follower, the leader, two at once, all three. Everything is as it was acknowledged last:
 //! nothing made or changed is lost, and nothing deleted comes back.
 
 use std::collections::BTreeMap;
@@ -9,15 +9,24 @@ use crate::process::Process;
 use crate::wait;
 use crate::writes::Writes;
 
-const FOR: Duration = Duration::from_secs(60);
 /// Of load between two killings.
 const PAUSE: Duration = Duration::from_millis(1_500);
-/// Fewer would be no loop.
-const KILLED_LEAST: u32 = 15;
+/// The first rounds kill the leader, one server, two, and all three.
+const KINDS: u16 = 4;
 
 #[test]
-fn everything_is_as_it_was_acknowledged_last() {
-    // `reckon up` waits ever longer before it starts again what keeps ending, and there would be no load for the rest of the minute.
+fn acknowledged_writes_survive_ten_seconds_of_kills() {
+    kill_loop(Duration::from_secs(10), 7);
+}
+
+#[test]
+fn full_acknowledged_writes_survive_a_minute_of_kills() {
+    kill_loop(Duration::from_secs(60), 15);
+}
+
+/// Runs for `duration`, and on until every kind of kill has happened. `killed_least`: fewer would be no loop.
+fn kill_loop(duration: Duration, killed_least: u32) {
+    // `reckon up` waits ever longer before it starts again what keeps ending, and there would be no load for the rest of the loop.
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
@@ -41,14 +50,14 @@ fn everything_is_as_it_was_acknowledged_last() {
             }
         });
         std::thread::sleep(PAUSE);
-        if began.elapsed() > FOR {
+        if began.elapsed() > duration && round >= KINDS {
             break;
         }
         let one = round % 3 + 1;
-        let victims = match round % 4 {
-            0 | 2 => vec![members.leader()],
-            1 => vec![one],
-            _ if round % 8 == 7 => vec![1, 2, 3],
+        let victims = match round % 8 {
+            0 | 4 | 6 => vec![members.leader()],
+            1 | 5 => vec![one],
+            3 => vec![1, 2, 3],
             _ => vec![one, one % 3 + 1],
         };
         members.kill_9(&victims);
@@ -66,7 +75,7 @@ fn everything_is_as_it_was_acknowledged_last() {
         acknowledged.longest_gap.as_secs_f32()
     );
     assert!(
-        killed.values().sum::<u32>() >= KILLED_LEAST && killed.len() == 3,
+        killed.values().sum::<u32>() >= killed_least && killed.len() == 3,
         "{killed:?}"
     );
     cluster.wait_until_level();

@@ -11,6 +11,7 @@ mod api_endpoints;
 mod backup;
 mod bad_input;
 mod cluster;
+mod controllers;
 mod damaged;
 mod disk_full;
 mod disk_stalled;

@@ -1,6 +1,8 @@
-//! Nodes whose agents are gone: not ready after the grace, tainted, and their pods replaced after what they tolerate.
+//! Nodes whose agents are gone: not ready after the grace, tainted, and their pods replaced after what they tolerate,
+//! unless all nodes are gone.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -19,8 +21,19 @@ spec:
     spec: {containers: [{name: web, image: "reckon.test/web:v1"}]}
 "#;
 
-#[test]
-fn pods_of_lost_nodes_are_replaced() {
+/// Ready, but without room for a pod.
+const SPARE_NODE: &str = r#"
+apiVersion: v1
+kind: Node
+metadata: {name: spare}
+status: {conditions: [{type: Ready, status: "True"}]}
+"#;
+
+/// Longer than the 20 s after which a single lost node's pods are evicted.
+const NO_EVICTION_FOR: Duration = Duration::from_secs(24);
+
+/// Two nodes with a pod each, and the pods' names.
+fn running() -> (Cluster, BTreeSet<String>) {
     let flags = [
         "--no-restart",
         "--node-grace",
@@ -28,7 +41,7 @@ fn pods_of_lost_nodes_are_replaced() {
         "--default-not-ready-toleration-seconds",
         "3",
     ];
-    let mut cluster = Cluster::start(Options {
+    let cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 2,
         flags: &flags,
@@ -37,17 +50,46 @@ fn pods_of_lost_nodes_are_replaced() {
     cluster.kubectl(&["rollout", "status", "deployment/web", "--timeout=60s"]);
     let before = names(&pods(&cluster, |_| true));
     assert_eq!(before.len(), 2);
+    (cluster, before)
+}
 
-    cluster.kill_9(&["simulated-nodes"]);
+fn wait_until_lost(cluster: &Cluster, taints: &[&str]) {
     wait::until("the nodes to be not ready, and tainted", 60, || {
-        let nodes = cluster.kubectl_json(&["get", "nodes"]);
-        if nodes["items"].as_array().unwrap().iter().all(is_lost) {
+        let nodes = cluster.kubectl_json(&["get", "nodes", "-l", "reckon.dev/simulated"]);
+        let items = nodes["items"].as_array().unwrap();
+        if items.len() == 2 && items.iter().all(|node| is_lost(node, taints)) {
             Ok(())
         } else {
             Err(nodes)
         }
     });
-    // They wait for a node, for there is none; those that they replace wait for their agents to say that they are gone.
+}
+
+#[test]
+fn losing_all_nodes_evicts_nothing() {
+    let (mut cluster, before) = running();
+    cluster.kill_9(&["simulated-nodes"]);
+    wait_until_lost(&cluster, &["NoSchedule"]);
+    std::thread::sleep(NO_EVICTION_FOR);
+    let living = pods(&cluster, |pod| {
+        pod["metadata"]["deletionTimestamp"].is_null()
+    });
+    assert_eq!(names(&living), before);
+    assert!(
+        cluster
+            .kubectl(&["get", "events"])
+            .contains("EvictionsPaused")
+    );
+    cluster.stop();
+}
+
+#[test]
+fn pods_of_lost_nodes_are_replaced() {
+    let (mut cluster, before) = running();
+    cluster.apply(SPARE_NODE);
+    cluster.kill_9(&["simulated-nodes"]);
+    wait_until_lost(&cluster, &["NoSchedule", "NoExecute"]);
+    // They wait for a node, because none has room; those that they replace wait for their agents to say that they are gone.
     wait::until("the pods to be replaced", 60, || {
         let living = pods(&cluster, |pod| {
             pod["metadata"]["deletionTimestamp"].is_null()
@@ -67,7 +109,8 @@ fn pods_of_lost_nodes_are_replaced() {
     cluster.stop();
 }
 
-fn is_lost(node: &Value) -> bool {
+/// Not ready, and unreachable with exactly these effects.
+fn is_lost(node: &Value, effects: &[&str]) -> bool {
     let ready = node["status"]["conditions"]
         .as_array()
         .unwrap()
@@ -83,7 +126,8 @@ fn is_lost(node: &Value) -> bool {
             taint["key"] == "node.kubernetes.io/unreachable" && taint["effect"] == effect
         })
     };
-    ready["status"] == "Unknown" && tainted("NoSchedule") && tainted("NoExecute")
+    let as_expected = |effect: &&str| tainted(effect) == effects.contains(effect);
+    ready["status"] == "Unknown" && ["NoSchedule", "NoExecute"].iter().all(as_expected)
 }
 
 fn pods(cluster: &Cluster, wanted: impl Fn(&Value) -> bool) -> Vec<Value> {
