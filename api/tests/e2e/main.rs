@@ -20,6 +20,7 @@ mod fenced;
 mod five_hosts;
 mod hosts;
 mod image;
+mod install;
 mod kill_loop;
 mod kubectl_verbs;
 mod lagging;

@@ -1,0 +1,1 @@
+//! Installation: servers and agents that are started one command each, on loopback addresses that stand for machines.
