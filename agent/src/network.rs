@@ -16,6 +16,7 @@ use agent_dns::{HostResolver, Server, ServerConfig};
 use agent_network::cluster::{Cluster, ClusterWatch};
 use agent_network::nft;
 use agent_network::pods::{self, Backend, PodRoutes, PodRoutesConfig};
+use agent_network::proxy::{self, ProxyConfig};
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -136,6 +137,14 @@ impl NodeNetwork {
         tasks.spawn(watcher.run(sessions));
         let network = self.clone();
         tasks.spawn(async move { network.keep_attached().await });
+        if self.config.service_proxy {
+            let config = ProxyConfig {
+                table: self.names.services_table(),
+                node_name: self.node_name.clone(),
+                node_ip: self.node_ip,
+            };
+            tasks.spawn(proxy::run(config, self.cluster.subscribe()));
+        }
         if self.config.cluster_dns.is_empty() {
             let (config, cluster) = (self.config.clone(), self.cluster.subscribe());
             tasks.spawn(keep_dns(config, cluster, self.attachment.subscribe()));
