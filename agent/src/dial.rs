@@ -4,9 +4,10 @@
 //! A dialer connects once and reports failure; it never retries, chooses a server or looks into messages: that is `link`.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use agent_protocol::tunnel::{Frames, until_error};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
@@ -16,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
 use crate::proto::agents_client::AgentsClient;
-use crate::proto::{AgentMessage, ClusterUpdate, ServerMessage, WatchClusterRequest};
+use crate::proto::{AgentMessage, ClusterUpdate, ServerMessage, TunnelFrame, WatchClusterRequest};
 
 /// Messages that wait to be sent on one session. Past it the sender waits.
 pub const UP_QUEUE: usize = 64;
@@ -53,6 +54,20 @@ pub trait Dialer: Send + Sync {
     ) -> Result<Option<ClusterUpdates>, DialError> {
         Ok(None)
     }
+
+    /// Calls `Tunnel` on the connection of the session with `server`, and returns the server's frames.
+    async fn tunnel(
+        &self,
+        _server: &str,
+        _frames: mpsc::Receiver<TunnelFrame>,
+    ) -> Result<Frames, DialError> {
+        Err(DialError::Config("this dialer has no tunnels".to_owned()))
+    }
+
+    /// The servers to dial: the configured ones, then any others that the dialer knows of.
+    fn servers(&self, configured: &[String]) -> Vec<String> {
+        configured.to_vec()
+    }
 }
 
 pub type ClusterUpdates = BoxStream<'static, Result<ClusterUpdate, DialError>>;
@@ -73,6 +88,7 @@ pub struct TonicDialer {
     tls: ClientTlsConfig,
     channels: Arc<Mutex<HashMap<String, Channel>>>,
     last_dialled: Mutex<String>,
+    learned: RwLock<Vec<String>>,
 }
 
 impl TonicDialer {
@@ -87,7 +103,13 @@ impl TonicDialer {
             tls,
             channels: Arc::default(),
             last_dialled: Mutex::default(),
+            learned: RwLock::default(),
         }
+    }
+
+    /// Replaces the URLs of the servers that are dialled besides the configured ones.
+    pub fn set_learned_servers(&self, urls: Vec<String>) {
+        *self.learned.write().unwrap_or_else(PoisonError::into_inner) = urls;
     }
 
     async fn channel(&self, server: &str) -> Result<Channel, DialError> {
@@ -162,10 +184,32 @@ impl Dialer for TonicDialer {
             Err(status) => Err(broken(status)),
         }
     }
+
+    async fn tunnel(
+        &self,
+        server: &str,
+        frames: mpsc::Receiver<TunnelFrame>,
+    ) -> Result<Frames, DialError> {
+        let mut client = AgentsClient::new(self.channel(server).await?);
+        match client.tunnel(ReceiverStream::new(frames)).await {
+            Ok(response) => Ok(until_error(response.into_inner())),
+            Err(status) => Err(DialError::Broken(told(&status))),
+        }
+    }
+
+    fn servers(&self, configured: &[String]) -> Vec<String> {
+        let learned = self.learned.read().unwrap_or_else(PoisonError::into_inner);
+        let others = learned.iter().filter(|url| !configured.contains(url));
+        configured.iter().chain(others).cloned().collect()
+    }
 }
 
 fn told(status: &tonic::Status) -> String {
-    format!("{:?}: {}", status.code(), status.message())
+    let text = format!("{:?}: {}", status.code(), status.message());
+    match std::error::Error::source(status) {
+        Some(cause) => format!("{text}: {}", describe(cause)),
+        None => text,
+    }
 }
 
 /// An error with its causes: tonic's own text is "transport error" and no more.

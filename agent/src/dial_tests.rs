@@ -19,6 +19,14 @@ struct Greeter;
 impl Agents for Greeter {
     type SessionStream = BoxStream<'static, Result<ServerMessage, Status>>;
     type WatchClusterStream = BoxStream<'static, Result<crate::proto::ClusterUpdate, Status>>;
+    type TunnelStream = BoxStream<'static, Result<TunnelFrame, Status>>;
+
+    async fn tunnel(
+        &self,
+        _: Request<Streaming<TunnelFrame>>,
+    ) -> Result<Response<Self::TunnelStream>, Status> {
+        Err(Status::unimplemented("not part of this test"))
+    }
 
     async fn watch_cluster(
         &self,

@@ -3,6 +3,7 @@
 //!
 //! It knows nothing of containers, and never ends by itself: it returns only when the receiver of its commands has gone.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::jitter::Jitter;
 use crate::outbox::Outbox;
 use crate::proto::{self, AgentMessage, agent_message::Kind};
 use crate::session::{Command, Refusal, Seen, Session, StreamCommand};
+use crate::streams::Uplink;
 
 /// The first wait after all servers were tried; doubles up to the longest.
 pub const BACKOFF_FIRST: Duration = Duration::from_millis(100);
@@ -56,18 +58,21 @@ pub async fn keep(
     let LinkConfig {
         node_name,
         simulated,
-        servers,
+        servers: configured,
         seen,
         mut jitter,
     } = config;
     assert!(
-        !servers.is_empty(),
+        !configured.is_empty(),
         "an agent has at least one server to dial"
     );
     let mut session = Session::new(seen);
-    let mut next = jitter.below(servers.len() as u64) as usize;
+    let mut next = jitter.below(configured.len() as u64) as usize;
     let mut failures = 0u32;
+    // By server: the failure that was last logged, so that retries do not repeat it.
+    let mut logged = BTreeMap::new();
     while !commands.is_closed() {
+        let servers = dialer.servers(&configured);
         let server = &servers[next % servers.len()];
         next += 1;
         session.reopen();
@@ -81,12 +86,15 @@ pub async fn keep(
                     outbox: &outbox,
                     commands: &commands,
                     remember: &remember,
+                    dialer: &dialer,
+                    server,
                 };
                 link.serve(connection, hello, &mut streams).await
             }
         };
         if session.is_open() {
             failures = 0;
+            logged.remove(server);
             if commands
                 .send(Command::Stream(StreamCommand::CloseAll))
                 .await
@@ -94,6 +102,13 @@ pub async fn keep(
             {
                 return;
             }
+        } else if logged.get(server) != Some(&ended) {
+            // Simulated nodes come by the thousand.
+            if !simulated {
+                tracing::warn!(server, reason = ended, "failed to connect to server");
+            }
+            logged.retain(|known, _| servers.contains(known));
+            logged.insert(server.clone(), ended.clone());
         }
         failures += 1;
         tracing::debug!(node = node_name, server, reason = ended, "session ended");
@@ -117,6 +132,8 @@ struct Link<'a> {
     outbox: &'a Outbox,
     commands: &'a mpsc::Sender<Command>,
     remember: &'a Remember,
+    dialer: &'a Arc<dyn Dialer>,
+    server: &'a str,
 }
 
 impl Link<'_> {
@@ -141,6 +158,14 @@ impl Link<'_> {
         }
         if !self.session.is_open() {
             return "no Welcome".to_owned();
+        }
+        let connected = Command::Stream(StreamCommand::Connected(Uplink {
+            dialer: self.dialer.clone(),
+            server: self.server.to_owned(),
+            epoch: self.session.seen().epoch,
+        }));
+        if self.commands.send(connected).await.is_err() {
+            return "the agent stops".to_owned();
         }
         self.outbox.resend_all();
         // What is left of streams that the session before carried: their ids mean nothing here.

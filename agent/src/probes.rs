@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::plan::Verdict;
 use crate::pod::{Container, Probe};
 use crate::runtime::ContainerRuntime;
+pub(crate) use ask::encrypted;
 pub use ask::{Answer, run_hook};
 
 /// Verdicts that wait for a pod's worker. Past it the probes wait.

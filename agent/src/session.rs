@@ -11,6 +11,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::proto::{self, server_message::Kind};
+use crate::streams::Uplink;
 
 /// Heartbeats when Welcome leaves it to the agent.
 pub const DEFAULT_HEARTBEAT_MS: u32 = 2_000;
@@ -29,7 +30,7 @@ pub struct Seen {
 }
 
 /// What the server's messages amount to, once they have passed.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub enum Command {
     Welcomed {
         epoch: u64,
@@ -63,8 +64,14 @@ pub enum Command {
     },
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub enum StreamCommand {
+    /// A session was opened: its tunnels go this way.
+    Connected(Uplink),
+    Tunnel {
+        id: u64,
+        request: proto::TunnelRequest,
+    },
     Open {
         id: u64,
         credit_bytes: u64,
@@ -173,6 +180,7 @@ impl Session {
             last_revision: self.seen.revision,
             last_epoch: self.seen.epoch,
             cluster_id: self.seen.cluster_id.clone(),
+            serves_tunnels: true,
         }
     }
 
@@ -215,6 +223,10 @@ impl Session {
                         credit_bytes: open.credit_bytes,
                         logs,
                     }))
+                }
+                Some(proto::stream_open::Kind::Tunnel(request)) => {
+                    let id = open.id;
+                    Some(Command::Stream(StreamCommand::Tunnel { id, request }))
                 }
                 None => None,
             }),

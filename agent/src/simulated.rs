@@ -18,7 +18,7 @@ use crate::jitter::Jitter;
 use crate::link::{self, LinkConfig};
 use crate::outbox::Outbox;
 use crate::proto;
-use crate::session::{Command, Seen};
+use crate::session::{Command, Seen, StreamCommand};
 use crate::{Timestamp, WallClock, rfc3339};
 
 /// Commands that wait for a simulated node. Past it its link, and so its server, waits.
@@ -259,12 +259,12 @@ impl SimulatedNode {
                 }
                 self.outbox.keep_only(&uids);
             }
-            Command::Stream(crate::session::StreamCommand::Open { id, .. }) => {
+            Command::Stream(StreamCommand::Open { id, .. } | StreamCommand::Tunnel { id, .. }) => {
                 // When the queue is full the server's deadline answers for us.
                 let _ = self.streams.try_send(proto::StreamData {
                     id,
                     end: true,
-                    error: Some("a simulated node keeps no logs".to_owned()),
+                    error: Some("a simulated node keeps no logs and runs no containers".to_owned()),
                     error_code: 501,
                     ..Default::default()
                 });

@@ -1,5 +1,7 @@
 //! Streams that a server opens over the session: logs. Each is a task that reads, waits for credit, and sends; a slow reader at the far
-//! end holds up its own stream and nothing else.
+//! end holds up its own stream and nothing else. Tunnels (`tunnel`) are asked for in the same way, and have a call of their own.
+
+mod tunnel;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,17 +9,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chrono::TimeDelta;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::logs::{self, Wanted};
 use crate::plan::State;
-use crate::proto::{Logs, StreamData};
+use crate::proto::{Logs, StreamData, TunnelRequest};
 use crate::session::StreamCommand;
 use crate::worker::{NodeContext, View};
+pub use tunnel::Uplink;
 
 /// Streams open at once. Past it a new one is refused.
 pub const MAX_STREAMS: usize = 256;
+/// Tunnels open at once. Past it a new one is refused.
+pub const MAX_TUNNELS: usize = 256;
 /// Chunks between a log's reader and its stream.
 const CHUNK_QUEUE: usize = 4;
 
@@ -26,13 +31,22 @@ pub struct Streams {
     context: Arc<NodeContext>,
     out: mpsc::Sender<StreamData>,
     open: BTreeMap<u64, (JoinHandle<()>, Option<Arc<Semaphore>>)>,
+    uplink: Option<Uplink>,
+    /// They outlive the session, so that an exec survives a reconnect.
+    tunnels: JoinSet<()>,
 }
 
-/// What the client is told instead of a log: Kubernetes' text and HTTP code.
+/// What the client is told instead of a stream: Kubernetes' text and HTTP code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Refused {
     code: u32,
     message: String,
+}
+
+impl Refused {
+    fn new(code: u32, message: String) -> Self {
+        Refused { code, message }
+    }
 }
 
 impl Streams {
@@ -41,11 +55,15 @@ impl Streams {
             context,
             out,
             open: BTreeMap::new(),
+            uplink: None,
+            tunnels: JoinSet::new(),
         }
     }
 
     pub fn obey(&mut self, command: StreamCommand) {
         match command {
+            StreamCommand::Connected(uplink) => self.uplink = Some(uplink),
+            StreamCommand::Tunnel { id, request } => self.open_tunnel(id, request),
             StreamCommand::Open {
                 id,
                 credit_bytes,
@@ -70,6 +88,28 @@ impl Streams {
         }
     }
 
+    fn open_tunnel(&mut self, id: u64, request: TunnelRequest) {
+        let Some(uplink) = self.uplink.clone() else {
+            return;
+        };
+        while self.tunnels.try_join_next().is_some() {}
+        let (context, out) = (self.context.clone(), self.out.clone());
+        let full = self.tunnels.len() >= MAX_TUNNELS;
+        self.tunnels.spawn(async move {
+            let outcome = if full {
+                let message = format!(
+                    "{MAX_TUNNELS} exec, attach, port-forward and proxy streams are already open on this node"
+                );
+                Err(Refused::new(429, message))
+            } else {
+                tunnel::serve(&context, &uplink, id, request).await
+            };
+            if outcome.is_err() {
+                let _ = out.send(last_message(id, outcome)).await;
+            }
+        });
+    }
+
     fn open(&mut self, id: u64, credit_bytes: u64, logs: Logs) {
         self.open.retain(|_, (task, _)| !task.is_finished());
         let (context, out) = (self.context.clone(), self.out.clone());
@@ -85,17 +125,8 @@ impl Streams {
             } else {
                 send_logs(&context, id, logs, granted, &out).await
             };
-            let mut end = StreamData {
-                id,
-                end: true,
-                ..Default::default()
-            };
-            if let Err(refused) = outcome {
-                end.error = Some(refused.message);
-                end.error_code = refused.code;
-            }
             // Where the session has ended nobody waits for it.
-            let _ = out.send(end).await;
+            let _ = out.send(last_message(id, outcome)).await;
         });
         self.open.insert(id, (task, credit));
     }
@@ -104,6 +135,17 @@ impl Streams {
 impl Drop for Streams {
     fn drop(&mut self) {
         self.obey(StreamCommand::CloseAll);
+    }
+}
+
+fn last_message(id: u64, outcome: Result<(), Refused>) -> StreamData {
+    let refused = outcome.err();
+    StreamData {
+        id,
+        end: true,
+        error_code: refused.as_ref().map_or(0, |refused| refused.code),
+        error: refused.map(|refused| refused.message),
+        ..Default::default()
     }
 }
 

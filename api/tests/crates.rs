@@ -18,7 +18,7 @@ const MAY: &[(&str, &[&str])] = &[
     ("reckon-agent-protocol", &[]),
     ("reckon-agent-network", &[]),
     ("reckon-agent-dns", &["reckon-agent-network"]),
-    ("reckon-agent-streaming", &[]),
+    ("reckon-agent-streaming", &["reckon-agent-protocol"]),
     (
         "reckon-agent",
         &[

@@ -81,6 +81,15 @@ impl Handler for Door {
     ) -> Result<ByteStream, Refusal> {
         self.open()?.stream(from, method, body).await
     }
+
+    async fn duplex(
+        &self,
+        from: &PeerIdentity,
+        method: &str,
+        incoming: ByteStream,
+    ) -> Result<ByteStream, Refusal> {
+        self.open()?.duplex(from, method, incoming).await
+    }
 }
 
 #[async_trait]
@@ -142,6 +151,15 @@ impl Handler for Incoming {
         body: Bytes,
     ) -> Result<ByteStream, Refusal> {
         self.upper(method)?.stream(from, method, body).await
+    }
+
+    async fn duplex(
+        &self,
+        from: &PeerIdentity,
+        method: &str,
+        incoming: ByteStream,
+    ) -> Result<ByteStream, Refusal> {
+        self.upper(method)?.duplex(from, method, incoming).await
     }
 }
 

@@ -189,7 +189,8 @@ where
         .map_err(|error| error.to_string())
 }
 
-async fn encrypted(
+/// TLS to a pod, whatever its certificate.
+pub(crate) async fn encrypted(
     stream: TcpStream,
     host: &str,
 ) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {

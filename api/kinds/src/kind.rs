@@ -39,6 +39,14 @@ pub enum Subresource {
     Finalize,
     /// ServiceAccount: POST a TokenRequest.
     Token,
+    /// Pod: run a command in a container, over an upgraded connection.
+    Exec,
+    /// Pod: connect to a container's standard streams, over an upgraded connection.
+    Attach,
+    /// Pod: connect to its TCP ports, over an upgraded connection.
+    PortForward,
+    /// Pod and Service: pass an HTTP request on to a pod.
+    Proxy,
 }
 
 impl Subresource {
@@ -52,6 +60,10 @@ impl Subresource {
             Self::Log => "log",
             Self::Finalize => "finalize",
             Self::Token => "token",
+            Self::Exec => "exec",
+            Self::Attach => "attach",
+            Self::PortForward => "portforward",
+            Self::Proxy => "proxy",
         }
     }
 
@@ -61,17 +73,24 @@ impl Subresource {
             Self::Binding | Self::Eviction | Self::Token => &["create"],
             Self::Log => &["get"],
             Self::Finalize => &["update"],
+            Self::Exec | Self::Attach | Self::PortForward => &["create", "get"],
+            Self::Proxy => &["create", "delete", "get", "patch", "update"],
         }
     }
 
     /// (group, version, kind) of what goes in and out, where it is not the object's own.
-    pub const fn other_kind(self) -> Option<(&'static str, &'static str, &'static str)> {
+    pub fn other_kind(self, of: &Kind) -> Option<(&'static str, &'static str, &'static str)> {
         match self {
             Self::Status | Self::Log | Self::Finalize => None,
             Self::Scale => Some(("autoscaling", "v1", "Scale")),
             Self::Binding => Some(("", "v1", "Binding")),
             Self::Eviction => Some(("policy", "v1", "Eviction")),
             Self::Token => Some(("authentication.k8s.io", "v1", "TokenRequest")),
+            Self::Exec => Some(("", "v1", "PodExecOptions")),
+            Self::Attach => Some(("", "v1", "PodAttachOptions")),
+            Self::PortForward => Some(("", "v1", "PodPortForwardOptions")),
+            Self::Proxy if of.kind == "Service" => Some(("", "v1", "ServiceProxyOptions")),
+            Self::Proxy => Some(("", "v1", "PodProxyOptions")),
         }
     }
 }

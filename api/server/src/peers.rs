@@ -1,8 +1,8 @@
 //! What this server does for the others of its cluster, besides raft: takes proposals when it leads, hears which agents' sessions they
-//! hold, reads logs from the agents whose sessions it holds, says how the members stand, what its history's digest is and how much room
+//! hold, reads logs from and opens tunnels to the agents whose sessions it holds, says how the members stand, what its history's digest is and how much room
 //! its disk has and how far history is archived, and hears what backups read.
 
-use crate::agents::{Hub, METHOD_LOGS, METHOD_VOUCH, WeakHub};
+use crate::agents::{Hub, METHOD_LOGS, METHOD_TUNNEL, METHOD_VOUCH, WeakHub};
 use crate::archive::pins::{self, METHOD_PIN};
 use crate::archive::{self, METHOD_ARCHIVED};
 use crate::core::{
@@ -36,6 +36,7 @@ impl Peers {
             METHOD_PROPOSE_ONCE,
             METHOD_VOUCH,
             METHOD_LOGS,
+            METHOD_TUNNEL,
             METHOD_LEVEL,
             METHOD_STANDING,
             METHOD_HAND_OVER,
@@ -102,6 +103,18 @@ impl Handler for Peers {
                 .logs_for_peer(&body)
                 .await
                 .map_err(|error| Refusal::new(RefusalCode::Invalid, error)),
+            other => Err(unknown(other)),
+        }
+    }
+
+    async fn duplex(
+        &self,
+        _from: &PeerIdentity,
+        method: &str,
+        incoming: ByteStream,
+    ) -> Result<ByteStream, Refusal> {
+        match method {
+            METHOD_TUNNEL => self.hub()?.tunnel_for_peer(incoming).await,
             other => Err(unknown(other)),
         }
     }

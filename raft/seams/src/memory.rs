@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
 
 use crate::network::{ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity, RefusalCode};
 
@@ -134,6 +136,25 @@ impl Network for MemoryNetwork {
     ) -> Result<ByteStream, NetworkError> {
         let (handler, _) = self.find(to)?;
         match tokio::time::timeout(deadline, handler.stream(&self.identity(), method, body)).await {
+            Ok(stream) => stream.map_err(|refusal| refused(to, refusal.code, refusal.message)),
+            Err(_) => Err(NetworkError::TimedOut {
+                peer: to.to_string(),
+                after: deadline,
+            }),
+        }
+    }
+
+    async fn duplex(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        outgoing: BoxStream<'static, Bytes>,
+        deadline: Duration,
+    ) -> Result<ByteStream, NetworkError> {
+        let (handler, _) = self.find(to)?;
+        let from = self.identity();
+        let opening = handler.duplex(&from, method, Box::pin(outgoing.map(Ok)));
+        match tokio::time::timeout(deadline, opening).await {
             Ok(stream) => stream.map_err(|refusal| refused(to, refusal.code, refusal.message)),
             Err(_) => Err(NetworkError::TimedOut {
                 peer: to.to_string(),

@@ -11,6 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::Stream;
+use futures::stream::BoxStream;
 
 /// The largest message, either way. Above the largest log entry (9 MiB) with room for its envelope: a message that
 /// can't pass would stop replication for good.
@@ -68,6 +69,18 @@ pub trait Network: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError>;
 
+    /// Opens a stream in both directions: the peer's handler reads `outgoing`, and its chunks are returned. Each direction keeps its
+    /// order and ends on its own. The deadline is for the opening, during which the handler may already read.
+    ///
+    /// All duplex streams to a peer share one connection, so both ends must keep reading.
+    async fn duplex(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        outgoing: BoxStream<'static, Bytes>,
+        deadline: Duration,
+    ) -> Result<ByteStream, NetworkError>;
+
     /// Gives incoming calls to this handler, in place of the one before. Until there is one, they are refused.
     fn serve(&self, handler: Arc<dyn Handler>);
 }
@@ -83,6 +96,16 @@ pub trait Handler: Send + Sync + 'static {
         method: &str,
         body: Bytes,
     ) -> Result<ByteStream, Refusal>;
+
+    /// The other end of [`Network::duplex`].
+    async fn duplex(
+        &self,
+        _from: &PeerIdentity,
+        method: &str,
+        _incoming: ByteStream,
+    ) -> Result<ByteStream, Refusal> {
+        Err(Refusal::new(RefusalCode::UnknownMethod, method))
+    }
 }
 
 /// What a peer says instead of an answer.

@@ -6,7 +6,7 @@
 //! request without one is refused. The sending side verifies that the other end is the very server it meant, by name.
 //!
 //! Calls share one stream (`calls`); the largest go by themselves. Large messages travel on a connection of their own, so that no heartbeat
-//! waits behind a snapshot.
+//! waits behind a snapshot. Duplex streams (`duplex`) carry users' data and have a third.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -18,6 +18,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::{Buf, BufMut, Bytes};
 use futures::StreamExt;
+use futures::stream::BoxStream;
 use http::uri::PathAndQuery;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::MetadataValue;
@@ -31,6 +32,8 @@ use crate::network::{
 };
 
 mod calls;
+mod duplex;
+mod warnings;
 
 use calls::{Answering, Frame, Lane};
 
@@ -47,7 +50,7 @@ const REFUSAL_HEADER: &str = "reckon-refusal";
 const BULK_BYTES: usize = 64 << 10;
 /// Bodies above this go by themselves: a stream's window is small beside them.
 const STREAMED_BYTES_MAX: usize = 1 << 20;
-/// Connections kept, two a peer. Members are few; the bound is for addresses that change.
+/// Connections kept, three a peer. Members are few; the bound is for addresses that change.
 const CONNECTIONS_MAX: usize = 64;
 /// How long a connection may take to come up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -74,16 +77,25 @@ pub struct TonicNetwork {
     connections: Mutex<Vec<Arc<Connection>>>,
     handlers: Handlers,
     strand: Strand,
+    warnings: warnings::Warnings,
 }
 
 /// Who answers calls, once there is someone.
 type Handlers = Arc<RwLock<Option<Arc<dyn Handler>>>>;
 
-/// To one peer, for small messages or for large ones.
+/// What a connection carries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Traffic {
+    Small,
+    Bulk,
+    Duplex,
+}
+
+/// To one peer, for one kind of traffic.
 struct Connection {
     name: String,
     address: String,
-    bulk: bool,
+    traffic: Traffic,
     channel: Channel,
     lane: Lane,
 }
@@ -98,6 +110,7 @@ impl TonicNetwork {
             tls,
             connections: Mutex::default(),
             handlers: Arc::default(),
+            warnings: warnings::Warnings::default(),
             strand,
         }
     }
@@ -110,13 +123,13 @@ impl TonicNetwork {
     }
 
     /// The connection to a peer, which is made when first used, and again whenever it broke.
-    fn connection(&self, to: &Peer, bulk: bool) -> Result<Arc<Connection>, NetworkError> {
+    fn connection(&self, to: &Peer, traffic: Traffic) -> Result<Arc<Connection>, NetworkError> {
         let mut connections = self
             .connections
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let known = connections.iter().find(|known| {
-            known.bulk == bulk && known.address == to.address && known.name == to.name
+            known.traffic == traffic && known.address == to.address && known.name == to.name
         });
         if let Some(known) = known {
             return Ok(known.clone());
@@ -135,9 +148,9 @@ impl TonicNetwork {
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-        let channel = match bulk {
-            true => endpoint.connect_lazy(),
-            false => endpoint.executor(self.strand.clone()).connect_lazy(),
+        let channel = match traffic {
+            Traffic::Bulk | Traffic::Duplex => endpoint.connect_lazy(),
+            Traffic::Small => endpoint.executor(self.strand.clone()).connect_lazy(),
         };
         if connections.len() >= CONNECTIONS_MAX {
             connections.clear();
@@ -145,7 +158,7 @@ impl TonicNetwork {
         let connection = Arc::new(Connection {
             name: to.name.clone(),
             address: to.address.clone(),
-            bulk,
+            traffic,
             channel,
             lane: Lane::new(self.strand.clone()),
         });
@@ -181,7 +194,11 @@ impl Network for TonicNetwork {
     ) -> Result<Bytes, NetworkError> {
         fits(to, &body)?;
         let answer = async {
-            let connection = self.connection(to, body.len() > BULK_BYTES)?;
+            let traffic = match body.len() > BULK_BYTES {
+                true => Traffic::Bulk,
+                false => Traffic::Small,
+            };
+            let connection = self.connection(to, traffic)?;
             if body.len() <= STREAMED_BYTES_MAX
                 && let Some(answer) = connection
                     .lane
@@ -202,13 +219,17 @@ impl Network for TonicNetwork {
                 .map(Response::into_inner)
                 .map_err(|status| failure(to, &status))
         };
-        within(to, deadline, answer).await
+        let answer = within(to, deadline, answer).await;
+        if let Err(error) = &answer {
+            self.warnings.failed(to, error);
+        }
+        answer
     }
 
     async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
         let on_lane = |connection: Arc<Connection>| connection.lane.notify(method, &body);
         let small = body.len() <= BULK_BYTES;
-        if !(small && self.connection(to, false).is_ok_and(on_lane)) {
+        if !(small && self.connection(to, Traffic::Small).is_ok_and(on_lane)) {
             drop(self.call(to, method, body, deadline).await);
         }
     }
@@ -222,7 +243,7 @@ impl Network for TonicNetwork {
     ) -> Result<ByteStream, NetworkError> {
         fits(to, &body)?;
         let opened = async {
-            let mut client = self.connection(to, true)?.client(to).await?;
+            let mut client = self.connection(to, Traffic::Bulk)?.client(to).await?;
             let answer = client
                 .server_streaming(
                     Request::new(body),
@@ -234,6 +255,20 @@ impl Network for TonicNetwork {
             let to = to.clone();
             let chunks = chunks.map(move |chunk| chunk.map_err(|status| failure(&to, &status)));
             Ok(Box::pin(chunks) as ByteStream)
+        };
+        within(to, deadline, opened).await
+    }
+
+    async fn duplex(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        outgoing: BoxStream<'static, Bytes>,
+        deadline: Duration,
+    ) -> Result<ByteStream, NetworkError> {
+        let opened = async {
+            let connection = self.connection(to, Traffic::Duplex)?;
+            duplex::open(connection.client(to).await?, to, method, outgoing).await
         };
         within(to, deadline, opened).await
     }
@@ -350,7 +385,7 @@ impl PeerService {
         let Some(from) = request.extensions().get::<PeerIdentity>().cloned() else {
             return refuse(Refusal::new(
                 RefusalCode::Forbidden,
-                "not a server of this cluster",
+                "not a server of this cluster: the client certificate needs O=system:reckon:servers",
             ))
             .into_http();
         };
@@ -392,6 +427,13 @@ impl PeerService {
                     request,
                 )
                 .await
+        } else if let Some(method) = path.strip_prefix(duplex::PATH) {
+            let incoming = Incoming {
+                handler,
+                from,
+                method: method.to_owned(),
+            };
+            server.streaming(duplex::Service(incoming), request).await
         } else {
             refuse(Refusal::new(RefusalCode::UnknownMethod, path)).into_http()
         }
@@ -462,12 +504,14 @@ impl tonic::server::ServerStreamingService<Bytes> for IncomingStream {
                 .stream(&from, &method, request.into_inner())
                 .await
                 .map_err(refuse)?;
-            let chunks = chunks.map(|chunk| {
-                chunk.map_err(|error| refuse(Refusal::new(RefusalCode::Failed, error.to_string())))
-            });
-            Ok(Response::new(Box::pin(chunks) as Chunks))
+            Ok(respond(chunks))
         })
     }
+}
+
+fn respond(chunks: ByteStream) -> Response<Chunks> {
+    let failed = |error: NetworkError| refuse(Refusal::new(RefusalCode::Failed, error.to_string()));
+    Response::new(Box::pin(chunks.map(move |chunk| chunk.map_err(failed))))
 }
 
 fn refuse(refusal: Refusal) -> Status {

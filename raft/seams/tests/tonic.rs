@@ -113,6 +113,19 @@ impl Handler for Answers {
             _ => Err(Refusal::new(RefusalCode::UnknownMethod, method)),
         }
     }
+
+    async fn duplex(
+        &self,
+        from: &PeerIdentity,
+        method: &str,
+        incoming: ByteStream,
+    ) -> Result<ByteStream, Refusal> {
+        let name = futures::stream::iter([Ok(Bytes::from(from.name.clone()))]);
+        match method {
+            "echo-then-who" => Ok(Box::pin(incoming.chain(name))),
+            _ => Err(Refusal::new(RefusalCode::UnknownMethod, method)),
+        }
+    }
 }
 
 fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
@@ -283,6 +296,24 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
         one.stream(&two, "unknown", Bytes::new(), PATIENCE)
             .await
             .is_err()
+    );
+
+    // A duplex stream answers while it is written to, and goes on after the caller's direction has ended.
+    let (sender, outgoing) = futures::channel::mpsc::unbounded();
+    let opening = one.duplex(&two, "echo-then-who", outgoing.boxed(), PATIENCE);
+    let mut chunks = opening.await.unwrap();
+    for chunk in [Bytes::from("first"), Bytes::from(vec![7; 3 << 20])] {
+        sender.unbounded_send(chunk.clone()).unwrap();
+        assert_eq!(chunks.next().await, Some(Ok(chunk)));
+    }
+    drop(sender);
+    let rest: Vec<_> = chunks.collect().await;
+    assert_eq!(rest, [Ok(Bytes::from("server-1"))]);
+    let silent = futures::stream::pending().boxed();
+    let unknown = one.duplex(&two, "unknown", silent, PATIENCE).await;
+    assert_eq!(
+        refusal(unknown.map(|_| Bytes::new())),
+        RefusalCode::UnknownMethod
     );
 }
 

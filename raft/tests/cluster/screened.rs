@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::stream::BoxStream;
 use seams::{ByteStream, Handler, Network, NetworkError, Peer};
 
 #[async_trait]
@@ -44,6 +45,16 @@ impl<S: Screen> Network for Screened<S> {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         self.inner.stream(to, method, body, deadline).await
+    }
+
+    async fn duplex(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        outgoing: BoxStream<'static, Bytes>,
+        deadline: Duration,
+    ) -> Result<ByteStream, NetworkError> {
+        self.inner.duplex(to, method, outgoing, deadline).await
     }
 
     fn serve(&self, handler: Arc<dyn Handler>) {

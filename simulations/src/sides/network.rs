@@ -5,6 +5,7 @@ use super::Chance;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::stream::BoxStream;
 use seams::{ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -227,6 +228,27 @@ impl SimPlug {
             Fate::Lost | Fate::Cut => std::future::pending().await,
         }
     }
+
+    /// One direction of a stream with a peer. A lost chunk breaks it, as a connection that times out does.
+    fn lossy(&self, to: &Peer, stream: ByteStream) -> ByteStream {
+        let (net, name, to) = (self.net.clone(), self.name.clone(), to.clone());
+        Box::pin(stream.then(move |chunk| {
+            let fate = net.fate(&to.name, &name);
+            let peer = to.to_string();
+            async move {
+                match fate {
+                    Fate::Arrives(after) => {
+                        sleep(after).await;
+                        chunk
+                    }
+                    Fate::Lost | Fate::Cut => Err(NetworkError::Unreachable {
+                        peer,
+                        reason: "the stream broke".to_owned(),
+                    }),
+                }
+            }
+        }))
+    }
 }
 
 /// A message arrives a second time, at whoever bears the name by then; nobody waits for the answer.
@@ -326,25 +348,37 @@ impl Network for SimPlug {
                 after: deadline,
             })
         })?;
-        // A lost chunk breaks the stream, as a connection that times out does.
-        let (net, name, to) = (self.net.clone(), self.name.clone(), to.clone());
-        let broken = stream.then(move |chunk| {
-            let fate = net.fate(&to.name, &name);
-            let peer = to.to_string();
-            async move {
-                match fate {
-                    Fate::Arrives(after) => {
-                        sleep(after).await;
-                        chunk
-                    }
-                    Fate::Lost | Fate::Cut => Err(NetworkError::Unreachable {
-                        peer,
-                        reason: "the stream broke".to_owned(),
-                    }),
-                }
-            }
-        });
-        Ok(Box::pin(broken))
+        Ok(self.lossy(to, stream))
+    }
+
+    async fn duplex(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        outgoing: BoxStream<'static, Bytes>,
+        deadline: Duration,
+    ) -> Result<ByteStream, NetworkError> {
+        let opening = async {
+            self.travel(&self.name, &to.name).await;
+            let handler = self.net.handler(self, to)?;
+            let from = PeerIdentity {
+                name: self.name.clone(),
+            };
+            let incoming = self.lossy(to, Box::pin(outgoing.map(Ok)));
+            let answer = handler.duplex(&from, method, incoming).await;
+            answer.map_err(|refusal| NetworkError::Refused {
+                peer: to.to_string(),
+                code: refusal.code,
+                message: refusal.message,
+            })
+        };
+        let stream = timeout(deadline, opening).await.unwrap_or_else(|_| {
+            Err(NetworkError::TimedOut {
+                peer: to.to_string(),
+                after: deadline,
+            })
+        })?;
+        Ok(self.lossy(to, stream))
     }
 
     fn serve(&self, handler: Arc<dyn Handler>) {

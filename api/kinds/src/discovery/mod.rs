@@ -157,7 +157,8 @@ fn aggregated_resource(kind: &'static Kind) -> Value {
         .subresources
         .iter()
         .map(|subresource| {
-            let (group, version, name) = subresource.other_kind().unwrap_or(("", "", kind.kind));
+            let (group, version, name) =
+                subresource.other_kind(kind).unwrap_or(("", "", kind.kind));
             // An own group's version is not repeated: Kubernetes leaves it empty, and so do the core group's kinds.
             let version = if group.is_empty() { "" } else { version };
             json!({
@@ -211,7 +212,7 @@ fn stored_resources(kind: &'static Kind) -> impl Iterator<Item = Value> {
         );
         line.insert("singularName".to_owned(), json!(""));
         line.insert("namespaced".to_owned(), json!(kind.namespaced));
-        let (group, version, name) = subresource.other_kind().unwrap_or(("", "", kind.kind));
+        let (group, version, name) = subresource.other_kind(kind).unwrap_or(("", "", kind.kind));
         if !group.is_empty() {
             line.insert("group".to_owned(), json!(group));
             line.insert("version".to_owned(), json!(version));

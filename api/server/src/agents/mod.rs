@@ -2,7 +2,7 @@
 //!
 //! Opening a session is an event whose revision is the epoch; a higher one fences a lower. Heartbeats are the session and no events:
 //! `vouch` tells the leader which sessions live. `route` follows the fold and sends each node what is its own; `report` makes
-//! proposals of what agents say; `streams` carries logs. The gRPC shell is `service`; the simulation calls `Hub::serve` without it.
+//! proposals of what agents say; `streams` carries logs and tunnels. The gRPC shell is `service`; the simulation calls `Hub::serve` without it.
 
 mod cluster_watch;
 mod pods;
@@ -18,6 +18,7 @@ pub use session::{SessionEnd, outbound};
 pub use streams::{LogStream, LogsRequest, StreamError};
 
 pub(crate) use streams::METHOD_LOGS;
+pub(crate) use streams::tunnel::{METHOD_TUNNEL, Tunnel};
 pub(crate) use vouch::METHOD_VOUCH;
 
 use crate::core::Core;
@@ -26,7 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -53,6 +54,8 @@ struct Inner {
     router: mpsc::Sender<route::Follow>,
     vouched: Mutex<vouch::Vouched>,
     next_stream: AtomicU64,
+    /// A permit for each tunnel of this server's own clients.
+    tunnels: Arc<Semaphore>,
     tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -62,6 +65,7 @@ struct Held {
     sender: mpsc::Sender<ServerMessage>,
     heard: Instant,
     streams: BTreeMap<u64, streams::Open>,
+    serves_tunnels: bool,
     /// Set to true to end the session: superseded, or this server hears no leader.
     end: watch::Sender<bool>,
 }
@@ -77,6 +81,7 @@ impl Hub {
             router,
             vouched: Mutex::default(),
             next_stream: AtomicU64::new(1),
+            tunnels: Arc::new(Semaphore::new(streams::tunnel::TUNNELS_MAX)),
             tasks: Mutex::default(),
         }));
         let tasks = vec![

@@ -3,9 +3,13 @@
 use super::Hub;
 use super::session::{SessionEnd, outbound};
 use agent_protocol::proto::agents_server::{Agents, AgentsServer};
-use agent_protocol::proto::{AgentMessage, ClusterUpdate, ServerMessage, WatchClusterRequest};
+use agent_protocol::proto::{
+    AgentMessage, ClusterUpdate, ServerMessage, TunnelFrame, WatchClusterRequest, tunnel_frame,
+};
+use agent_protocol::tunnel::until_error;
 use futures::{Stream, StreamExt};
 use std::pin::Pin;
+use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -15,6 +19,8 @@ const SIMULATED_NODES_GROUP: &str = "system:simulated-nodes";
 const NODE_USER_PREFIX: &str = "system:node:";
 /// A pod of 3 MiB, and room.
 const MESSAGE_BYTES_MAX: usize = 8 << 20;
+/// How long a `Tunnel` call may take to name its tunnel.
+const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Who an agent's certificate says it is. The listener puts it into the request's extensions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +30,12 @@ pub struct AgentIdentity {
 }
 
 impl AgentIdentity {
+    /// The node that the certificate belongs to.
+    pub(super) fn node(&self) -> Option<&str> {
+        let node = self.common_name.strip_prefix(NODE_USER_PREFIX)?;
+        self.may_be(node, false).then_some(node)
+    }
+
     /// Whether it may open a session for this node.
     pub(super) fn may_be(&self, node: &str, simulated: bool) -> bool {
         let has = |group: &str| {
@@ -49,6 +61,26 @@ impl Hub {
 impl Agents for Hub {
     type SessionStream = Pin<Box<dyn Stream<Item = Result<ServerMessage, Status>> + Send>>;
     type WatchClusterStream = Pin<Box<dyn Stream<Item = Result<ClusterUpdate, Status>> + Send>>;
+    type TunnelStream = Pin<Box<dyn Stream<Item = Result<TunnelFrame, Status>> + Send>>;
+
+    async fn tunnel(
+        &self,
+        request: Request<Streaming<TunnelFrame>>,
+    ) -> Result<Response<Self::TunnelStream>, Status> {
+        let identity = identity(&request)?;
+        if identity.node().is_none() {
+            return Err(Status::permission_denied("the certificate is not a node's"));
+        }
+        let mut frames = until_error(request.into_inner());
+        let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, frames.next()).await;
+        let first = first.ok().flatten().and_then(|frame| frame.kind);
+        let Some(tunnel_frame::Kind::Accept(accept)) = first else {
+            return Err(Status::invalid_argument("expected a TunnelAccept"));
+        };
+        let to_agent = self.accept_tunnel(&identity, &accept, frames);
+        let to_agent = to_agent.ok_or_else(|| Status::not_found("this node has no such tunnel"))?;
+        Ok(Response::new(Box::pin(to_agent.map(Ok))))
+    }
 
     async fn watch_cluster(
         &self,

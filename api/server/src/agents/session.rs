@@ -80,6 +80,7 @@ impl Hub {
             sender: outbound.clone(),
             heard: Instant::now(),
             streams: BTreeMap::new(),
+            serves_tunnels: hello.serves_tunnels,
             end: end.clone(),
         };
         if !self.hold(&node, held) {

@@ -1,7 +1,9 @@
 //! Logs ride an agent's session: opened from whichever server a client asks, carried by the server that holds the session.
 //!
 //! The agent may send as many bytes as it was given credit for; credit is given as the client reads, so a slow reader holds at most
-//! `CREDIT_BYTES` here.
+//! `CREDIT_BYTES` here. Streams in both directions are in `tunnel`.
+
+pub(super) mod tunnel;
 
 use super::Hub;
 use super::session::message;
@@ -10,7 +12,7 @@ use agent_protocol::proto::{
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use seams::{ByteStream, NetworkError};
+use seams::{ByteStream, NetworkError, Peer};
 use serde::{Deserialize, Serialize};
 use std::pin::Pin;
 use std::time::Duration;
@@ -44,7 +46,7 @@ pub struct LogsRequest {
     pub limit_bytes: Option<i64>,
 }
 
-/// Why a log can't be had, with the HTTP status it maps to.
+/// Why a stream could not be opened, with the HTTP status it maps to.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("{message}")]
 pub struct StreamError {
@@ -62,8 +64,9 @@ impl StreamError {
 }
 
 /// A stream that is open on a session.
-pub(super) struct Open {
-    sender: mpsc::Sender<Result<Bytes, StreamError>>,
+pub(super) enum Open {
+    Logs(mpsc::Sender<Result<Bytes, StreamError>>),
+    Tunnel(tunnel::Pending),
 }
 
 impl Hub {
@@ -72,7 +75,22 @@ impl Hub {
         if let Some(stream) = self.logs_here(&request) {
             return first_checked(stream).await;
         }
-        let node = &request.node;
+        let peer = self.session_holder(&request.node)?;
+        let body = serde_json::to_vec(&request).map_err(|error| StreamError {
+            code: 500,
+            message: error.to_string(),
+        })?;
+        let pieces = self
+            .core()
+            .node()
+            .stream(&peer, METHOD_LOGS, body.into(), OPEN_TIMEOUT)
+            .await;
+        let pieces = pieces.map_err(|error| StreamError::unavailable(error.to_string()))?;
+        first_checked(pieces.map(unpack).boxed()).await
+    }
+
+    /// The other server that holds the session of a node.
+    fn session_holder(&self, node: &str) -> Result<Peer, StreamError> {
         let view = self.core().view();
         let Some(session) = view.session(node).filter(|session| session.lost.is_none()) else {
             return Err(StreamError::unavailable(format!(
@@ -96,17 +114,7 @@ impl Hub {
                 session.server
             )));
         };
-        let body = serde_json::to_vec(&request).map_err(|error| StreamError {
-            code: 500,
-            message: error.to_string(),
-        })?;
-        let pieces = self
-            .core()
-            .node()
-            .stream(&peer, METHOD_LOGS, body.into(), OPEN_TIMEOUT)
-            .await;
-        let pieces = pieces.map_err(|error| StreamError::unavailable(error.to_string()))?;
-        first_checked(pieces.map(unpack).boxed()).await
+        Ok(peer)
     }
 
     /// For a peer: the log of a session held here.
@@ -149,7 +157,7 @@ impl Hub {
         let mut sessions = self.sessions();
         let held = sessions.get_mut(&request.node)?;
         held.sender.try_send(message(Kind::StreamOpen(open))).ok()?;
-        held.streams.insert(id, Open { sender });
+        held.streams.insert(id, Open::Logs(sender));
         let reading = Reading {
             hub: self.clone(),
             node: request.node.clone(),
@@ -173,26 +181,28 @@ impl Hub {
         let Some(held) = sessions.get_mut(node) else {
             return;
         };
-        let Some(open) = held.streams.get(&data.id) else {
-            return;
-        };
-        let mut ended = data.end;
-        if !data.data.is_empty() {
-            // More than the credit allows, or a reader that is gone: the stream is over.
-            ended |= open.sender.try_send(Ok(data.data.into())).is_err();
-        }
-        if let Some(error) = data.error {
-            let code = u16::try_from(data.error_code)
-                .ok()
-                .filter(|code| *code >= 400)
-                .unwrap_or(500);
-            let _ = open.sender.try_send(Err(StreamError {
-                code,
-                message: error,
-            }));
-        }
-        if ended {
-            held.streams.remove(&data.id);
+        let code = u16::try_from(data.error_code).ok();
+        let code = code.filter(|code| (400..600).contains(code)).unwrap_or(500);
+        let error = data.error.map(|message| StreamError { code, message });
+        match held.streams.remove(&data.id) {
+            Some(Open::Logs(sender)) => {
+                let mut ended = data.end;
+                if !data.data.is_empty() {
+                    // More than the credit allows, or a reader that is gone: the stream is over.
+                    ended |= sender.try_send(Ok(data.data.into())).is_err();
+                }
+                if let Some(error) = error {
+                    let _ = sender.try_send(Err(error));
+                }
+                if !ended {
+                    held.streams.insert(data.id, Open::Logs(sender));
+                }
+            }
+            Some(Open::Tunnel(pending)) => {
+                let refused = || StreamError::unavailable("the agent refused the stream");
+                let _ = pending.outcome.send(Err(error.unwrap_or_else(refused)));
+            }
+            None => {}
         }
     }
 }

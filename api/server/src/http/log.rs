@@ -3,75 +3,25 @@
 use super::call::{Call, Target};
 use super::read;
 use super::respond::Reply;
-use crate::agents::{Hub, LogsRequest};
+use crate::agents::LogsRequest;
 use crate::timetravel::Moment;
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::BoxStream;
+use futures::TryStreamExt;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use kinds::error::{FieldError, StatusError};
 use serde_json::Value;
 
-/// Where pods' logs come from: the agents' hub; a test's own.
-#[async_trait]
-pub trait PodLogs: Send + Sync {
-    async fn open(&self, request: LogRequest) -> Result<LogBytes, StatusError>;
-}
-
-/// Pieces of a log as they come. An error ends it.
-pub type LogBytes = BoxStream<'static, Result<Bytes, std::io::Error>>;
-
-/// `pods/log` for one container.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LogRequest {
-    pub node: String,
-    pub namespace: String,
-    pub pod: String,
-    pub uid: String,
-    pub container: String,
-    pub follow: bool,
-    pub previous: bool,
-    pub tail_lines: Option<i64>,
-    pub since_seconds: Option<i64>,
-    /// RFC 3339.
-    pub since_time: Option<String>,
-    pub timestamps: bool,
-    pub limit_bytes: Option<i64>,
-}
-
-#[async_trait]
-impl PodLogs for Hub {
-    async fn open(&self, request: LogRequest) -> Result<LogBytes, StatusError> {
-        let request = LogsRequest {
-            node: request.node,
-            namespace: request.namespace,
-            pod: request.pod,
-            uid: request.uid,
-            container: request.container,
-            follow: request.follow,
-            previous: request.previous,
-            tail_lines: request.tail_lines,
-            since_seconds: request.since_seconds,
-            since_time: request.since_time,
-            timestamps: request.timestamps,
-            limit_bytes: request.limit_bytes,
-        };
-        match self.logs(request).await {
-            Ok(stream) => Ok(stream
-                .map(|piece| piece.map_err(|error| std::io::Error::other(error.message)))
-                .boxed()),
-            Err(error) => Err(refusal(error.code, error.message)),
-        }
-    }
-}
-
-fn refusal(code: u16, message: String) -> StatusError {
+/// An error of an agent or the hub, as a `Status`.
+pub(super) fn refusal(code: u16, message: String) -> StatusError {
     let reason = match code {
         400 => "BadRequest",
+        403 => "Forbidden",
         404 => "NotFound",
+        429 => "TooManyRequests",
+        501 => "NotImplemented",
         503 => "ServiceUnavailable",
+        504 => "Timeout",
         _ => "InternalError",
     };
     StatusError::new(code, reason, message, Value::Null)
@@ -99,11 +49,7 @@ pub(super) async fn serve(
         // Kubernetes answers a pod that runs nowhere yet with nothing.
         return Ok(Reply::new(200, "text/plain", Bytes::new()));
     }
-    let logs = call
-        .api
-        .logs()
-        .ok_or_else(|| StatusError::service_unavailable("this server has no agents"))?;
-    let request = LogRequest {
+    let request = LogsRequest {
         node,
         namespace: target.namespace.clone(),
         pod: target.name.clone(),
@@ -111,15 +57,17 @@ pub(super) async fn serve(
         container,
         ..request
     };
-    let pieces = logs.open(request).await?;
+    let pieces = call.api.agents()?.logs(request).await;
+    let pieces = pieces.map_err(|error| refusal(error.code, error.message))?;
+    let frames = pieces.map_ok(Frame::data).map_err(std::io::Error::other);
     Ok(Reply::stream(
         "text/plain",
-        StreamBody::new(pieces.map(|piece| piece.map(Frame::data))).boxed_unsync(),
+        StreamBody::new(frames).boxed_unsync(),
     ))
 }
 
 /// The query's part of it.
-fn options(call: &Call) -> Result<LogRequest, StatusError> {
+fn options(call: &Call) -> Result<LogsRequest, StatusError> {
     let (query, positive) = (
         &call.query,
         |name: &str, low: i64| -> Result<Option<i64>, StatusError> {
@@ -161,7 +109,7 @@ fn options(call: &Call) -> Result<LogRequest, StatusError> {
             "parsing time {time:?} as RFC 3339 failed"
         )));
     }
-    Ok(LogRequest {
+    Ok(LogsRequest {
         follow: query.flag("follow"),
         previous: query.flag("previous"),
         tail_lines: positive("tailLines", 0)?,
@@ -169,12 +117,12 @@ fn options(call: &Call) -> Result<LogRequest, StatusError> {
         since_time,
         timestamps: query.flag("timestamps"),
         limit_bytes: positive("limitBytes", 1)?,
-        ..LogRequest::default()
+        ..LogsRequest::default()
     })
 }
 
 /// The container meant: the one named, or the only one.
-fn container(pod: &Value, pod_name: &str, named: &str) -> Result<String, StatusError> {
+pub(super) fn container(pod: &Value, pod_name: &str, named: &str) -> Result<String, StatusError> {
     let names = |list: &str| -> Vec<String> {
         let containers = pod["spec"][list].as_array().into_iter().flatten();
         containers

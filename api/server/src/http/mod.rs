@@ -10,6 +10,7 @@ mod authenticate;
 mod authorize;
 mod binds;
 mod call;
+mod connect;
 mod create;
 pub(crate) mod delete;
 mod delete_collection;
@@ -36,7 +37,6 @@ mod virtual_kinds;
 mod watch;
 pub(crate) mod write;
 
-pub use log::{LogBytes, LogRequest, PodLogs};
 pub use respond::Body;
 
 pub(crate) use call::{Call, Target};
@@ -44,6 +44,7 @@ pub(crate) use errors::{past as past_error, propose as propose_error, unavailabl
 pub(crate) use query::Query;
 pub(crate) use respond::Reply;
 
+use crate::agents::Hub;
 use crate::archive;
 use crate::authority::Authority;
 use crate::config::Config;
@@ -80,7 +81,7 @@ pub struct Api(Arc<Inner>);
 struct Inner {
     core: Core,
     settings: Settings,
-    logs: Option<Arc<dyn PodLogs>>,
+    agents: Option<Arc<Hub>>,
     metrics: metrics::Metrics,
 }
 
@@ -147,14 +148,14 @@ pub struct ClientCertificate {
 }
 
 impl Api {
-    /// `logs`: where pods' logs come from; None answers 503 for them.
-    pub fn new(core: Core, settings: Settings, logs: Option<Arc<dyn PodLogs>>) -> Self {
+    /// `agents`: the way to pods' logs and streams; None answers 503 for them.
+    pub fn new(core: Core, settings: Settings, agents: Option<Arc<Hub>>) -> Self {
         let (archiving, broken) = (settings.archiving.clone(), settings.broken.clone());
         let metrics = metrics::Metrics::new(core.clone(), archiving, broken);
         Self(Arc::new(Inner {
             core,
             settings,
-            logs,
+            agents,
             metrics,
         }))
     }
@@ -162,7 +163,7 @@ impl Api {
     /// Answers one request. Never fails: what goes wrong is a `Status`.
     pub async fn handle<B>(&self, request: Request<B>, caller: Caller) -> Response<Body>
     where
-        B: http_body::Body<Data = Bytes> + Send,
+        B: http_body::Body<Data = Bytes> + Send + 'static,
         B::Error: Display,
     {
         let started = Instant::now();
@@ -191,7 +192,10 @@ impl Api {
                 return Err(errors::fenced(&why));
             }
             let deadline = deadline(&info, &query, started)?;
-            let body = read_body(&parts.method, body, deadline).await?;
+            let (body, unread) = match info.connects() {
+                true => (Bytes::new(), Some(connect::unread(&parts, body))),
+                false => (read_body(&parts.method, body, deadline).await?, None),
+            };
             let call = Call {
                 api: self.clone(),
                 info: info.clone(),
@@ -202,7 +206,10 @@ impl Api {
                 request: std::sync::Mutex::new(opened),
                 deadline,
             };
-            call.route().await
+            match unread {
+                Some(request) => Box::pin(connect::serve(&call, request)).await,
+                None => call.route().await,
+            }
         };
         let answer = answer.await;
         let (reply, retry_after) = match answer {
@@ -228,8 +235,9 @@ impl Api {
         &self.0.settings
     }
 
-    pub(crate) fn logs(&self) -> Option<&Arc<dyn PodLogs>> {
-        self.0.logs.as_ref()
+    pub(crate) fn agents(&self) -> Result<&Hub, StatusError> {
+        let none = || StatusError::service_unavailable("this server has no agents");
+        self.0.agents.as_deref().ok_or_else(none)
     }
 
     pub(crate) fn metrics(&self) -> &metrics::Metrics {

@@ -82,9 +82,17 @@ impl RequestInfo {
             && (!self.path.starts_with("/reckon/") || own.contains(&self.path.as_str()))
     }
 
+    /// A request that is passed on to a pod.
+    pub fn connects(&self) -> bool {
+        self.resource.as_ref().is_some_and(|resource| {
+            ["attach", "exec", "portforward", "proxy"].contains(&resource.subresource.as_str())
+        })
+    }
+
     /// A request that may last longer than any deadline.
     pub fn long_running(&self) -> bool {
         self.verb == "watch"
+            || self.connects()
             || self
                 .resource
                 .as_ref()

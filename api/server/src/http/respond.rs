@@ -46,6 +46,8 @@ pub(crate) enum Content {
     List(ListPieces),
     /// Has no length and ends when it ends.
     Stream(Body),
+    /// A pod's response, with its own status and headers.
+    Relayed(Box<Response<Body>>),
 }
 
 impl std::fmt::Debug for Content {
@@ -54,6 +56,7 @@ impl std::fmt::Debug for Content {
             Self::Bytes(_) => "Bytes",
             Self::List(_) => "List",
             Self::Stream(_) => "Stream",
+            Self::Relayed(_) => "Relayed",
         })
     }
 }
@@ -107,6 +110,15 @@ impl Reply {
             code: 200,
             content_type: content_type.to_owned(),
             content: Content::Stream(body),
+            warnings: Vec::new(),
+        }
+    }
+
+    pub fn relayed(response: Response<Body>) -> Self {
+        Self {
+            code: response.status().as_u16(),
+            content_type: String::new(),
+            content: Content::Relayed(Box::new(response)),
             warnings: Vec::new(),
         }
     }
@@ -183,7 +195,7 @@ impl Reply {
                     indenter: Some(Indenter::default()),
                     ..pieces
                 }),
-                stream @ Content::Stream(_) => stream,
+                stream @ (Content::Stream(_) | Content::Relayed(_)) => stream,
             };
         }
         self
@@ -224,6 +236,10 @@ impl Reply {
             ))
             .boxed_unsync(),
             Content::Stream(body) => body,
+            Content::Relayed(mut response) => {
+                insert(response.headers_mut(), AUDIT_ID, audit_id);
+                return *response;
+            }
         };
         let mut response = Response::new(body);
         *response.status_mut() =

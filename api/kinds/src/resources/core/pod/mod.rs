@@ -21,9 +21,13 @@ pub static KIND: Kind = Kind {
     short_names: &["po"],
     categories: &["all"],
     subresources: &[
+        Subresource::Attach,
         Subresource::Binding,
         Subresource::Eviction,
+        Subresource::Exec,
         Subresource::Log,
+        Subresource::PortForward,
+        Subresource::Proxy,
         Subresource::Status,
     ],
     schema: "io.k8s.api.core.v1.Pod",

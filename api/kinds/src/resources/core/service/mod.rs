@@ -17,7 +17,7 @@ pub static KIND: Kind = Kind {
     singular: "service",
     short_names: &["svc"],
     categories: &["all"],
-    subresources: &[Subresource::Status],
+    subresources: &[Subresource::Proxy, Subresource::Status],
     schema: "io.k8s.api.core.v1.Service",
     name_rule: NameRule::Label,
     columns: COLUMNS,
