@@ -1,5 +1,7 @@
-//! A hundred seeds hold, each ten virtual minutes with hundreds of writes and several lost leaders; no kind of fault stays away from all of
-//! them. `RECKON_SEEDS=from..to` runs others.
+//! Seeds hold, each ten virtual minutes with hundreds of writes and several lost leaders. Over a hundred of them every kind of fault
+//! occurs. `RECKON_SEEDS=from..to` runs other seeds in place of the hundred.
+
+#![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
 
 use simulations::{FaultCounts, Options, Report, run};
 use std::io::{Write, stderr};
@@ -8,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 const SEEDS: std::ops::Range<u64> = 1..101;
+const FEW_SEEDS: std::ops::Range<u64> = 1..9;
 const WRITES_MIN: u64 = 300;
 const LEADER_LOSSES_MIN: u64 = 3;
 const VIRTUAL_S_MIN: u64 = 600;
@@ -23,8 +26,19 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
-fn a_hundred_seeds_hold() {
-    let seeds = seeds();
+fn eight_seeds_hold() {
+    hold(FEW_SEEDS);
+}
+
+#[test]
+fn full_a_hundred_seeds_hold() {
+    for (kind, count) in hold(seeds()).rows() {
+        assert!(count > 0, "over all seeds there were no {kind}");
+    }
+}
+
+/// Runs the seeds on all cores, and returns how often each kind of fault occurred.
+fn hold(seeds: std::ops::Range<u64>) -> FaultCounts {
     let next = AtomicU64::new(seeds.start);
     let reports: Mutex<Vec<Report>> = Mutex::default();
     // They take every core for minutes: what runs beside them goes first.
@@ -75,6 +89,6 @@ fn a_hundred_seeds_hold() {
     .unwrap();
     for (kind, count) in total.rows() {
         writeln!(stderr(), "{count} {kind}").unwrap();
-        assert!(count > 0, "over all seeds there were no {kind}");
     }
+    total
 }

@@ -11,6 +11,7 @@ mod far_apart;
 mod forwarded;
 mod found;
 mod levels;
+mod nodes_cut_off;
 mod outage;
 mod partial_partition;
 mod retention;
