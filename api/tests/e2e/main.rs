@@ -41,6 +41,7 @@ mod retention;
 mod rollout;
 mod servers_killed;
 mod simulate;
+mod streams;
 mod synced;
 mod tour;
 mod unwell;

@@ -21,6 +21,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 mod bad_input;
+mod connect;
 mod objects;
 mod serving;
 

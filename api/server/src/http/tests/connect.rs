@@ -1,0 +1,1 @@
+//! exec, attach, port-forward and proxy up to the agent.

@@ -1,0 +1,1 @@
+//! `kubectl exec`, `attach`, `cp` and `port-forward`, and the proxy subresources.
