@@ -1,5 +1,7 @@
 //! What is accepted but hardly meant (Kubernetes: `GetWarningsForPod`).
 
+mod unsupported;
+
 use crate::quantity::Quantity;
 use crate::resources::checks::{entries, items, text};
 use serde_json::Value;
@@ -76,6 +78,7 @@ fn of_spec(spec: &Value, path: &str) -> Vec<String> {
             warnings.push(format!("{path}.volumes[{index}].gitRepo: deprecated in v1.11, and disabled by default in v1.33+"));
         }
     }
+    unsupported::of_spec(spec, path, &mut warnings);
     for key in ["initContainers", "containers"] {
         for (index, container) in items(&spec[key]).iter().enumerate() {
             of_container(container, &format!("{path}.{key}[{index}]"), &mut warnings);
@@ -85,6 +88,7 @@ fn of_spec(spec: &Value, path: &str) -> Vec<String> {
 }
 
 fn of_container(container: &Value, path: &str, warnings: &mut Vec<String>) {
+    unsupported::of_container(container, path, warnings);
     for kind in ["limits", "requests"] {
         for (name, amount) in entries(&container["resources"][kind]) {
             let fractional =
