@@ -2,13 +2,13 @@
 //! agent's directory, so that it shares nothing with the machine's.
 //!
 //! It lives in a session of its own and outlives the agent, with all that runs in it; the next agent finds it by its pid file and takes it
-//! on. It is stopped only by `stop`.
+//! on. It is restarted when its configuration has changed, which its shims and pods survive, and stopped only by `stop`.
 
 mod config;
+mod installed;
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -20,7 +20,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::runtime::ContainerRuntime;
 use crate::runtime::cri::CriRuntime;
+use crate::runtime::features;
 use crate::volumes;
+pub use installed::{Installed, find_installed};
 
 /// A unix socket's path has at most this many bytes (sun_path, less the NUL); containerd makes one more with `.ttrpc` appended.
 const LONGEST_SOCKET: usize = 107 - 6;
@@ -31,6 +33,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const SHIM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Its log is put aside at a start when it is larger; one such is kept.
 const MAX_LOG_BYTES: u64 = 16 << 20;
+/// For the agent and containerd: the kernel kills any pod before them.
+const OOM_SCORE_ADJ: i32 = -999;
 
 #[derive(Debug, Error)]
 pub enum ContainerdError {
@@ -45,92 +49,10 @@ pub enum ContainerdError {
     Io { path: PathBuf, error: io::Error },
     #[error("containerd does not come up: see {log}\n{tail}")]
     NoStart { log: PathBuf, tail: String },
+    #[error("the path of the registries directory {0} must not contain a colon")]
+    RegistriesPath(PathBuf),
     #[error("cannot read containerd's version from {0:?}")]
     Version(String),
-}
-
-/// The programs that containers need, all there.
-#[derive(Debug, Clone)]
-pub struct Installed {
-    pub containerd: PathBuf,
-    pub ctr: PathBuf,
-    pub cni_bin: PathBuf,
-    /// Of containerd: the form of its configuration depends on it.
-    pub major: u32,
-    pub minor: u32,
-}
-
-/// Looks for everything before anything is started; the error names the Debian package to install.
-pub fn find_installed() -> Result<Installed, ContainerdError> {
-    let need = |program: &str, package: &'static str| {
-        find(program).ok_or_else(|| ContainerdError::NotInstalled {
-            missing: program.to_owned(),
-            package,
-        })
-    };
-    let containerd = need("containerd", "containerd")?;
-    let ctr = need("ctr", "containerd")?;
-    need("runc", "runc")?;
-    need("iptables", "iptables")?;
-    need("ip", "iproute2")?;
-    let plugins = ["bridge", "host-local", "loopback", "portmap"];
-    let cni_bin = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni"]
-        .map(PathBuf::from)
-        .into_iter()
-        .find(|dir| plugins.iter().all(|plugin| dir.join(plugin).exists()))
-        .ok_or(ContainerdError::NotInstalled {
-            missing: "the CNI plugins (bridge, host-local, loopback, portmap)".to_owned(),
-            package: "containernetworking-plugins",
-        })?;
-    if !nix::unistd::geteuid().is_root() {
-        return Err(ContainerdError::NotRoot);
-    }
-    let output = std::process::Command::new(&containerd)
-        .arg("--version")
-        .output()
-        .map_err(|error| ContainerdError::Io {
-            path: containerd.clone(),
-            error,
-        })?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let (major, minor) = version(&text).ok_or(ContainerdError::Version(text))?;
-    Ok(Installed {
-        containerd,
-        ctr,
-        cni_bin,
-        major,
-        minor,
-    })
-}
-
-/// `containerd github.com/containerd/containerd 1.6.20~ds1 1.6.20~ds1-1` -> (1, 6).
-fn version(text: &str) -> Option<(u32, u32)> {
-    let word = text
-        .split_whitespace()
-        .map(|word| word.trim_start_matches('v'))
-        .find(|word| word.starts_with(|c: char| c.is_ascii_digit()))?;
-    let mut parts = word.split('.');
-    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
-}
-
-/// A program on PATH, or where Debian keeps what only root runs.
-fn find(program: &str) -> Option<PathBuf> {
-    let path = std::env::var("PATH").unwrap_or_default();
-    path.split(':')
-        .chain([
-            "/usr/local/sbin",
-            "/usr/local/bin",
-            "/usr/sbin",
-            "/usr/bin",
-            "/sbin",
-            "/bin",
-        ])
-        .filter(|dir| !dir.is_empty())
-        .map(|dir| Path::new(dir).join(program))
-        .find(|path| {
-            fs::metadata(path)
-                .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
-        })
 }
 
 pub struct Containerd {
@@ -149,6 +71,7 @@ impl Containerd {
         name: &str,
         cni_conf: &Path,
         sandbox_image: &str,
+        registries: &Path,
     ) -> Result<Self, ContainerdError> {
         let io = |path: &Path| {
             let path = path.to_owned();
@@ -162,6 +85,11 @@ impl Containerd {
             Path::new("/run/reckon").join(name)
         };
         fs::create_dir_all(&run_dir).map_err(io(&run_dir))?;
+        // The metadata and the bundles hold the containers' environments, and so Secrets.
+        let (root, state) = (dir.join("root"), dir.join("state"));
+        for private in [&root, &state] {
+            volumes::create_private_dir(private).map_err(io(private))?;
+        }
         let snapshotter = if overlay_works(&dir) {
             "overlayfs"
         } else {
@@ -169,23 +97,64 @@ impl Containerd {
         };
         let text = config::render(&config::Settings {
             installed: &installed,
-            root: &dir.join("root"),
-            state: &dir.join("state"),
+            root: &root,
+            state: &state,
             socket: &run_dir.join("containerd.sock"),
             cni_conf,
             sandbox_image,
+            registries,
             snapshotter,
+            can_lower_oom_score: protect_from_oom_killer(),
+            se_linux: features::has_se_linux(),
         });
         let file = dir.join("config.toml");
-        fs::write(&file, text).map_err(io(&file))?;
         let containerd = Containerd {
             installed,
             dir,
             run_dir,
             snapshotter,
         };
+        containerd.forget_foreign_pid(&file);
+        // Stopped before the file is written: a crash in between must not leave a daemon whose configuration only looks current.
+        if fs::read_to_string(&file).ok().as_ref() != Some(&text) {
+            if containerd.pid().is_some() {
+                tracing::info!(
+                    "restarting containerd because its configuration changed; pods keep running"
+                );
+            }
+            containerd.stop_daemon().await;
+            fs::write(&file, text).map_err(io(&file))?;
+        }
+        containerd.clear_stale_state(&state).map_err(io(&state))?;
         containerd.ensure_running().await?;
         Ok(containerd)
+    }
+
+    /// After a reboot, another process can have the pid and the start time that the pid file names.
+    fn forget_foreign_pid(&self, config: &Path) {
+        let Some(pid) = self.pid() else { return };
+        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        let config = config.as_os_str().as_encoded_bytes();
+        if !line.split(|byte| *byte == 0).any(|word| word == config) {
+            let _ = fs::remove_file(self.pid_file());
+        }
+    }
+
+    /// containerd's state must not outlive a reboot. It stays beside the root, where running shims have their bundles, and is emptied
+    /// whenever no daemon, shim or container's mount uses it.
+    fn clear_stale_state(&self, state: &Path) -> io::Result<()> {
+        if self.pid().is_some()
+            || !self.shims().is_empty()
+            || !volumes::mounts_below(state)?.is_empty()
+        {
+            return Ok(());
+        }
+        fs::remove_dir_all(state)?;
+        volumes::create_private_dir(state)
+    }
+
+    pub fn major_version(&self) -> u32 {
+        self.installed.major
     }
 
     pub fn socket(&self) -> PathBuf {
@@ -293,13 +262,7 @@ impl Containerd {
         fs::write(self.pid_file(), format!("{pid} {started}\n")).map_err(io)
     }
 
-    /// Ends it and its shims, and unmounts what they left. All sandboxes must be gone, else their processes stay without a shim.
-    pub async fn stop(&self) -> Result<(), ContainerdError> {
-        // containerd tells a shim to end after it has answered that its sandbox is gone: one that is stopped in between leaves it.
-        let begin = Instant::now();
-        while !self.shims().is_empty() && begin.elapsed() < SHIM_TIMEOUT {
-            sleep(Duration::from_millis(50)).await;
-        }
+    async fn stop_daemon(&self) {
         for signal in [Signal::SIGTERM, Signal::SIGKILL] {
             let Some(pid) = self.pid() else { break };
             let _ = kill(pid, signal);
@@ -309,18 +272,57 @@ impl Containerd {
             }
         }
         let _ = fs::remove_file(self.pid_file());
+    }
+
+    /// Ends it and its shims, and unmounts what they left. All sandboxes must be gone, else their processes stay without a shim.
+    pub async fn stop(&self) -> Result<(), ContainerdError> {
+        // containerd tells a shim to end after it has answered that its sandbox is gone: one that is stopped in between leaves it.
+        let begin = Instant::now();
+        while !self.shims().is_empty() && begin.elapsed() < SHIM_TIMEOUT {
+            sleep(Duration::from_millis(50)).await;
+        }
+        self.stop_daemon().await;
         for shim in self.shims() {
             tracing::info!(%shim, "a shim is left: it is ended");
             let _ = kill(shim, Signal::SIGKILL);
         }
-        for mounted in volumes::mounts_below(&self.dir).unwrap_or_default() {
-            let _ = nix::mount::umount2(&mounted, nix::mount::MntFlags::MNT_DETACH);
+        if let Err(error) = volumes::unmount_below(&self.dir) {
+            tracing::warn!(%error, "failed to remove containerd's mounts");
         }
         if self.run_dir != self.dir {
             let _ = fs::remove_dir_all(&self.run_dir);
         }
         Ok(())
     }
+}
+
+/// The directory of registry hosts, as an absolute path: `configured`, which must exist, or else `registries` in the data directory.
+pub fn registries_dir(
+    configured: Option<&Path>,
+    data_dir: &Path,
+) -> Result<PathBuf, ContainerdError> {
+    let Some(configured) = configured else {
+        return Ok(data_dir.join("registries"));
+    };
+    let dir = fs::read_dir(configured).and_then(|_| std::path::absolute(configured));
+    let dir = dir.map_err(|error| ContainerdError::Io {
+        path: configured.to_owned(),
+        error,
+    })?;
+    // containerd reads the path as a list.
+    if dir.to_string_lossy().contains(':') {
+        return Err(ContainerdError::RegistriesPath(dir));
+    }
+    Ok(dir)
+}
+
+/// Lowers this process' OOM score. That needs CAP_SYS_RESOURCE, which root lacks inside many containers.
+fn protect_from_oom_killer() -> bool {
+    let written = fs::write("/proc/self/oom_score_adj", OOM_SCORE_ADJ.to_string());
+    if let Err(error) = &written {
+        tracing::info!(%error, "failed to lower the OOM score; the agent, containerd and Guaranteed pods are not protected from the OOM killer");
+    }
+    written.is_ok()
 }
 
 /// Clock ticks from boot to the process' start: with its pid, what it is. `None` too for a zombie.
@@ -368,21 +370,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions() {
-        for (text, expected) in [
-            (
-                "containerd github.com/containerd/containerd 1.6.20~ds1 1.6.20~ds1-1+b1",
-                Some((1, 6)),
-            ),
-            (
-                "containerd github.com/containerd/containerd/v2 v2.1.4 75cb2b7",
-                Some((2, 1)),
-            ),
-            ("containerd containerd.io 1.7.27 05044ec", Some((1, 7))),
-            ("nonsense", None),
-        ] {
-            assert_eq!(version(text), expected, "{text}");
-        }
+    fn a_configured_registries_directory_must_be_usable() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("a:b")).unwrap();
+        let error = |name: &str| {
+            registries_dir(Some(&dir.path().join(name)), dir.path())
+                .unwrap_err()
+                .to_string()
+        };
+        assert!(error("typo").contains("typo: No such file or directory"));
+        assert!(error("a:b").ends_with("must not contain a colon"));
+        assert_eq!(
+            registries_dir(None, Path::new("/d")).unwrap(),
+            Path::new("/d/registries")
+        );
     }
 
     #[test]

@@ -4,23 +4,20 @@
 //! It imports into containerd by its own `ctr`, for CRI has no call to import. It never deletes an image or an archive.
 
 mod archive;
+pub mod credentials;
+mod import;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use thiserror::Error;
-use tokio::process::Command;
-use tokio::time::timeout;
 
 pub use archive::{File, ImageSpec, build_archive, busybox_image};
+pub use import::Importer;
 
 /// What sandboxes are made of. No registry has it: it is built on the node.
 pub const PAUSE_IMAGE: &str = "reckon.local/pause:1";
-/// An archive of some gigabytes on a slow disk.
-const IMPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Error)]
 pub enum ImageError {
@@ -30,125 +27,6 @@ pub enum ImageError {
     Io { path: PathBuf, error: io::Error },
     #[error("importing {path}: {reason}")]
     Import { path: PathBuf, reason: String },
-}
-
-/// Imports what a directory holds, each file once in each of its versions.
-pub struct Importer {
-    dir: PathBuf,
-    ctr: PathBuf,
-    socket: PathBuf,
-    snapshotter: &'static str,
-    /// Below containerd's root, so that it goes with the images.
-    record: PathBuf,
-    /// File name to size and time of change.
-    done: BTreeMap<String, (u64, u64)>,
-}
-
-impl Importer {
-    pub fn new(
-        dir: PathBuf,
-        ctr: PathBuf,
-        socket: PathBuf,
-        snapshotter: &'static str,
-        record: PathBuf,
-    ) -> Self {
-        let done = fs::read(&record)
-            .ok()
-            .and_then(|bytes| serde_json::from_slice(&bytes).ok())
-            .unwrap_or_default();
-        Importer {
-            dir,
-            ctr,
-            socket,
-            snapshotter,
-            record,
-            done,
-        }
-    }
-
-    /// Imports what is new or has changed. What could not be imported is tried again when it changes.
-    pub async fn scan(&mut self) {
-        for (name, stamp) in self.new_files() {
-            let path = self.dir.join(&name);
-            match self.import(&path).await {
-                Ok(()) => tracing::info!(archive = %path.display(), "images imported"),
-                Err(error) => tracing::warn!(%error, "an archive could not be imported"),
-            }
-            self.done.insert(name, stamp);
-            let text = serde_json::to_vec(&self.done).unwrap_or_default();
-            if let Err(error) = fs::write(&self.record, text) {
-                tracing::warn!(%error, "which archives were imported is not remembered");
-            }
-        }
-    }
-
-    fn new_files(&self) -> Vec<(String, (u64, u64))> {
-        let mut found = Vec::new();
-        for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
-            let Ok(name) = entry.file_name().into_string() else {
-                continue;
-            };
-            let archive = [".tar", ".tar.gz", ".tgz"]
-                .iter()
-                .any(|end| name.ends_with(end));
-            let Ok(metadata) = entry.metadata() else {
-                continue;
-            };
-            if !archive || name.starts_with('.') || !metadata.is_file() {
-                continue;
-            }
-            let changed = metadata
-                .modified()
-                .ok()
-                .and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
-            let stamp = (
-                metadata.len(),
-                changed.map_or(0, |since| since.as_nanos() as u64),
-            );
-            if self.done.get(&name) != Some(&stamp) {
-                found.push((name, stamp));
-            }
-        }
-        found.sort();
-        found
-    }
-
-    /// One archive, docker's or OCI's form.
-    pub async fn import(&self, path: &Path) -> Result<(), ImageError> {
-        let failed = |reason: String| ImageError::Import {
-            path: path.to_owned(),
-            reason,
-        };
-        let import = Command::new(&self.ctr)
-            .arg("--address")
-            .arg(&self.socket)
-            .args([
-                "--namespace",
-                "k8s.io",
-                "images",
-                "import",
-                "--snapshotter",
-                self.snapshotter,
-            ])
-            .arg(path)
-            .kill_on_drop(true)
-            .output();
-        let output = timeout(IMPORT_TIMEOUT, import)
-            .await
-            .map_err(|_| failed(format!("not done in {IMPORT_TIMEOUT:?}")))?
-            .map_err(|error| failed(error.to_string()))?;
-        if output.status.success() {
-            return Ok(());
-        }
-        let text = String::from_utf8_lossy(&output.stderr);
-        Err(failed(
-            text.trim()
-                .lines()
-                .last()
-                .unwrap_or("ctr failed")
-                .to_owned(),
-        ))
-    }
 }
 
 /// Builds the pause image's archive at `path`: a static busybox whose shell sleeps, and reaps what a shared process namespace
@@ -211,39 +89,6 @@ fn is_static_elf(content: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_archive_is_new_once() {
-        let dir = tempfile::tempdir().unwrap();
-        for name in [
-            "b.tar",
-            "a.tar.gz",
-            ".hidden.tar",
-            "notes.txt",
-            "half.tar.part",
-        ] {
-            fs::write(dir.path().join(name), "x").unwrap();
-        }
-        let mut importer = Importer::new(
-            dir.path().to_owned(),
-            "/nonexistent/ctr".into(),
-            "/nonexistent/sock".into(),
-            "native",
-            dir.path().join("record.json"),
-        );
-        let names = |importer: &Importer| {
-            importer
-                .new_files()
-                .into_iter()
-                .map(|(name, _)| name)
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(names(&importer), ["a.tar.gz", "b.tar"]);
-        importer.done = importer.new_files().into_iter().collect();
-        assert_eq!(names(&importer), Vec::<String>::new());
-        fs::write(dir.path().join("b.tar"), "xy").unwrap();
-        assert_eq!(names(&importer), ["b.tar"]);
-    }
 
     #[test]
     fn a_static_program_is_told() {

@@ -142,6 +142,9 @@ pub fn references(pod: &Pod) -> Vec<ObjectKey> {
                 .for_each(|reference| add(Source::Secret, &reference.name));
         }
     }
+    for secret in &pod.spec.image_pull_secrets {
+        add(Source::Secret, &secret.name);
+    }
     for volume in &pod.spec.volumes {
         volume
             .config_map
@@ -200,6 +203,7 @@ mod tests {
         let pod = Pod::parse(&json!({
             "metadata": {"namespace": "d"},
             "spec": {
+                "imagePullSecrets": [{"name": "s4"}],
                 "initContainers": [{"name": "i", "envFrom": [{"secretRef": {"name": "s1"}}]}],
                 "containers": [{"name": "c", "env": [
                     {"name": "A", "valueFrom": {"configMapKeyRef": {"name": "m1", "key": "k"}}},
@@ -228,7 +232,8 @@ mod tests {
                 "configmaps/d/m2",
                 "secrets/d/s1",
                 "secrets/d/s2",
-                "secrets/d/s3"
+                "secrets/d/s3",
+                "secrets/d/s4"
             ]
         );
     }

@@ -6,6 +6,7 @@
 //! Behaviour is the kubelet's (Pod lifecycle, KEP-753 for sidecars), unless a comment says otherwise.
 
 pub mod observed;
+mod stop;
 
 use chrono::TimeDelta;
 use sha2::{Digest, Sha256};
@@ -90,6 +91,7 @@ pub fn plan(input: &Input<'_>) -> Plan {
                 .clamp(0, i64::from(u32::MAX)) as u32;
             input.tear_down(grace_s.saturating_sub(elapsed), true)
         }
+        Fate::Run if input.memory.eviction.is_some() => input.evict(),
         Fate::Run if input.memory.ended || input.memory.deadline_exceeded => {
             input.tear_down(input.pod.grace_s(), false)
         }
@@ -297,7 +299,9 @@ impl<'a> Input<'a> {
             plan.actions.push(Action::StopContainers(running));
             return;
         }
-        if self.wait_for(self.memory.pod_problem.as_ref(), plan) {
+        if self.memory.unsupported.is_some()
+            || self.wait_for(self.memory.pod_problem.as_ref(), plan)
+        {
             return;
         }
         if let Some(old) = self.newest_sandbox() {
@@ -506,100 +510,6 @@ impl<'a> Input<'a> {
             }
             _ => false,
         }
-    }
-
-    fn is_sidecar(&self, name: &str) -> bool {
-        self.pod
-            .spec
-            .init_containers
-            .iter()
-            .any(|spec| spec.name == name && spec.is_sidecar())
-    }
-
-    /// Stops for all that has not ended and passes.
-    fn stops(&self, passes: impl Fn(&Container) -> bool, grace_s: u32, why: &str) -> Vec<Stop> {
-        let alive =
-            |container: &&Container| matches!(container.state, State::Running | State::Unknown);
-        let stop = |container: &Container| Stop {
-            id: container.id.clone(),
-            name: container.name.clone(),
-            grace_s,
-            hook: grace_s > 0 && !self.memory.hooked.contains(&container.id),
-            why: format!("Stopping container {}: {why}", container.name),
-        };
-        self.observed
-            .containers
-            .iter()
-            .filter(alive)
-            .filter(|container| passes(container))
-            .map(stop)
-            .collect()
-    }
-
-    /// Stops everything in order; `remove` leaves nothing, else the ended containers stay for their logs.
-    fn tear_down(&self, grace_s: u32, remove: bool) -> Plan {
-        let mut plan = Plan {
-            ended: !remove,
-            ..Plan::default()
-        };
-        let why = if remove {
-            "the pod is being deleted"
-        } else {
-            "the pod has ended"
-        };
-        let mains = self.stops(|container| !self.is_sidecar(&container.name), grace_s, why);
-        if !mains.is_empty() {
-            plan.actions.push(Action::StopContainers(mains));
-            return plan;
-        }
-        for spec in self
-            .pod
-            .spec
-            .init_containers
-            .iter()
-            .rev()
-            .filter(|spec| spec.is_sidecar())
-        {
-            let sidecar = self.stops(|container| container.name == spec.name, grace_s, why);
-            if !sidecar.is_empty() {
-                plan.actions.push(Action::StopContainers(sidecar));
-                return plan;
-            }
-        }
-        let ready: Vec<&Sandbox> = self
-            .observed
-            .sandboxes
-            .iter()
-            .filter(|sandbox| sandbox.ready)
-            .collect();
-        if !ready.is_empty() {
-            plan.actions
-                .extend(ready.iter().map(|sandbox| Action::StopSandbox {
-                    id: sandbox.id.clone(),
-                }));
-            return plan;
-        }
-        if !remove {
-            return plan;
-        }
-        for container in &self.observed.containers {
-            plan.actions.push(Action::RemoveContainer {
-                id: container.id.clone(),
-            });
-        }
-        for sandbox in &self.observed.sandboxes {
-            // Its network may be held although its process is gone: stopping twice does no harm.
-            plan.actions.push(Action::StopSandbox {
-                id: sandbox.id.clone(),
-            });
-            plan.actions.push(Action::RemoveSandbox {
-                id: sandbox.id.clone(),
-            });
-        }
-        if plan.actions.is_empty() {
-            plan.actions = vec![Action::CleanUp, Action::Gone];
-        }
-        plan
     }
 }
 

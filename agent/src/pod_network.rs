@@ -62,11 +62,6 @@ impl Default for PodNetwork {
 }
 
 impl PodNetwork {
-    #[cfg(test)]
-    pub fn new(_: &str) -> Self {
-        Self::default()
-    }
-
     pub(crate) fn connected(
         config: NetworkConfig,
         cluster: ClusterWatch,

@@ -33,6 +33,7 @@ use crate::objects::Objects;
 use crate::outbox::Outbox;
 use crate::runtime::configs::NodeFacts;
 use crate::runtime::cri::CriRuntime;
+use crate::runtime::features::NodeFeatures;
 use crate::runtime::{ContainerRuntime, RuntimeError};
 use crate::session::Seen;
 use crate::worker::NodeContext;
@@ -181,6 +182,9 @@ impl Agent {
         let lock = fs::File::create(&lock_path).map_err(io(&lock_path))?;
         lock.try_lock()
             .map_err(|_| AgentError::InUse(data.clone()))?;
+        for private in [data.join("pods"), data.join("logs")] {
+            crate::volumes::create_private_dir(&private).map_err(io(&private))?;
+        }
         let pause = data.join("pause.tar");
         if !pause.exists() {
             images::build_pause(&pause)?;
@@ -202,6 +206,7 @@ impl Agent {
             &names.id(),
             &network.cni_config_dir(),
             images::PAUSE_IMAGE,
+            &containerd::registries_dir(config.registries_dir.as_deref(), &data)?,
         )
         .await?;
         let runtime: Arc<dyn ContainerRuntime> = Arc::new(CriRuntime::new(&containerd.socket()));
@@ -212,12 +217,15 @@ impl Agent {
             containerd.socket(),
             containerd.snapshotter(),
             record,
-        );
+        )
+        .for_containerd(containerd.major_version());
         if runtime.image(images::PAUSE_IMAGE).await?.is_none() {
             importer.import(&pause).await?;
         }
         importer.scan().await;
         let machine = Self::machine(&config, runtime.version().await?);
+        let features =
+            NodeFeatures::detect(&runtime.status().await?, containerd.snapshotter(), &data);
         let context = Arc::new(NodeContext {
             runtime,
             archives: tokio::sync::Mutex::new(importer),
@@ -226,6 +234,7 @@ impl Agent {
             facts: NodeFacts {
                 cgroup_parent: names.cgroup_parent(),
                 memory_bytes: machine.memory_bytes,
+                features,
                 network: network.for_pods(),
             },
             host_ip: machine.ip.clone(),
@@ -264,7 +273,7 @@ impl Agent {
         dialer: Arc<dyn Dialer>,
         shutdown: impl Future<Output = StopMode> + Send,
     ) -> Result<(), AgentError> {
-        let health: Arc<Mutex<Health>> = Arc::new(Mutex::new(Ok(())));
+        let health = Arc::new(Mutex::new(rounds::health(&self.context).await));
         let (commands, received) = mpsc::channel(COMMAND_QUEUE);
         let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
         let status = Arc::new(Mutex::new(Value::Null));

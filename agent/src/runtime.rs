@@ -7,12 +7,14 @@ pub mod configs;
 pub mod cri;
 #[cfg(test)]
 pub mod fake;
+pub mod features;
+pub mod unsupported;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use k8s_cri::v1::{ContainerConfig, PodSandboxConfig};
+use k8s_cri::v1::{AuthConfig, ContainerConfig, PodSandboxConfig};
 use thiserror::Error;
 
 use crate::plan::Observed;
@@ -69,12 +71,34 @@ pub struct Image {
     pub uid: Option<i64>,
     /// The user that it names, when that is none.
     pub username: String,
+    /// The group that it names, when that is a number.
+    pub gid: Option<i64>,
+}
+
+/// What the runtime reports about itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RuntimeStatus {
+    /// Why the runtime or its network cannot take pods.
+    pub not_ready: Option<String>,
+    pub recursive_read_only_mounts: bool,
+    pub supplemental_groups_policy: bool,
+}
+
+/// The disk space that a running container's root file system takes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WritableLayer {
+    pub container_id: String,
+    pub container_name: String,
+    /// 0 until the runtime has measured it.
+    pub bytes: u64,
 }
 
 #[async_trait]
 pub trait ContainerRuntime: Send + Sync {
     /// `containerd://1.6.20`.
     async fn version(&self) -> Result<String, RuntimeError>;
+    async fn status(&self) -> Result<RuntimeStatus, RuntimeError>;
+    async fn writable_layers(&self, uid: &str) -> Result<Vec<WritableLayer>, RuntimeError>;
     /// Every pod that has a sandbox or container here, by uid.
     async fn list(&self) -> Result<BTreeMap<String, Held>, RuntimeError>;
     /// All of one pod.
@@ -103,5 +127,10 @@ pub trait ContainerRuntime: Send + Sync {
     /// The log file was renamed: write to a new one under the old name.
     async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError>;
     async fn image(&self, reference: &str) -> Result<Option<Image>, RuntimeError>;
-    async fn pull(&self, reference: &str, sandbox: PodSandboxConfig) -> Result<(), RuntimeError>;
+    async fn pull(
+        &self,
+        reference: &str,
+        auth: Option<AuthConfig>,
+        sandbox: PodSandboxConfig,
+    ) -> Result<(), RuntimeError>;
 }

@@ -49,12 +49,9 @@ pub fn pod_status(input: &Input<'_>, host_ip: &str, before: &Value) -> Value {
         .collect();
     let phase = phase(input, &inits, &mains, before);
     status.insert("phase".into(), json!(phase));
-    if input.memory.deadline_exceeded {
-        status.insert("reason".into(), json!("DeadlineExceeded"));
-        status.insert(
-            "message".into(),
-            json!("Pod was active on the node longer than the specified deadline"),
-        );
+    if let Some((reason, message)) = input.memory.failure() {
+        status.insert("reason".into(), json!(reason));
+        status.insert("message".into(), json!(message));
     }
     if let Some(generation) = input.pod.metadata.generation {
         status.insert("observedGeneration".into(), json!(generation));
@@ -95,7 +92,7 @@ fn phase(input: &Input<'_>, inits: &[Value], mains: &[Value], before: &Value) ->
         Some("Failed") => return "Failed",
         _ => {}
     }
-    if input.memory.deadline_exceeded {
+    if input.memory.failure().is_some() {
         return "Failed";
     }
     for (spec, status) in input.pod.spec.init_containers.iter().zip(inits) {
@@ -300,7 +297,7 @@ fn container_status(input: &Input<'_>, spec: &pod::Container, init: bool) -> Val
     let ready = match latest {
         // An init container is ready once it has ended well.
         Some(latest) if once => latest.state == State::Exited && latest.exit_code == 0,
-        Some(latest) => input.is_ready(spec, latest) && !input.memory.deadline_exceeded,
+        Some(latest) => input.is_ready(spec, latest) && input.memory.failure().is_none(),
         None => false,
     };
     let mut status = json!({
@@ -333,6 +330,13 @@ fn state(
         }
         json!({"waiting": waiting})
     };
+    let blocked = input.current_sandbox().is_none()
+        && input.fate == crate::plan::Fate::Run
+        && !input.memory.ended
+        && latest.is_none_or(|latest| latest.state == State::Exited);
+    if let Some(message) = input.memory.unsupported.as_ref().filter(|_| blocked) {
+        return (waiting("CreateContainerConfigError", Some(message)), true);
+    }
     let problem = input.memory.problems.get(&spec.name);
     let Some(latest) = latest else {
         if let Some(problem) = problem {

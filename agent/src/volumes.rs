@@ -1,26 +1,31 @@
 //! A pod's volumes on disk and the mounts that containers get of them: emptyDir, hostPath, configMap, secret, projected, downwardAPI;
 //! also /etc/hosts and the termination message, which are mounts likewise.
 //!
-//! Everything lies below one directory a pod, so that cleaning up is unmounting and removing that. Files of ConfigMaps and Secrets change
-//! all at once (`atomic`). It blocks on the disk: call it off the async threads. It never follows a path out of a volume.
+//! Everything lies below one directory a pod, so that cleaning up is unmounting and removing that, and only root can enter the parent of
+//! these directories. Files of ConfigMaps and Secrets change all at once (`atomic`). It blocks on the disk: call it off the async threads.
 
 pub mod atomic;
+mod container_mounts;
+mod disk_usage;
 pub mod hosts;
+mod mount_table;
 mod sources;
+mod sub_path;
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt, chown};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-use k8s_cri::v1 as cri;
-use nix::mount::{MntFlags, MsFlags};
 use thiserror::Error;
 
 use crate::env::{Downward, EnvError};
 use crate::objects::{Missing, Objects};
-use crate::pod::{Container, EmptyDir, HostPath, Pod, Volume};
+use crate::pod::{EmptyDir, HostPath, Volume};
 use crate::quantity;
+pub use container_mounts::mounts;
+pub use disk_usage::disk_usage;
+pub use mount_table::{mounts_below, unmount_below};
 
 #[derive(Debug, Error)]
 pub enum VolumeError {
@@ -73,6 +78,12 @@ impl PodDirs {
         self.root.join("etc-hosts")
     }
 
+    /// Exists if the pod's storage and pod-level limits are enforced. They are not for a pod that an earlier release started without them,
+    /// so that an upgrade kills nothing.
+    pub fn limits_marker(&self) -> PathBuf {
+        self.root.join("limits-enforced")
+    }
+
     pub fn termination(&self, container: &str, attempt: u32) -> PathBuf {
         self.root
             .join("containers")
@@ -80,17 +91,29 @@ impl PodDirs {
     }
 }
 
-/// Makes all volumes of the pod, or brings them up to date. Doing it again does nothing.
+/// Creates a directory that only its owner can enter, or restricts an existing one.
+pub fn create_private_dir(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    fs::set_permissions(dir, fs::Permissions::from_mode(0o700))
+}
+
+/// Makes all volumes of the pod, or brings them up to date. A volume that fails does not hold up the others; the first error is returned.
+/// `in_use`: containers may have the volumes mounted.
 pub fn prepare(
     dirs: &PodDirs,
     objects: &Objects,
     downward: &Downward<'_>,
+    in_use: bool,
 ) -> Result<(), VolumeError> {
-    fs::create_dir_all(dirs.root.join("containers")).map_err(at(&dirs.root))?;
-    for volume in &downward.pod.spec.volumes {
-        prepare_one(volume, dirs, objects, downward)?;
+    if let Some(pods) = dirs.root.parent() {
+        create_private_dir(pods).map_err(at(pods))?;
     }
-    Ok(())
+    fs::create_dir_all(dirs.root.join("containers")).map_err(at(&dirs.root))?;
+    let mut outcome = Ok(());
+    for volume in &downward.pod.spec.volumes {
+        outcome = outcome.and(prepare_one(volume, dirs, objects, downward, in_use));
+    }
+    outcome
 }
 
 fn prepare_one(
@@ -98,6 +121,7 @@ fn prepare_one(
     dirs: &PodDirs,
     objects: &Objects,
     downward: &Downward<'_>,
+    in_use: bool,
 ) -> Result<(), VolumeError> {
     let dir = dirs.volume(&volume.name);
     let fs_group = downward
@@ -112,35 +136,34 @@ fn prepare_one(
     if let Some(host) = &volume.host_path {
         return host_path(host);
     }
-    match sources::files(volume, objects, downward)? {
-        Some(files) => {
-            fs::create_dir_all(&dir).map_err(at(&dir))?;
-            atomic::write(&dir, &files, fs_group).map_err(at(&dir))
-        }
-        None => Err(VolumeError::Unsupported(volume.name.clone())),
+    let files = sources::files(volume, objects, downward)?
+        .ok_or_else(|| VolumeError::Unsupported(volume.name.clone()))?;
+    fs::create_dir_all(&dir).map_err(at(&dir))?;
+    if volume.config_map.is_none() {
+        keep_in_memory(&dir, in_use).map_err(at(&dir))?;
     }
+    atomic::write(&dir, &files, fs_group).map_err(at(&dir))
+}
+
+/// Mounts a tmpfs on `dir`, so that Secrets never reach the disk.
+fn keep_in_memory(dir: &Path, in_use: bool) -> io::Result<()> {
+    // An earlier release kept these files on disk. Running containers would not see a tmpfs mounted over them, and so no update.
+    if mount_table::is_own_file_system(dir)? || (in_use && dir.join("..data").exists()) {
+        return Ok(());
+    }
+    fs::remove_dir_all(dir)?;
+    fs::create_dir(dir)?;
+    mount_table::mount_tmpfs(dir, "mode=0755")
 }
 
 fn empty_dir(empty: &EmptyDir, dir: &Path, fs_group: Option<u32>) -> Result<(), VolumeError> {
-    let fresh = !dir.exists();
+    let mut fresh = !dir.exists();
     fs::create_dir_all(dir).map_err(at(dir))?;
-    if empty.medium == "Memory"
-        && !mounts_below(dir)
-            .map_err(at(dir))?
-            .iter()
-            .any(|mounted| mounted == dir)
-    {
-        let size =
-            quantity::whole(&empty.size_limit).map_or("50%".to_owned(), |bytes| bytes.to_string());
-        let options = format!("mode=0777,size={size}");
-        nix::mount::mount(
-            Some("tmpfs"),
-            dir,
-            Some("tmpfs"),
-            MsFlags::empty(),
-            Some(options.as_str()),
-        )
-        .map_err(|error| at(dir)(error.into()))?;
+    if empty.medium == "Memory" && !mount_table::is_own_file_system(dir).map_err(at(dir))? {
+        let size = quantity::whole(&empty.size_limit).filter(|bytes| *bytes > 0);
+        let size = size.map_or("50%".to_owned(), |bytes| bytes.to_string());
+        mount_table::mount_tmpfs(dir, &format!("mode=0777,size={size}")).map_err(at(dir))?;
+        fresh = true;
     }
     if fresh {
         let mode = if fs_group.is_some() { 0o2777 } else { 0o777 };
@@ -180,132 +203,17 @@ fn host_path(host: &HostPath) -> Result<(), VolumeError> {
     }
 }
 
-/// The mounts of one attempt of a container. `expand` resolves `subPathExpr`.
-pub fn mounts(
-    pod: &Pod,
-    container: &Container,
-    attempt: u32,
-    dirs: &PodDirs,
-    expand: &dyn Fn(&str) -> String,
-) -> Result<Vec<cri::Mount>, VolumeError> {
-    let mut mounts = Vec::new();
-    for mount in &container.volume_mounts {
-        let volume = pod
-            .spec
-            .volumes
-            .iter()
-            .find(|volume| volume.name == mount.name);
-        let volume = volume.ok_or_else(|| VolumeError::NoVolume(mount.name.clone()))?;
-        let base = match &volume.host_path {
-            Some(host) => PathBuf::from(&host.path),
-            None => dirs.volume(&volume.name),
-        };
-        let sub_path = if mount.sub_path_expr.is_empty() {
-            mount.sub_path.clone()
-        } else {
-            expand(&mount.sub_path_expr)
-        };
-        let host = if sub_path.is_empty() {
-            base
-        } else {
-            inside(&base, &sub_path)?
-        };
-        let propagation = match mount.mount_propagation.as_str() {
-            "HostToContainer" => cri::MountPropagation::PropagationHostToContainer,
-            "Bidirectional" => cri::MountPropagation::PropagationBidirectional,
-            _ => cri::MountPropagation::PropagationPrivate,
-        };
-        mounts.push(cri::Mount {
-            container_path: mount.mount_path.clone(),
-            host_path: host.to_string_lossy().into_owned(),
-            // What a container writes into a ConfigMap would be lost at the next change, so it can't.
-            readonly: mount.read_only || (volume.empty_dir.is_none() && volume.host_path.is_none()),
-            propagation: propagation.into(),
-            ..Default::default()
-        });
-    }
-    let mounted =
-        |path: &str, mounts: &[cri::Mount]| mounts.iter().any(|mount| mount.container_path == path);
-    if hosts::is_managed(pod) && !mounted("/etc/hosts", &mounts) {
-        mounts.push(file_mount("/etc/hosts", &dirs.etc_hosts()));
-    }
-    let message_path = container
-        .termination_message_path
-        .as_deref()
-        .unwrap_or("/dev/termination-log");
-    if !message_path.is_empty() && !mounted(message_path, &mounts) {
-        let file = dirs.termination(&container.name, attempt);
-        if !file.exists() {
-            fs::create_dir_all(dirs.root.join("containers")).map_err(at(&file))?;
-            fs::File::create(&file).map_err(at(&file))?;
-            // Any user of the container writes to it, as the kubelet has it.
-            fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).map_err(at(&file))?;
-        }
-        mounts.push(file_mount(message_path, &file));
-    }
-    Ok(mounts)
-}
-
-fn file_mount(container_path: &str, host_path: &Path) -> cri::Mount {
-    cri::Mount {
-        container_path: container_path.to_owned(),
-        host_path: host_path.to_string_lossy().into_owned(),
-        ..Default::default()
-    }
-}
-
-/// `base/sub`, made as a directory if it is not there, and after all links are followed still below `base`.
-fn inside(base: &Path, sub: &str) -> Result<PathBuf, VolumeError> {
-    let escapes = || VolumeError::Escapes(sub.to_owned());
-    if !Path::new(sub)
-        .components()
-        .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
-    {
-        return Err(escapes());
-    }
-    let base = base.canonicalize().map_err(at(base))?;
-    let mut path = base.clone();
-    for part in Path::new(sub).components() {
-        path.push(part);
-        if !path.exists() {
-            fs::create_dir(&path).map_err(at(&path))?;
-        }
-        path = path.canonicalize().map_err(at(&path))?;
-        if !path.starts_with(&base) {
-            return Err(escapes());
-        }
-    }
-    Ok(path)
-}
-
 /// Unmounts and removes all of the pod's files. Nothing there is fine.
 pub fn clean_up(dirs: &PodDirs) -> Result<(), VolumeError> {
-    for mounted in mounts_below(&dirs.root).map_err(at(&dirs.root))? {
-        if nix::mount::umount(&mounted).is_err() {
-            nix::mount::umount2(&mounted, MntFlags::MNT_DETACH)
-                .map_err(|error| at(&mounted)(error.into()))?;
-        }
-    }
-    match fs::remove_dir_all(&dirs.root) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(at(&dirs.root)(error)),
-        _ => Ok(()),
-    }
+    remove_tree(&dirs.root)
 }
 
-/// Mount points at or below a directory, the deepest first.
-pub fn mounts_below(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let Ok(dir) = dir.canonicalize() else {
-        return Ok(Vec::new());
-    };
-    let text = fs::read_to_string("/proc/self/mountinfo")?;
-    let mut found: Vec<PathBuf> = text
-        .lines()
-        .filter_map(|line| line.split(' ').nth(4))
-        .map(|path| PathBuf::from(path.replace("\\040", " ").replace("\\134", "\\")))
-        .filter(|path| path.starts_with(&dir))
-        .collect();
-    found.sort_by_key(|path| std::cmp::Reverse(path.components().count()));
-    Ok(found)
+fn remove_tree(dir: &Path) -> Result<(), VolumeError> {
+    unmount_below(dir).map_err(at(dir))?;
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(at(dir)(error)),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

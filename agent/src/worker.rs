@@ -6,6 +6,10 @@
 mod act;
 mod events;
 mod handle;
+mod limits;
+mod pod_cgroup;
+mod probing;
+mod storage;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -89,6 +93,13 @@ pub fn spawn(
         memory: Memory {
             start_time: started,
             ended,
+            deadline_exceeded: ended && pod.status["reason"] == "DeadlineExceeded",
+            eviction: (ended && pod.status["reason"] == "Evicted").then(|| {
+                pod.status["message"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned()
+            }),
             ..Memory::default()
         },
         reported: pod.status.clone(),
@@ -98,6 +109,7 @@ pub fn spawn(
         observed: Observed::default(),
         fate: Fate::Run,
         probers: BTreeMap::new(),
+        storage_watch: None,
         findings,
         found,
         context,
@@ -129,13 +141,17 @@ struct Worker {
     sent: Option<(Value, Vec<u8>)>,
     /// By container id.
     probers: BTreeMap<String, AbortHandle>,
+    storage_watch: Option<AbortHandle>,
     findings: mpsc::Sender<Finding>,
     found: mpsc::Receiver<Finding>,
 }
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        self.probers.values().for_each(AbortHandle::abort);
+        self.probers
+            .values()
+            .chain(&self.storage_watch)
+            .for_each(AbortHandle::abort);
     }
 }
 
@@ -149,6 +165,8 @@ impl Worker {
                 continue;
             }
             self.watch_probes();
+            self.check_unsupported_fields();
+            self.watch_storage();
             let now = self.context.now();
             self.memory.deadline_exceeded |= self.deadline_passed(now);
             let mut plan = plan::plan(&self.input(now));
@@ -227,11 +245,16 @@ impl Worker {
         if refresh {
             // What was missing may have come: try again now. The problem stays until it is known to be solved, for it is in the status.
             let problems = self.memory.problems.values_mut();
-            let missing = problems.filter(|problem| problem.reason == "CreateContainerConfigError");
+            let missing = problems.filter(|problem| {
+                matches!(
+                    problem.reason,
+                    "CreateContainerConfigError" | "ContainerCreating" | "ErrImagePull"
+                )
+            });
             for problem in missing.chain(&mut self.memory.pod_problem) {
                 problem.retry_at = now;
             }
-            if self.memory.volumes_ready {
+            if self.memory.volumes_ready && !self.memory.ended {
                 self.refresh_volumes();
             }
         }
@@ -239,12 +262,19 @@ impl Worker {
 
     fn refresh_volumes(&mut self) {
         let ips = self.ips();
-        if let Err(error) =
-            volumes::prepare(&self.dirs, &self.context.objects, &self.downward(&ips))
-        {
+        if let Err(error) = volumes::prepare(
+            &self.dirs,
+            &self.context.objects,
+            &self.downward(&ips),
+            true,
+        ) {
             // The files stay as they were: what is gone from the API goes from no running pod.
             tracing::debug!(pod = self.desired.pod.path(), %error, "volumes not brought up to date");
         }
+    }
+
+    fn has_sandbox(&self) -> bool {
+        self.observed.sandboxes.iter().any(|sandbox| sandbox.ready)
     }
 
     fn ips(&self) -> Vec<String> {
@@ -306,74 +336,6 @@ impl Worker {
         self.memory.verdicts.retain(|id, _| lives(id));
         self.memory.hooked.retain(|id| lives(id));
         Ok(())
-    }
-
-    /// A probing task for each running container that has probes, none for others.
-    fn watch_probes(&mut self) {
-        let running: Vec<_> = self
-            .observed
-            .containers
-            .iter()
-            .filter(|container| container.state == State::Running)
-            .collect();
-        self.probers.retain(|id, task| {
-            let lives =
-                running.iter().any(|container| container.id == *id) && self.fate == Fate::Run;
-            if !lives {
-                task.abort();
-            }
-            lives
-        });
-        if self.fate != Fate::Run {
-            return;
-        }
-        let ip = self.ips().first().cloned().unwrap_or_default();
-        for container in running {
-            let Some(spec) = self.desired.pod.container(&container.name) else {
-                continue;
-            };
-            if self.probers.contains_key(&container.id) || !probes::has_any(spec) {
-                continue;
-            }
-            let (was_started, was_ready) = reported_of(&self.reported, &container.id);
-            let verdict = probes::initial(spec, was_started, was_ready);
-            self.memory.verdicts.insert(container.id.clone(), verdict);
-            let target = probes::Target {
-                container_id: container.id.clone(),
-                spec: spec.clone(),
-                ip: ip.clone(),
-                runtime: self.context.runtime.clone(),
-            };
-            let age = container
-                .started_at
-                .map(|at| self.context.now() - at)
-                .and_then(|age| age.to_std().ok());
-            let task = probes::run(
-                target,
-                verdict,
-                age.unwrap_or_default(),
-                self.findings.clone(),
-            );
-            self.probers
-                .insert(container.id.clone(), tokio::spawn(task).abort_handle());
-        }
-    }
-
-    fn learn(&mut self, finding: Finding) {
-        if let Some(complaint) = finding.complaint {
-            let name = self
-                .observed
-                .containers
-                .iter()
-                .find(|container| container.id == finding.container_id);
-            let name = name
-                .map(|container| container.name.clone())
-                .unwrap_or_default();
-            self.event("Warning", "Unhealthy", complaint, &name);
-        }
-        if let Some(held) = self.memory.verdicts.get_mut(&finding.container_id) {
-            *held = finding.verdict;
-        }
     }
 
     fn deadline_passed(&self, now: Timestamp) -> bool {
@@ -470,6 +432,7 @@ impl Worker {
                 pod: self.desired.pod.clone(),
                 dirs: self.dirs.clone(),
                 ips: self.ips(),
+                had_sandbox: self.has_sandbox(),
                 memory: self.memory.clone(),
                 interrupt: interrupt.clone(),
                 silent: self.desired.silent,
@@ -523,18 +486,6 @@ impl Worker {
             status: self.reported.to_string().into_bytes(),
         });
     }
-}
-
-/// Whether a status told this container to be started, and ready.
-fn reported_of(status: &Value, container_id: &str) -> (bool, bool) {
-    let id = format!("containerd://{container_id}");
-    let mut told = ["containerStatuses", "initContainerStatuses"]
-        .into_iter()
-        .flat_map(|list| status[list].as_array().into_iter().flatten())
-        .filter(|one| one["containerID"] == id.as_str());
-    told.next().map_or((false, false), |one| {
-        (one["started"] == true, one["ready"] == true)
-    })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::Installed;
+use super::{Installed, OOM_SCORE_ADJ};
 
 pub(super) struct Settings<'a> {
     pub installed: &'a Installed,
@@ -12,50 +12,100 @@ pub(super) struct Settings<'a> {
     pub state: &'a Path,
     pub socket: &'a Path,
     pub cni_conf: &'a Path,
+    pub registries: &'a Path,
     pub sandbox_image: &'a str,
     pub snapshotter: &'a str,
+    /// Without CAP_SYS_RESOURCE, runc fails on a container whose OOM score is below its own.
+    pub can_lower_oom_score: bool,
+    pub se_linux: bool,
 }
 
 pub(super) fn render(settings: &Settings<'_>) -> String {
     let quote = |path: &Path| toml_string(&path.to_string_lossy());
-    let (root, state, socket) = (
-        quote(settings.root),
-        quote(settings.state),
-        quote(settings.socket),
+    let version = (settings.installed.major, settings.installed.minor);
+    let plugin = |name: &str| format!("plugins.\"io.containerd.{name}\"");
+    let server = plugin("grpc.v1.cri");
+    // containerd 2 splits the CRI plugin in three.
+    let (format, images, runtime) = if version >= (2, 0) {
+        (3, plugin("cri.v1.images"), plugin("cri.v1.runtime"))
+    } else {
+        (2, server.clone(), server.clone())
+    };
+    let mut config = Tables::default();
+    config.set("", "version", format);
+    config.set("", "root", quote(settings.root));
+    config.set("", "state", quote(settings.state));
+    // The opt plugin makes /opt/containerd, and NRI listens on one path for the whole machine: neither is ours alone.
+    config.set(
+        "",
+        "disabled_plugins",
+        r#"["io.containerd.internal.v1.opt", "io.containerd.nri.v1.nri"]"#,
     );
-    let (cni_bin, cni_conf) = (quote(&settings.installed.cni_bin), quote(settings.cni_conf));
+    if settings.can_lower_oom_score {
+        config.set("", "oom_score", OOM_SCORE_ADJ);
+    }
+    config.set("grpc", "address", quote(settings.socket));
+    config.set(&server, "stream_server_address", toml_string("127.0.0.1"));
+    config.set(&server, "stream_server_port", toml_string("0"));
+    config.set(
+        &runtime,
+        "restrict_oom_score_adj",
+        !settings.can_lower_oom_score,
+    );
+    config.set(&runtime, "enable_selinux", settings.se_linux);
+
+    let (containerd, cni) = (format!("{runtime}.containerd"), format!("{runtime}.cni"));
+    let runc = format!("{containerd}.runtimes.runc");
+    config.set(&containerd, "default_runtime_name", toml_string("runc"));
+    config.set(&runc, "runtime_type", toml_string("io.containerd.runc.v2"));
+    config.set(&format!("{runc}.options"), "SystemdCgroup", false);
+    config.set(&cni, "conf_dir", quote(settings.cni_conf));
+    config.set(&cni, "max_conf_num", 1);
+    config.set(
+        &format!("{images}.registry"),
+        "config_path",
+        quote(settings.registries),
+    );
+
     let (image, snapshotter) = (
         toml_string(settings.sandbox_image),
         toml_string(settings.snapshotter),
     );
-    // The opt plugin makes /opt/containerd, and NRI listens on one path for the whole machine: neither is ours alone.
-    let head = format!(
-        "root = {root}\nstate = {state}\n\
-         disabled_plugins = [\"io.containerd.internal.v1.opt\", \"io.containerd.nri.v1.nri\"]\n\n\
-         [grpc]\n  address = {socket}\n"
-    );
-    if settings.installed.major >= 2 {
-        return format!(
-            "version = 3\n{head}\n\
-             [plugins.'io.containerd.cri.v1.images']\n  snapshotter = {snapshotter}\n\
-             [plugins.'io.containerd.cri.v1.images'.pinned_images]\n  sandbox = {image}\n\
-             [plugins.'io.containerd.cri.v1.runtime']\n  restrict_oom_score_adj = true\n\
-             [plugins.'io.containerd.cri.v1.runtime'.containerd]\n  default_runtime_name = \"runc\"\n\
-             [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]\n  runtime_type = \"io.containerd.runc.v2\"\n\
-             [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]\n  SystemdCgroup = false\n\
-             [plugins.'io.containerd.cri.v1.runtime'.cni]\n  bin_dirs = [{cni_bin}]\n  conf_dir = {cni_conf}\n  max_conf_num = 1\n\
-             [plugins.'io.containerd.grpc.v1.cri']\n  stream_server_address = \"127.0.0.1\"\n  stream_server_port = \"0\"\n"
-        );
+    if version >= (2, 0) {
+        config.set(&images, "snapshotter", snapshotter);
+        config.set(&format!("{images}.pinned_images"), "sandbox", image);
+    } else {
+        config.set(&containerd, "snapshotter", snapshotter);
+        config.set(&images, "sandbox_image", image);
     }
-    let cri = "plugins.\"io.containerd.grpc.v1.cri\"";
-    format!(
-        "version = 2\n{head}\n\
-         [{cri}]\n  sandbox_image = {image}\n  restrict_oom_score_adj = true\n  stream_server_address = \"127.0.0.1\"\n  stream_server_port = \"0\"\n\
-         [{cri}.containerd]\n  snapshotter = {snapshotter}\n  default_runtime_name = \"runc\"\n\
-         [{cri}.containerd.runtimes.runc]\n  runtime_type = \"io.containerd.runc.v2\"\n\
-         [{cri}.containerd.runtimes.runc.options]\n  SystemdCgroup = false\n\
-         [{cri}.cni]\n  bin_dir = {cni_bin}\n  conf_dir = {cni_conf}\n  max_conf_num = 1\n"
-    )
+    let cni_bin = quote(&settings.installed.cni_bin);
+    if version >= (2, 1) {
+        config.set(&cni, "bin_dirs", format!("[{cni_bin}]"));
+        // The transfer service, the default since 2.1, unpacks only for overlayfs unless it is configured separately.
+        config.set(&images, "use_local_image_pull", true);
+    } else {
+        config.set(&cni, "bin_dir", cni_bin);
+    }
+    config.text()
+}
+
+/// The lines of each TOML table. Sorted by name, the top level comes first and a table precedes its subtables.
+#[derive(Default)]
+struct Tables(std::collections::BTreeMap<String, String>);
+
+impl Tables {
+    fn set(&mut self, table: &str, key: &str, value: impl std::fmt::Display) {
+        let lines = self.0.entry(table.to_owned()).or_default();
+        lines.push_str(&format!("{key} = {value}\n"));
+    }
+
+    fn text(self) -> String {
+        let table = |(name, lines): (String, String)| match name.as_str() {
+            "" => lines,
+            _ => format!("\n[{name}]\n{lines}"),
+        };
+        self.0.into_iter().map(table).collect()
+    }
 }
 
 /// A basic string: TOML's escapes are a superset of what a path needs.
@@ -66,14 +116,15 @@ fn toml_string(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::{Value, json};
 
-    fn check(major: u32, expected: &[&str]) {
+    fn parsed(major: u32, minor: u32, can_lower_oom_score: bool) -> Value {
         let installed = Installed {
             containerd: "/usr/bin/containerd".into(),
             ctr: "/usr/bin/ctr".into(),
             cni_bin: "/usr/lib/cni".into(),
             major,
-            minor: 6,
+            minor,
         };
         let text = render(&Settings {
             installed: &installed,
@@ -81,41 +132,74 @@ mod tests {
             state: Path::new("/d/state"),
             socket: Path::new("/d/c.sock"),
             cni_conf: Path::new("/d/cni"),
+            registries: Path::new("/d/registries"),
             sandbox_image: "localhost/pause:1",
             snapshotter: "native",
+            can_lower_oom_score,
+            se_linux: true,
         });
-        for line in expected {
-            assert!(
-                text.lines().any(|found| found.trim() == *line),
-                "no {line:?} in\n{text}"
-            );
+        toml::from_str(&text).unwrap()
+    }
+
+    fn runtimes() -> Value {
+        json!({"runc": {"runtime_type": "io.containerd.runc.v2", "options": {"SystemdCgroup": false}}})
+    }
+
+    #[test]
+    fn containerd_1_has_one_cri_plugin() {
+        for minor in [6, 7] {
+            let config = parsed(1, minor, true);
+            assert_eq!(config["version"], 2);
+            assert_eq!(config["root"], "/d \"x\"/root");
+            assert_eq!(config["grpc"]["address"], "/d/c.sock");
+            let expected = json!({"io.containerd.grpc.v1.cri": {
+                "sandbox_image": "localhost/pause:1", "restrict_oom_score_adj": false, "enable_selinux": true,
+                "stream_server_address": "127.0.0.1", "stream_server_port": "0",
+                "containerd": {"snapshotter": "native", "default_runtime_name": "runc", "runtimes": runtimes()},
+                "cni": {"bin_dir": "/usr/lib/cni", "conf_dir": "/d/cni", "max_conf_num": 1},
+                "registry": {"config_path": "/d/registries"},
+            }});
+            assert_eq!(config["plugins"], expected);
         }
     }
 
     #[test]
-    fn each_version_gets_its_form() {
-        let all = [
-            "root = \"/d \\\"x\\\"/root\"",
-            "address = \"/d/c.sock\"",
-            "snapshotter = \"native\"",
-        ];
-        check(1, &all);
-        check(
-            1,
-            &[
-                "version = 2",
-                "sandbox_image = \"localhost/pause:1\"",
-                "bin_dir = \"/usr/lib/cni\"",
-            ],
-        );
-        check(2, &all);
-        check(
-            2,
-            &[
-                "version = 3",
-                "sandbox = \"localhost/pause:1\"",
-                "bin_dirs = [\"/usr/lib/cni\"]",
-            ],
-        );
+    fn containerd_2_gets_bin_dirs_from_2_1_on() {
+        for (minor, key, value) in [
+            (0, "bin_dir", json!("/usr/lib/cni")),
+            (1, "bin_dirs", json!(["/usr/lib/cni"])),
+            (2, "bin_dirs", json!(["/usr/lib/cni"])),
+        ] {
+            let config = parsed(2, minor, true);
+            assert_eq!(config["version"], 3);
+            let mut expected = json!({
+                "io.containerd.grpc.v1.cri": {"stream_server_address": "127.0.0.1", "stream_server_port": "0"},
+                "io.containerd.cri.v1.images": {
+                    "snapshotter": "native", "pinned_images": {"sandbox": "localhost/pause:1"},
+                    "registry": {"config_path": "/d/registries"},
+                },
+                "io.containerd.cri.v1.runtime": {
+                    "restrict_oom_score_adj": false, "enable_selinux": true,
+                    "containerd": {"default_runtime_name": "runc", "runtimes": runtimes()},
+                    "cni": {key: value, "conf_dir": "/d/cni", "max_conf_num": 1},
+                },
+            });
+            if minor > 0 {
+                expected["io.containerd.cri.v1.images"]["use_local_image_pull"] = json!(true);
+            }
+            assert_eq!(config["plugins"], expected, "2.{minor}");
+        }
+    }
+
+    #[test]
+    fn oom_scores_are_restricted_only_where_they_cannot_be_lowered() {
+        for (can_lower, score) in [(true, json!(-999)), (false, Value::Null)] {
+            let config = parsed(1, 6, can_lower);
+            assert_eq!(config["oom_score"], score);
+            assert_eq!(
+                config["plugins"]["io.containerd.grpc.v1.cri"]["restrict_oom_score_adj"],
+                !can_lower
+            );
+        }
     }
 }

@@ -17,6 +17,8 @@ pub struct ImageSpec {
     pub command: Vec<String>,
     pub env: Vec<(String, String)>,
     pub working_dir: String,
+    /// As in a Dockerfile's `USER`. Empty means root.
+    pub user: String,
     pub files: Vec<File>,
     /// Symbolic links: path and target.
     pub links: Vec<(String, String)>,
@@ -45,6 +47,7 @@ pub fn build_archive(spec: &ImageSpec, path: &Path) -> io::Result<()> {
             "Cmd": spec.command,
             "Env": spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>(),
             "WorkingDir": spec.working_dir,
+            "User": spec.user,
         },
         "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{layer_digest}")]},
         "history": [{"created": "1970-01-01T00:00:00Z", "created_by": "reckon"}],
@@ -105,6 +108,7 @@ pub fn busybox_image(reference: &str, version: &str) -> Result<ImageSpec, super:
             ("VERSION".to_owned(), version.to_owned()),
         ],
         working_dir: "/".to_owned(),
+        user: String::new(),
         files: vec![
             File {
                 path: "bin/busybox".to_owned(),

@@ -105,6 +105,23 @@ pub struct Memory {
     /// It has ended once, and never starts again.
     pub ended: bool,
     pub deadline_exceeded: bool,
+    /// The message of the pod's eviction.
+    pub eviction: Option<String>,
+    /// Names the restricting fields that this node cannot enforce. The pod gets no new sandbox.
+    pub unsupported: Option<String>,
+}
+
+impl Memory {
+    /// The reason and message, if the node has failed the pod.
+    pub fn failure(&self) -> Option<(&'static str, &str)> {
+        match &self.eviction {
+            Some(message) => Some(("Evicted", message)),
+            None => self.deadline_exceeded.then_some((
+                "DeadlineExceeded",
+                "Pod was active on the node longer than the specified deadline",
+            )),
+        }
+    }
 }
 
 /// What is to become of the pod.

@@ -180,7 +180,10 @@ impl NodeLoop {
 
     /// Takes in what the runtime shows: wakes the workers whose pods look different, and takes down what nobody assigned.
     fn looked(&mut self, look: Look) {
-        let health = look.map(|held| self.compare(held));
+        let health = look.and_then(|(held, health)| {
+            self.compare(held);
+            health
+        });
         let changed = {
             let mut held = self
                 .health

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use crate::containerd::Containerd;
 use crate::logs;
+use crate::node::Health;
 use crate::plan::State;
 use crate::runtime::Held;
 use crate::worker::NodeContext;
@@ -19,8 +20,31 @@ const LIST_INTERVAL: Duration = Duration::from_secs(1);
 const ROTATE_INTERVAL: Duration = Duration::from_secs(10);
 const IMPORT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What the runtime shows, or why it shows nothing.
-pub(super) type Look = Result<BTreeMap<String, Held>, String>;
+/// The runtime's pods and whether it can take more, or why it does not answer.
+pub(super) type Look = Result<(BTreeMap<String, Held>, Health), String>;
+
+async fn look(context: &NodeContext, containerd: &Containerd) -> Look {
+    containerd
+        .ensure_running()
+        .await
+        .map_err(|error| error.to_string())?;
+    let held = context
+        .runtime
+        .list()
+        .await
+        .map_err(|error| error.to_string())?;
+    Ok((held, health(context).await))
+}
+
+/// The node is ready only while the runtime reports itself and its network as ready.
+pub(super) async fn health(context: &NodeContext) -> Health {
+    let status = context
+        .runtime
+        .status()
+        .await
+        .map_err(|error| error.to_string())?;
+    status.not_ready.map_or(Ok(()), Err)
+}
 
 /// Until nobody looks any more.
 pub(super) async fn list(
@@ -29,15 +53,7 @@ pub(super) async fn list(
     looks: mpsc::Sender<Look>,
 ) {
     loop {
-        let look = match containerd.ensure_running().await {
-            Ok(()) => context
-                .runtime
-                .list()
-                .await
-                .map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
-        };
-        if looks.send(look).await.is_err() {
+        if looks.send(look(&context, &containerd).await).await.is_err() {
             return;
         }
         sleep(LIST_INTERVAL).await;

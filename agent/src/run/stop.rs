@@ -42,8 +42,8 @@ pub(super) async fn remove_all(
     network.remove().await;
     let (names, data_dir) = (names.clone(), data_dir.to_owned());
     let removed = tokio::task::spawn_blocking(move || {
-        for mounted in volumes::mounts_below(&data_dir).unwrap_or_default() {
-            let _ = nix::mount::umount2(&mounted, nix::mount::MntFlags::MNT_DETACH);
+        if let Err(error) = volumes::unmount_below(&data_dir) {
+            tracing::warn!(%error, "failed to remove the pods' mounts");
         }
         for dir in cgroups(&names) {
             remove_cgroup(&dir);

@@ -1,14 +1,19 @@
 //! CRI's configuration of a sandbox and of a container from a pod's spec. Pure.
 
+mod security;
+
 use std::collections::{BTreeMap, HashMap};
 
 use k8s_cri::v1 as cri;
 
+use super::features::NodeFeatures;
 use super::*;
 use crate::plan::spec_hash;
-use crate::pod::{Container, Pod, Resources, SeccompProfile};
+use crate::pod::{Container, Pod, Resources};
 use crate::quantity;
 use crate::volumes;
+
+pub const CPU_PERIOD_US: i64 = 100_000;
 
 /// What of the node goes into a pod's configuration.
 #[derive(Debug, Clone)]
@@ -16,7 +21,19 @@ pub struct NodeFacts {
     /// `/reckon-1a2b3c4d`.
     pub cgroup_parent: String,
     pub memory_bytes: i64,
+    pub features: NodeFeatures,
     pub network: crate::pod_network::PodNetwork,
+}
+
+/// The parent of the cgroups of the pod's sandbox and containers.
+pub fn pod_cgroup(pod: &Pod, node: &NodeFacts) -> String {
+    format!("{}/pod{}", node.cgroup_parent, pod.metadata.uid)
+}
+
+/// The CPU limit as microseconds of each period, no less than the kernel's minimum.
+pub fn cpu_quota_us(resources: &Resources) -> Option<i64> {
+    let milli = quantity::milli(resources.limits.get("cpu")?).filter(|milli| *milli > 0)?;
+    Some(milli.saturating_mul(CPU_PERIOD_US / 1000).max(1_000))
 }
 
 /// `log_directory` is the pod's own.
@@ -27,11 +44,6 @@ pub fn sandbox(
     node: &NodeFacts,
 ) -> cri::PodSandboxConfig {
     let spec = &pod.spec;
-    let privileged = spec
-        .containers
-        .iter()
-        .chain(&spec.init_containers)
-        .any(|one| one.security_context.privileged);
     cri::PodSandboxConfig {
         metadata: Some(cri::PodSandboxMetadata {
             name: pod.metadata.name.clone(),
@@ -54,18 +66,13 @@ pub fn sandbox(
         labels: labels(pod),
         annotations: pod.metadata.annotations.clone().into_iter().collect(),
         linux: Some(cri::LinuxPodSandboxConfig {
-            cgroup_parent: format!("{}/pod{}", node.cgroup_parent, pod.metadata.uid),
-            security_context: Some(cri::LinuxSandboxSecurityContext {
-                namespace_options: Some(namespaces(pod)),
-                privileged,
-                supplemental_groups: groups(pod),
-                ..Default::default()
-            }),
+            cgroup_parent: pod_cgroup(pod, node),
+            security_context: Some(security::sandbox(pod, &node.features)),
             sysctls: spec
                 .security_context
                 .sysctls
                 .iter()
-                .map(|one| (one.name.clone(), one.value.clone()))
+                .map(|one| (one.dotted_name(), one.value.clone()))
                 .collect(),
             ..Default::default()
         }),
@@ -77,7 +84,7 @@ pub fn sandbox(
 pub struct Attempt<'a> {
     pub number: u32,
     pub backoff_s: u32,
-    pub image_id: &'a str,
+    pub image: &'a Image,
     pub env: Vec<(String, String)>,
     pub mounts: Vec<cri::Mount>,
 }
@@ -117,7 +124,7 @@ pub fn container(
             attempt: attempt.number,
         }),
         image: Some(cri::ImageSpec {
-            image: attempt.image_id.to_owned(),
+            image: attempt.image.id.clone(),
             ..Default::default()
         }),
         command: expand(&spec.command),
@@ -140,7 +147,12 @@ pub fn container(
         tty: spec.tty,
         linux: Some(cri::LinuxContainerConfig {
             resources: Some(resources(pod, &spec.resources, node)),
-            security_context: Some(security(pod, spec)),
+            security_context: Some(security::container(
+                pod,
+                spec,
+                attempt.image,
+                &node.features,
+            )),
         }),
         ..Default::default()
     }
@@ -178,16 +190,6 @@ fn namespaces(pod: &Pod) -> cri::NamespaceOption {
     }
 }
 
-fn groups(pod: &Pod) -> Vec<i64> {
-    let context = &pod.spec.security_context;
-    context
-        .supplemental_groups
-        .iter()
-        .chain(&context.fs_group)
-        .copied()
-        .collect()
-}
-
 fn port_mappings(pod: &Pod) -> Vec<cri::PortMapping> {
     let ports = pod
         .spec
@@ -211,32 +213,6 @@ fn port_mappings(pod: &Pod) -> Vec<cri::PortMapping> {
         .collect()
 }
 
-/// ClusterFirst is the host's resolver for now: there is no cluster DNS yet.
-pub(crate) fn dns(pod: &Pod, resolv_conf: &str) -> cri::DnsConfig {
-    let mut config = cri::DnsConfig::default();
-    if pod.spec.dns_policy != "None" {
-        for line in resolv_conf.lines() {
-            let mut words = line.split_whitespace();
-            match words.next() {
-                Some("nameserver") => config.servers.extend(words.next().map(str::to_owned)),
-                Some("search") => config.searches = words.map(str::to_owned).collect(),
-                Some("options") => config.options = words.map(str::to_owned).collect(),
-                _ => {}
-            }
-        }
-    }
-    let own = &pod.spec.dns_config;
-    config.servers.extend(own.nameservers.iter().cloned());
-    config.searches.extend(own.searches.iter().cloned());
-    config
-        .options
-        .extend(own.options.iter().map(|option| match &option.value {
-            Some(value) => format!("{}:{value}", option.name),
-            None => option.name.clone(),
-        }));
-    config
-}
-
 /// Kubernetes: a request is a share, a limit a quota of each 100 ms.
 fn resources(pod: &Pod, asked: &Resources, node: &NodeFacts) -> cri::LinuxContainerResources {
     let cpu =
@@ -247,15 +223,19 @@ fn resources(pod: &Pod, asked: &Resources, node: &NodeFacts) -> cri::LinuxContai
     let memory_request = memory(&asked.requests)
         .or(memory(&asked.limits))
         .unwrap_or(0);
-    let quota = cpu(&asked.limits)
-        .filter(|milli| *milli > 0)
-        .map_or(0, |milli| (milli * 100).max(1_000));
+    let quota = cpu_quota_us(asked).unwrap_or(0);
     cri::LinuxContainerResources {
-        cpu_period: if quota > 0 { 100_000 } else { 0 },
+        cpu_period: if quota > 0 { CPU_PERIOD_US } else { 0 },
         cpu_quota: quota,
         cpu_shares: (cpu_request * 1024 / 1000).clamp(2, 262_144),
         memory_limit_in_bytes: memory(&asked.limits).unwrap_or(0),
         oom_score_adj: oom_score_adj(pod, memory_request, node.memory_bytes),
+        // The OOM killer ends all processes of a container, so that none is left half working.
+        unified: if node.features.cgroup_v2 {
+            HashMap::from([("memory.oom.group".to_owned(), "1".to_owned())])
+        } else {
+            HashMap::new()
+        },
         ..Default::default()
     }
 }
@@ -263,49 +243,12 @@ fn resources(pod: &Pod, asked: &Resources, node: &NodeFacts) -> cri::LinuxContai
 /// Kubernetes: Node out of memory behavior. Guaranteed −997, BestEffort 1000, else by its request's part of the memory.
 fn oom_score_adj(pod: &Pod, memory_request: i64, memory_bytes: i64) -> i64 {
     match pod.status["qosClass"].as_str() {
+        _ if pod.spec.priority_class_name == "system-node-critical" => -997,
         Some("Guaranteed") => -997,
         Some("BestEffort") => 1000,
         _ if memory_bytes <= 0 => 999,
         _ => (1000 - 1000 * i128::from(memory_request) / i128::from(memory_bytes)).clamp(3, 999)
             as i64,
-    }
-}
-
-fn security(pod: &Pod, spec: &Container) -> cri::LinuxContainerSecurityContext {
-    let (own, shared) = (&spec.security_context, &pod.spec.security_context);
-    let value = |value: i64| cri::Int64Value { value };
-    let seccomp = own
-        .seccomp_profile
-        .as_ref()
-        .or(shared.seccomp_profile.as_ref());
-    cri::LinuxContainerSecurityContext {
-        capabilities: Some(cri::Capability {
-            add_capabilities: own.capabilities.add.clone(),
-            drop_capabilities: own.capabilities.drop.clone(),
-            ..Default::default()
-        }),
-        privileged: own.privileged,
-        namespace_options: Some(namespaces(pod)),
-        run_as_user: own.run_as_user.or(shared.run_as_user).map(value),
-        run_as_group: own.run_as_group.or(shared.run_as_group).map(value),
-        readonly_rootfs: own.read_only_root_filesystem,
-        supplemental_groups: groups(pod),
-        no_new_privs: own.allow_privilege_escalation == Some(false) && !own.privileged,
-        seccomp: seccomp.map(profile),
-        ..Default::default()
-    }
-}
-
-fn profile(profile: &SeccompProfile) -> cri::SecurityProfile {
-    use cri::security_profile::ProfileType;
-    let kind = match profile.kind.as_str() {
-        "RuntimeDefault" => ProfileType::RuntimeDefault,
-        "Localhost" => ProfileType::Localhost,
-        _ => ProfileType::Unconfined,
-    };
-    cri::SecurityProfile {
-        profile_type: kind.into(),
-        localhost_ref: profile.localhost_profile.clone(),
     }
 }
 
@@ -318,9 +261,8 @@ mod tests {
         NodeFacts {
             cgroup_parent: "/reckon-x".into(),
             memory_bytes: 1000 << 20,
-            network: crate::pod_network::PodNetwork::new(
-                "search example.org\nnameserver 192.0.2.53\noptions ndots:2\n",
-            ),
+            features: NodeFeatures::default(),
+            network: Default::default(),
         }
     }
 
@@ -372,6 +314,19 @@ mod tests {
     }
 
     #[test]
+    fn oom_kills_take_the_whole_container_under_cgroup_v2() {
+        for (cgroup_v2, expected) in [(false, None), (true, Some("1"))] {
+            let mut node = node();
+            node.features.cgroup_v2 = cgroup_v2;
+            let found = resources(&Pod::default(), &Resources::default(), &node);
+            assert_eq!(
+                found.unified.get("memory.oom.group").map(String::as_str),
+                expected
+            );
+        }
+    }
+
+    #[test]
     fn a_sandbox() {
         let pod = Pod::parse(&json!({
             "metadata": {"name": "p", "namespace": "d", "uid": "u", "labels": {"app": "web"}},
@@ -384,8 +339,7 @@ mod tests {
         .unwrap();
         let config = sandbox(&pod, 2, "/logs/p", &node());
         let dns = config.dns_config.unwrap();
-        assert_eq!(dns.servers, ["192.0.2.53", "192.0.2.54"]);
-        assert_eq!(dns.options, ["ndots:2", "timeout:1"]);
+        assert!(dns.servers.contains(&"192.0.2.54".to_owned()), "{dns:?}");
         assert_eq!(config.port_mappings.len(), 1);
         assert_eq!(config.labels["io.kubernetes.pod.uid"], "u");
         let linux = config.linux.unwrap();
@@ -411,7 +365,7 @@ mod tests {
         let attempt = Attempt {
             number: 3,
             backoff_s: 20,
-            image_id: "sha256:1",
+            image: &Image::default(),
             env: vec![("A".into(), "1".into())],
             mounts: vec![],
         };

@@ -1,6 +1,8 @@
 //! `ContainerRuntime` over CRI v1 on a unix socket: containerd's, ours or another's. Translates and bounds each call in time; decides
 //! nothing.
 
+mod responses;
+
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -189,6 +191,30 @@ impl ContainerRuntime for CriRuntime {
             .unwrap_or_default()
             .trim_start_matches('v');
         Ok(format!("{}://{number}", version.runtime_name))
+    }
+
+    async fn status(&self) -> Result<RuntimeStatus, RuntimeError> {
+        let request = within(cri::StatusRequest { verbose: false }, CALL_TIMEOUT);
+        let answer = self.runtime.clone().status(request).await.map_err(error)?;
+        Ok(responses::status(answer.into_inner()))
+    }
+
+    async fn writable_layers(&self, uid: &str) -> Result<Vec<WritableLayer>, RuntimeError> {
+        let request = cri::ListContainerStatsRequest {
+            filter: Some(cri::ContainerStatsFilter {
+                label_selector: HashMap::from([(LABEL_POD_UID.to_owned(), uid.to_owned())]),
+                ..Default::default()
+            }),
+        };
+        let mut client = self.runtime.clone();
+        let answer = client
+            .list_container_stats(within(request, CALL_TIMEOUT))
+            .await;
+        let stats = answer.map_err(error)?.into_inner().stats;
+        Ok(stats
+            .into_iter()
+            .filter_map(responses::writable_layer)
+            .collect())
     }
 
     async fn list(&self) -> Result<BTreeMap<String, Held>, RuntimeError> {
@@ -385,7 +411,7 @@ impl ContainerRuntime for CriRuntime {
     async fn image(&self, reference: &str) -> Result<Option<Image>, RuntimeError> {
         let request = cri::ImageStatusRequest {
             image: Some(spec(reference)),
-            verbose: false,
+            verbose: true,
         };
         let answer = self
             .images
@@ -393,17 +419,18 @@ impl ContainerRuntime for CriRuntime {
             .image_status(within(request, CALL_TIMEOUT))
             .await
             .map_err(error)?;
-        Ok(answer.into_inner().image.map(|image| Image {
-            id: image.id,
-            uid: image.uid.map(|uid| uid.value),
-            username: image.username,
-        }))
+        Ok(responses::image(answer.into_inner()))
     }
 
-    async fn pull(&self, reference: &str, sandbox: PodSandboxConfig) -> Result<(), RuntimeError> {
+    async fn pull(
+        &self,
+        reference: &str,
+        auth: Option<AuthConfig>,
+        sandbox: PodSandboxConfig,
+    ) -> Result<(), RuntimeError> {
         let request = cri::PullImageRequest {
             image: Some(spec(reference)),
-            auth: None,
+            auth,
             sandbox_config: Some(sandbox),
         };
         self.images

@@ -73,6 +73,14 @@ impl ContainerRuntime for FakeRuntime {
         Ok("fake://1".into())
     }
 
+    async fn status(&self) -> Result<RuntimeStatus, RuntimeError> {
+        Ok(RuntimeStatus::default())
+    }
+
+    async fn writable_layers(&self, _: &str) -> Result<Vec<WritableLayer>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     async fn list(&self) -> Result<BTreeMap<String, Held>, RuntimeError> {
         let inner = self.inner.lock().unwrap();
         Ok(inner
@@ -247,7 +255,12 @@ impl ContainerRuntime for FakeRuntime {
         }))
     }
 
-    async fn pull(&self, reference: &str, _: PodSandboxConfig) -> Result<(), RuntimeError> {
+    async fn pull(
+        &self,
+        reference: &str,
+        _: Option<AuthConfig>,
+        _: PodSandboxConfig,
+    ) -> Result<(), RuntimeError> {
         self.call(format!("pull {reference}"));
         match self.image(reference).await? {
             Some(_) => Ok(()),

@@ -5,7 +5,32 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::pod::Pod;
+use crate::runtime::features::NodeFeatures;
 use crate::session::ObjectKey;
+
+/// A temporary directory for a test that mounts. It unmounts before it is removed.
+struct MountRoot(tempfile::TempDir);
+
+impl MountRoot {
+    fn new() -> Option<Self> {
+        if !nix::unistd::geteuid().is_root() {
+            eprintln!("skipped: mounting needs root");
+            return None;
+        }
+        Some(MountRoot(tempfile::tempdir().unwrap()))
+    }
+
+    fn path(&self) -> &Path {
+        self.0.path()
+    }
+}
+
+impl Drop for MountRoot {
+    fn drop(&mut self) {
+        unmount_below(self.path()).unwrap();
+    }
+}
 
 fn objects(data: Value) -> Objects {
     let objects = Objects::default();
@@ -27,16 +52,19 @@ fn pod(spec: Value) -> Pod {
     Pod::parse(&json!({"metadata": {"name": "p", "namespace": "d", "uid": "u", "labels": {"a": "b"}}, "spec": spec})).unwrap()
 }
 
-fn made(pod: &Pod, objects: &Objects, root: &Path) -> Result<PodDirs, VolumeError> {
-    let dirs = PodDirs::new(root, "u");
-    let downward = Downward {
+fn downward(pod: &Pod) -> Downward<'_> {
+    Downward {
         pod,
         pod_ips: &[],
         host_ip: "",
         allocatable_cpu_milli: 2000,
         allocatable_memory: 0,
-    };
-    prepare(&dirs, objects, &downward).map(|()| dirs)
+    }
+}
+
+fn made(pod: &Pod, objects: &Objects, root: &Path) -> Result<PodDirs, VolumeError> {
+    let dirs = PodDirs::new(root, "u");
+    prepare(&dirs, objects, &downward(pod), false).map(|()| dirs)
 }
 
 /// Visible files with content and mode.
@@ -67,12 +95,14 @@ fn shown(dir: &Path) -> BTreeMap<String, String> {
 fn check(volume: Value, expected: &[(&str, &str)]) {
     let root = tempfile::tempdir().unwrap();
     let pod = pod(json!({"containers": [], "volumes": [volume]}));
-    let dirs = made(&pod, &objects(json!({"k1": "v1", "k2": "v2"})), root.path()).unwrap();
+    let objects = objects(json!({"k1": "v1", "k2": "v2"}));
+    let files = sources::files(&pod.spec.volumes[0], &objects, &downward(&pod)).unwrap();
+    atomic::write(root.path(), &files.unwrap(), None).unwrap();
     let expected: BTreeMap<String, String> = expected
         .iter()
         .map(|(name, shown)| ((*name).to_owned(), (*shown).to_owned()))
         .collect();
-    assert_eq!(shown(&dirs.volume("v")), expected, "{pod:?}");
+    assert_eq!(shown(root.path()), expected, "{pod:?}");
 }
 
 #[test]
@@ -177,8 +207,44 @@ fn a_change_swaps_all_files_at_once() {
 }
 
 #[test]
-fn sub_paths_stay_inside() {
+fn a_missing_object_does_not_hold_up_other_volumes() {
     let root = tempfile::tempdir().unwrap();
+    let pod = pod(
+        json!({"volumes": [{"name": "a", "configMap": {"name": "none"}}, {"name": "b", "configMap": {"name": "m"}}]}),
+    );
+    let error = made(&pod, &objects(json!({"k": "v"})), root.path()).unwrap_err();
+    assert_eq!(error.to_string(), "configmap \"none\" not found");
+    assert_eq!(
+        shown(&PodDirs::new(root.path(), "u").volume("b"))["k"],
+        "v 644"
+    );
+}
+
+#[test]
+fn a_secret_on_disk_moves_to_tmpfs_once_it_is_unused() {
+    let Some(root) = MountRoot::new() else { return };
+    let pod = pod(json!({"volumes": [{"name": "s", "secret": {"secretName": "s"}}]}));
+    let dirs = PodDirs::new(root.path(), "u");
+    let dir = dirs.volume("s");
+    fs::create_dir_all(&dir).unwrap();
+    let old = atomic::Files::from([("password".to_owned(), (b"old".to_vec(), 0o644))]);
+    atomic::write(&dir, &old, None).unwrap();
+    for (in_use, mounts) in [(true, 0), (false, 1), (true, 1), (false, 1)] {
+        prepare(&dirs, &objects(json!({})), &downward(&pod), in_use).unwrap();
+        assert_eq!(mounts_below(root.path()).unwrap().len(), mounts);
+        assert_eq!(shown(&dir)["password"], "hunter2 644");
+    }
+    unmount_below(root.path()).unwrap();
+    assert_eq!(
+        fs::read_dir(&dir).unwrap().count(),
+        0,
+        "files are left on disk"
+    );
+}
+
+#[test]
+fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
+    let Some(root) = MountRoot::new() else { return };
     let pod = pod(json!({
         "containers": [{"name": "c", "volumeMounts": [
             {"name": "e", "mountPath": "/data", "subPathExpr": "$(N)/logs"},
@@ -188,19 +254,105 @@ fn sub_paths_stay_inside() {
     }));
     let dirs = made(&pod, &objects(json!({"k": "v"})), root.path()).unwrap();
     let expand = |text: &str| text.replace("$(N)", "p");
-    let found = mounts(&pod, &pod.spec.containers[0], 0, &dirs, &expand).unwrap();
-    assert!(
-        found[0].host_path.ends_with("volumes/e/p/logs") && Path::new(&found[0].host_path).is_dir()
+    let attempt = |number| {
+        mounts(
+            &pod,
+            &pod.spec.containers[0],
+            number,
+            &dirs,
+            &NodeFeatures::default(),
+            &expand,
+        )
+    };
+    attempt(0).unwrap();
+    let found = attempt(1).unwrap();
+    assert_eq!(
+        mounts_below(root.path()).unwrap().len(),
+        2,
+        "the first attempt's mounts are left"
     );
     assert_eq!(fs::read_to_string(&found[1].host_path).unwrap(), "v");
     assert!(found[1].readonly && !found[0].readonly);
     assert_eq!(found[2].container_path, "/etc/hosts");
     assert_eq!(found[3].container_path, "/dev/termination-log");
-    std::os::unix::fs::symlink("/etc", dirs.volume("e").join("link")).unwrap();
-    for sub in ["../x", "/etc", "link/passwd"] {
-        assert!(
-            matches!(inside(&dirs.volume("e"), sub), Err(VolumeError::Escapes(_))),
-            "{sub}"
+
+    let (logs, outside) = (dirs.volume("e").join("p/logs"), root.path().join("outside"));
+    fs::create_dir(&outside).unwrap();
+    fs::write(logs.join("own"), "x").unwrap();
+    fs::rename(&logs, logs.with_file_name("moved")).unwrap();
+    std::os::unix::fs::symlink(&outside, &logs).unwrap();
+    assert!(Path::new(&found[0].host_path).join("own").exists());
+    assert!(matches!(attempt(2), Err(VolumeError::Escapes(_))));
+}
+
+#[test]
+fn cleaning_up_leaves_the_files_and_mounts_of_a_host_path() {
+    let Some(root) = MountRoot::new() else { return };
+    let host = root.path().join("host");
+    fs::create_dir(&host).unwrap();
+    mount_table::mount_tmpfs(&host, "size=1m").unwrap();
+    let shared = nix::mount::MsFlags::MS_SHARED;
+    nix::mount::mount(None::<&str>, &host, None::<&str>, shared, None::<&str>).unwrap();
+    let pod = pod(json!({
+        "containers": [{"name": "c", "volumeMounts": [{"name": "h", "mountPath": "/h", "subPath": "sub"}]}],
+        "volumes": [{"name": "h", "hostPath": {"path": host}}],
+    }));
+    let dirs = made(&pod, &Objects::default(), root.path()).unwrap();
+    mounts(
+        &pod,
+        &pod.spec.containers[0],
+        0,
+        &dirs,
+        &NodeFeatures::default(),
+        &str::to_owned,
+    )
+    .unwrap();
+    let disk = host.join("sub/disk");
+    fs::create_dir(&disk).unwrap();
+    mount_table::mount_tmpfs(&disk, "size=1m").unwrap();
+    fs::write(disk.join("file"), "x").unwrap();
+    assert_eq!(
+        mounts_below(dirs.root()).unwrap().len(),
+        2,
+        "the host's mount propagates"
+    );
+    clean_up(&dirs).unwrap();
+    assert!(!dirs.root().exists() && disk.join("file").exists());
+}
+
+#[test]
+fn mount_options_follow_the_features_of_the_node() {
+    let root = tempfile::tempdir().unwrap();
+    let pod = pod(json!({
+        "containers": [{"name": "c", "volumeMounts": [
+            {"name": "h", "mountPath": "/h", "readOnly": true, "recursiveReadOnly": "IfPossible"},
+            {"name": "e", "mountPath": "/e"},
+        ]}],
+        "volumes": [{"name": "h", "hostPath": {"path": root.path()}}, {"name": "e", "emptyDir": {}}],
+    }));
+    let dirs = made(&pod, &Objects::default(), root.path()).unwrap();
+    for has in [false, true] {
+        let node = NodeFeatures {
+            se_linux: has,
+            recursive_read_only_mounts: has,
+            ..NodeFeatures::default()
+        };
+        let found = mounts(
+            &pod,
+            &pod.spec.containers[0],
+            0,
+            &dirs,
+            &node,
+            &str::to_owned,
+        )
+        .unwrap();
+        let options: Vec<_> = found
+            .iter()
+            .map(|mount| (mount.recursive_read_only, mount.selinux_relabel))
+            .collect();
+        assert_eq!(
+            options,
+            [(has, false), (false, has), (false, has), (false, has)]
         );
     }
 }

@@ -1,5 +1,6 @@
 //! Carries out a pod's actions. Each failure becomes a `Problem` in the memory, with a back-off, for the next plan and the status to see.
 
+mod image;
 mod network;
 mod start;
 
@@ -12,14 +13,13 @@ use futures::future::join_all;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::NodeContext;
+use super::{NodeContext, pod_cgroup};
 use crate::env::Downward;
 use crate::logs;
 use crate::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem, Stop};
 use crate::pod::{self, Pod};
 use crate::probes;
-use crate::runtime::configs;
-use crate::runtime::{Held, RuntimeError};
+use crate::runtime::{Held, RuntimeError, configs, unsupported};
 use crate::volumes::{self, PodDirs};
 
 /// A container that was told to stop gets at least this after its hook (Kubernetes: two seconds).
@@ -45,6 +45,8 @@ pub(super) struct Act {
     pub pod: Arc<Pod>,
     pub dirs: PodDirs,
     pub ips: Vec<String>,
+    /// A sandbox was ready when the actions were planned.
+    pub had_sandbox: bool,
     pub memory: Memory,
     pub interrupt: CancellationToken,
     /// The node stops: no events.
@@ -115,6 +117,7 @@ impl Act {
             self.dirs.clone(),
             self.ips.clone(),
         );
+        let in_use = self.had_sandbox;
         let made = tokio::task::spawn_blocking(move || {
             let downward = Downward {
                 pod: &pod,
@@ -123,7 +126,7 @@ impl Act {
                 allocatable_cpu_milli: context.allocatable_cpu_milli,
                 allocatable_memory: context.allocatable_memory,
             };
-            volumes::prepare(&dirs, &context.objects, &downward)?;
+            volumes::prepare(&dirs, &context.objects, &downward, in_use)?;
             // The sandbox of an adopted pod has its address already.
             if ips.is_empty() {
                 Ok(())
@@ -166,12 +169,11 @@ impl Act {
         if let Err(error) = std::fs::create_dir_all(&log_directory) {
             tracing::warn!(log_directory, %error, "no directory for logs");
         }
-        let outcome = match self.context.runtime.run_sandbox(config).await {
-            Ok(_) => self.after_sandbox().await,
-            Err(error) => Err(error),
-        };
-        match outcome {
+        match self.create_sandbox(config).await {
             Ok(()) => {
+                for message in unsupported::ignored_fields(&self.pod) {
+                    self.event("Warning", "UnsupportedField", message, "");
+                }
                 self.memory.pod_problem = None;
                 Done::All
             }
@@ -190,8 +192,15 @@ impl Act {
         }
     }
 
-    /// The pod has an address now: its names go into its /etc/hosts.
-    async fn after_sandbox(&mut self) -> Result<(), RuntimeError> {
+    /// Also writes the pod's /etc/hosts, which needs the sandbox's address.
+    async fn create_sandbox(
+        &mut self,
+        config: k8s_cri::v1::PodSandboxConfig,
+    ) -> Result<(), RuntimeError> {
+        let marker = self.dirs.limits_marker();
+        std::fs::write(&marker, "")
+            .map_err(|error| RuntimeError::Failed(format!("{}: {error}", marker.display())))?;
+        self.context.runtime.run_sandbox(config).await?;
         let observed = self.context.runtime.observe(&self.pod.metadata.uid).await?;
         let newest = observed
             .sandboxes
@@ -291,9 +300,11 @@ impl Act {
 
     async fn clean_up(&mut self) -> Done {
         let (dirs, logs) = (self.dirs.clone(), self.log_dir());
+        let cgroup = configs::pod_cgroup(&self.pod, &self.context.facts);
         let cleaned = tokio::task::spawn_blocking(move || {
             volumes::clean_up(&dirs)?;
             remove_logs(&logs);
+            pod_cgroup::remove(&cgroup);
             Ok::<_, volumes::VolumeError>(())
         })
         .await;

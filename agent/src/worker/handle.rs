@@ -21,6 +21,8 @@ pub(super) struct Desired {
     pub silent: bool,
     /// What the pod's files or problems depend on has changed.
     pub refresh: bool,
+    /// The pod is over a storage limit: the message of its eviction.
+    pub eviction: Option<String>,
 }
 
 /// How the node tells a pod's worker what is wanted.
@@ -38,6 +40,7 @@ impl Handle {
             removed: None,
             silent: false,
             refresh: false,
+            eviction: None,
         };
         Handle {
             desired: Arc::new(Mutex::new(desired)),
@@ -81,6 +84,11 @@ impl Handle {
         desired.removed = Some(desired.pod.grace_s().min(grace_s));
         desired.silent = true;
         drop(desired);
+        self.wake();
+    }
+
+    pub(super) fn evict(&self, message: String) {
+        self.lock().eviction = Some(message);
         self.wake();
     }
 

@@ -31,6 +31,7 @@ fn bench() -> Bench {
         facts: NodeFacts {
             cgroup_parent: "/t".into(),
             memory_bytes: 1 << 30,
+            features: Default::default(),
             network: Default::default(),
         },
         host_ip: "192.0.2.1".into(),
@@ -237,4 +238,102 @@ async fn what_fails_is_tried_again_in_a_while() {
     bench.runtime.keep_sandboxes(false);
     until(&bench, "gone", is_gone).await;
     task.await.unwrap();
+}
+
+fn pod_over_its_limit(bench: &Bench, host_users: bool) -> Pod {
+    let volume = PodDirs::new(&bench.context.pods_dir, "u").volume("v");
+    std::fs::create_dir_all(&volume).unwrap();
+    std::fs::write(volume.join("file"), [1; 8192]).unwrap();
+    let mut pod = pod(None);
+    let volumes = json!([{"name": "v", "emptyDir": {"sizeLimit": "1Ki"}}]);
+    pod.spec.volumes = serde_json::from_value(volumes).unwrap();
+    pod.spec.host_users = Some(host_users);
+    pod
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_adopted_from_an_earlier_release_is_neither_blocked_nor_evicted() {
+    let bench = bench();
+    let (_, task) = spawn(bench.context.clone(), pod(None), 1);
+    until(&bench, "running", |kind| {
+        shows(kind, r#""phase":"Running""#)
+    })
+    .await;
+    task.abort();
+    std::fs::remove_file(PodDirs::new(&bench.context.pods_dir, "u").limits_marker()).unwrap();
+    let (handle, _task) = spawn(bench.context.clone(), pod_over_its_limit(&bench, false), 2);
+    until(&bench, "warned", |kind| {
+        matches!(kind, Kind::PodEvent(event) if event.message.contains("started without these restrictions"))
+    })
+    .await;
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(bench.runtime.calls(), ["run sandbox-0", "create web-0"]);
+    bench.runtime.exit("web", 1, bench.context.now());
+    handle.wake();
+    until(&bench, "restarted", |kind| {
+        shows(kind, r#""restartCount":1"#)
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_eviction_frees_the_disk_and_outlasts_the_agent() {
+    let bench = bench();
+    let mut pod = pod_over_its_limit(&bench, true);
+    let (_, task) = spawn(bench.context.clone(), pod.clone(), 1);
+    until(&bench, "evicted", |kind| {
+        shows(kind, r#""reason":"Evicted""#)
+    })
+    .await;
+    sleep(Duration::from_secs(5)).await;
+    task.abort();
+    let status = || bench.context.views.lock().unwrap()["u"].status.clone();
+    pod.status = status();
+    assert_eq!(pod.status["phase"], "Failed");
+    assert_eq!(
+        pod.status["containerStatuses"][0]["state"]["terminated"]["exitCode"],
+        0
+    );
+    let (handle, _task) = spawn(bench.context.clone(), pod.clone(), 2);
+    handle.refresh();
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(status(), pod.status);
+    assert_eq!(
+        bench.runtime.calls()[3..],
+        ["stop web-0 1", "remove web-0", "remove sandbox-0"]
+    );
+    assert!(!bench.context.pods_dir.join("u").exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_created_until_the_network_is_ready() {
+    use crate::pod_network::{Attachment, PodNetwork};
+    use tokio::sync::watch;
+
+    let mut bench = bench();
+    let waiting = Attachment::Waiting("no pod CIDR".into());
+    let (attachment, attached) = watch::channel(waiting.clone());
+    let (services, old_server) = (watch::channel(None).1, watch::channel(true).1);
+    Arc::get_mut(&mut bench.context).unwrap().facts.network =
+        PodNetwork::connected(Default::default(), services, old_server, attached);
+    let (handle, _task) = spawn(bench.context.clone(), pod(None), 1);
+    until(&bench, "told", |kind| {
+        matches!(kind, Kind::PodEvent(event) if event.reason == "NetworkNotReady" && event.message.ends_with("no pod CIDR"))
+    })
+    .await;
+    assert_eq!(bench.runtime.calls(), Vec::<String>::new());
+
+    let dns = std::net::Ipv4Addr::LOCALHOST;
+    attachment.send_replace(Attachment::Ready { dns });
+    let begin = Instant::now();
+    until(&bench, "running", |kind| {
+        shows(kind, r#""phase":"Running""#)
+    })
+    .await;
+    assert!(begin.elapsed() <= Duration::from_millis(500));
+
+    attachment.send_replace(waiting);
+    handle.wake();
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(bench.runtime.calls(), ["run sandbox-0", "create web-0"]);
 }

@@ -3,6 +3,11 @@
 
 #![allow(clippy::unwrap_used)] // A test's own helpers: a panic is their way to fail.
 
+mod daemon;
+mod isolation;
+mod limits;
+mod node;
+mod registries;
 mod server;
 
 use std::net::SocketAddr;
@@ -162,12 +167,11 @@ async fn pods_run_in_real_containers() {
     };
     let bridge =
         agent::cni::Names::derive(&format!("test-{}", std::process::id()), "node-1").bridge();
-    assert!(Path::new("/sys/class/net").join(&bridge).exists());
+    // /sys shows the links of the namespace that mounted it, not those of the test.
+    let has_bridge = || !lines_of("ip", &["-brief", "link"], &bridge).is_empty();
+    assert!(has_bridge());
     last.stop(StopMode::RemoveAll).await;
-    assert!(
-        !Path::new("/sys/class/net").join(&bridge).exists(),
-        "the bridge is left"
-    );
+    assert!(!has_bridge(), "the bridge is left");
     assert_eq!(
         lines_of("cat", &["/proc/self/mountinfo"], root.to_str().unwrap()),
         Vec::<String>::new()

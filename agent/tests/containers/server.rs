@@ -103,7 +103,9 @@ impl Server {
                     stream.1 = Some(data);
                 }
             }
-            Up::NodeStatus(_) => {}
+            Up::NodeStatus(report) => {
+                state.node["status"] = serde_json::from_slice(&report.status).unwrap();
+            }
         }
     }
 

@@ -9,12 +9,13 @@ use crate::pod::Container;
 use crate::probes;
 use crate::runtime::{Image, configs};
 use crate::volumes;
+use crate::worker::pod_cgroup;
 
 /// A postStart hook has no grace period of its own in Kubernetes; this is ours.
 const POST_START_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// (reason, reason once its back-off is waited for, message)
-type Failure = (&'static str, &'static str, String);
+pub(super) type Failure = (&'static str, &'static str, String);
 
 impl Act {
     pub(super) async fn start_container(
@@ -74,6 +75,9 @@ impl Act {
             )
         };
         self.check_user(spec, &image).map_err(config)?;
+        if self.dirs.limits_marker().exists() {
+            pod_cgroup::apply_limits(&self.pod, &self.context.facts).map_err(config)?;
+        }
         let downward = Downward {
             pod: &self.pod,
             pod_ips: &self.ips,
@@ -101,14 +105,21 @@ impl Act {
                     .map(|(_, value)| value.clone())
             })
         };
-        let mounts = volumes::mounts(&self.pod, spec, attempt, &self.dirs, &expand)
-            .map_err(|error| config(error.to_string()))?;
+        let mounts = volumes::mounts(
+            &self.pod,
+            spec,
+            attempt,
+            &self.dirs,
+            &self.context.facts.features,
+            &expand,
+        )
+        .map_err(|error| config(error.to_string()))?;
         let create = |message: String| ("CreateContainerError", "CreateContainerError", message);
         let _ = std::fs::create_dir_all(self.log_dir().join(&spec.name));
         let attempt = configs::Attempt {
             number: attempt,
             backoff_s,
-            image_id: &image.id,
+            image: &image,
             env,
             mounts,
         };
@@ -164,71 +175,6 @@ impl Act {
             {
                 tracing::warn!(pod = self.pod.path(), %error, "cannot stop after its hook failed");
             }
-        }
-    }
-
-    /// The image, pulled if its policy asks for it.
-    async fn image(&self, spec: &Container) -> Result<Image, Failure> {
-        let reference = &spec.image;
-        let look = |error: crate::runtime::RuntimeError| {
-            ("ImageInspectError", "ImageInspectError", error.to_string())
-        };
-        let mut present = self.context.runtime.image(reference).await.map_err(look)?;
-        if present.is_none() {
-            self.import_archives().await;
-            present = self.context.runtime.image(reference).await.map_err(look)?;
-        }
-        match (present, spec.pull_policy()) {
-            (Some(image), "IfNotPresent" | "Never") => {
-                let message = format!("Container image \"{reference}\" already present on machine");
-                self.event("Normal", "Pulled", message, &spec.name);
-                return Ok(image);
-            }
-            (None, "Never") => {
-                let message = format!(
-                    "Container image \"{reference}\" is not present with pull policy of Never"
-                );
-                return Err(("ErrImageNeverPull", "ErrImageNeverPull", message));
-            }
-            _ => {}
-        }
-        self.event(
-            "Normal",
-            "Pulling",
-            format!("Pulling image \"{reference}\""),
-            &spec.name,
-        );
-        let failed = |message: String| ("ErrImagePull", "ImagePullBackOff", message);
-        let pulled = tokio::select! {
-            pulled = self.context.runtime.pull(reference, self.sandbox_config(0)) => pulled,
-            () = self.interrupt.cancelled() => return Err(failed("the pod is being deleted".to_owned())),
-        };
-        if let Err(error) = pulled {
-            self.event(
-                "Warning",
-                "Failed",
-                format!("Failed to pull image \"{reference}\": {error}"),
-                &spec.name,
-            );
-            return Err(failed(format!(
-                "failed to pull image \"{reference}\": {error}"
-            )));
-        }
-        self.event(
-            "Normal",
-            "Pulled",
-            format!("Successfully pulled image \"{reference}\""),
-            &spec.name,
-        );
-        let present = self.context.runtime.image(reference).await.map_err(look)?;
-        present.ok_or_else(|| failed(format!("image \"{reference}\" is not there after its pull")))
-    }
-
-    /// Archives that were just put there, so that no registry need be asked for what they hold.
-    async fn import_archives(&self) {
-        tokio::select! {
-            () = async { self.context.archives.lock().await.scan().await } => {}
-            () = self.interrupt.cancelled() => {}
         }
     }
 

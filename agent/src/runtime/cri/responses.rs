@@ -1,0 +1,134 @@
+//! Converts CRI's status, image and statistics responses to the agent's types.
+
+use k8s_cri::v1 as cri;
+use serde_json::Value;
+
+use crate::runtime::{Image, LABEL_CONTAINER_NAME, RuntimeStatus, WritableLayer};
+
+/// The conditions that every runtime must report, with their subjects in messages.
+const REQUIRED_CONDITIONS: [(&str, &str); 2] = [
+    ("RuntimeReady", "container runtime"),
+    ("NetworkReady", "container runtime network"),
+];
+
+pub(super) fn status(response: cri::StatusResponse) -> RuntimeStatus {
+    let conditions = response.status.unwrap_or_default().conditions;
+    let not_ready = REQUIRED_CONDITIONS.iter().find_map(|(kind, subject)| {
+        match conditions.iter().find(|found| found.r#type == *kind) {
+            Some(found) if found.status => None,
+            Some(found) => Some(format!(
+                "{subject} not ready: {kind}=false reason:{} message:{}",
+                found.reason, found.message
+            )),
+            None => Some(format!("{subject} not ready: {kind} is not reported")),
+        }
+    });
+    let default_handler = response
+        .runtime_handlers
+        .into_iter()
+        .find(|handler| handler.name.is_empty());
+    RuntimeStatus {
+        not_ready,
+        recursive_read_only_mounts: default_handler
+            .and_then(|handler| handler.features)
+            .is_some_and(|features| features.recursive_read_only_mounts),
+        supplemental_groups_policy: response
+            .features
+            .is_some_and(|features| features.supplemental_groups_policy),
+    }
+}
+
+pub(super) fn image(response: cri::ImageStatusResponse) -> Option<Image> {
+    let image = response.image?;
+    // CRI has no field for the group in `USER user:group`; containerd's verbose information has it.
+    let gid = response.info.get("info").and_then(|text| {
+        let info: Value = serde_json::from_str(text).ok()?;
+        let (_, group) = info["imageSpec"]["config"]["User"]
+            .as_str()?
+            .split_once(':')?;
+        group.parse().ok()
+    });
+    Some(Image {
+        id: image.id,
+        uid: image.uid.map(|uid| uid.value),
+        username: image.username,
+        gid,
+    })
+}
+
+pub(super) fn writable_layer(stats: cri::ContainerStats) -> Option<WritableLayer> {
+    let mut attributes = stats.attributes?;
+    Some(WritableLayer {
+        container_name: attributes.labels.remove(LABEL_CONTAINER_NAME)?,
+        container_id: attributes.id,
+        bytes: stats.writable_layer?.used_bytes?.value,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_conditions_are_needed_for_readiness() {
+        type Conditions = &'static [(&'static str, bool)];
+        let rows: [(Conditions, Option<&str>); 4] = [
+            (
+                &[
+                    ("RuntimeReady", true),
+                    ("NetworkReady", true),
+                    ("Other", false),
+                ],
+                None,
+            ),
+            (
+                &[("RuntimeReady", true), ("NetworkReady", false)],
+                Some("container runtime network not ready: NetworkReady=false reason:R message:m"),
+            ),
+            (
+                &[("RuntimeReady", false), ("NetworkReady", true)],
+                Some("container runtime not ready: RuntimeReady=false reason:R message:m"),
+            ),
+            (
+                &[],
+                Some("container runtime not ready: RuntimeReady is not reported"),
+            ),
+        ];
+        for (conditions, expected) in rows {
+            let conditions = conditions
+                .iter()
+                .map(|(kind, holds)| cri::RuntimeCondition {
+                    r#type: (*kind).into(),
+                    status: *holds,
+                    reason: "R".into(),
+                    message: "m".into(),
+                });
+            let found = status(cri::StatusResponse {
+                status: Some(cri::RuntimeStatus {
+                    conditions: conditions.collect(),
+                }),
+                ..Default::default()
+            });
+            assert_eq!(found.not_ready.as_deref(), expected);
+            assert!(!found.recursive_read_only_mounts && !found.supplemental_groups_policy);
+        }
+    }
+
+    #[test]
+    fn features_come_from_the_default_handler() {
+        let found = status(cri::StatusResponse {
+            runtime_handlers: vec![cri::RuntimeHandler {
+                name: String::new(),
+                features: Some(cri::RuntimeHandlerFeatures {
+                    recursive_read_only_mounts: true,
+                    user_namespaces: false,
+                }),
+            }],
+            features: Some(cri::RuntimeFeatures {
+                supplemental_groups_policy: true,
+            }),
+            ..Default::default()
+        });
+        assert!(found.recursive_read_only_mounts && found.supplemental_groups_policy);
+    }
+}

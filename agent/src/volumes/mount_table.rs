@@ -1,0 +1,69 @@
+//! Mounts on the host: making a tmpfs, and listing and removing what is mounted below a directory.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+
+/// Whether `dir` is on another file system than its parent.
+pub(super) fn is_own_file_system(dir: &Path) -> io::Result<bool> {
+    Ok(fs::metadata(dir)?.dev() != fs::metadata(dir.join(".."))?.dev())
+}
+
+/// Mounts a tmpfs that is never swapped out, where the kernel offers that (Linux 6.4).
+pub(super) fn mount_tmpfs(dir: &Path, options: &str) -> io::Result<()> {
+    let with = |options: &str| {
+        mount(
+            Some("tmpfs"),
+            dir,
+            Some("tmpfs"),
+            MsFlags::empty(),
+            Some(options),
+        )
+    };
+    match with(&format!("{options},noswap")) {
+        Err(Errno::EINVAL) => Ok(with(options)?),
+        other => Ok(other?),
+    }
+}
+
+/// Mount points below a directory, the deepest first. The directory itself is not among them: it may be a disk of its own.
+pub fn mounts_below(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let Ok(dir) = dir.canonicalize() else {
+        return Ok(Vec::new());
+    };
+    let table = fs::read("/proc/self/mountinfo")?;
+    let mut found: Vec<PathBuf> = String::from_utf8_lossy(&table)
+        .lines()
+        .filter_map(|line| line.split(' ').nth(4))
+        .map(|path| PathBuf::from(path.replace("\\040", " ").replace("\\134", "\\")))
+        .filter(|path| path.starts_with(&dir) && *path != dir)
+        .collect();
+    found.sort_by_key(|path| std::cmp::Reverse(path.components().count()));
+    Ok(found)
+}
+
+/// Unmounts everything below a directory. After `Ok`, removing the directory cannot reach into another file system.
+pub fn unmount_below(dir: &Path) -> io::Result<()> {
+    let mounted = mounts_below(dir)?;
+    if mounted.is_empty() {
+        return Ok(());
+    }
+    // Outermost first, and private: unmounting inside a bind mount of a shared host directory would unmount the host's own mounts too.
+    for path in mounted.iter().rev() {
+        let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
+        if mount(None::<&str>, path, None::<&str>, private, None::<&str>).is_ok() {
+            let _ = umount2(path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
+        }
+    }
+    match mounts_below(dir)?.first() {
+        Some(left) => Err(io::Error::other(format!(
+            "failed to unmount {}",
+            left.display()
+        ))),
+        None => Ok(()),
+    }
+}

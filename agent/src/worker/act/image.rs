@@ -1,0 +1,140 @@
+//! Provides a container's image: from the node, from an archive, or from a registry with the pod's `imagePullSecrets`.
+
+use k8s_cri::v1::AuthConfig;
+
+use super::Act;
+use super::start::Failure;
+use crate::images::credentials::Keyring;
+use crate::objects::{Missing, Source};
+use crate::pod::Container;
+use crate::runtime::{Image, RuntimeError};
+
+impl Act {
+    /// The image, pulled if its policy asks for it.
+    pub(super) async fn image(&self, spec: &Container) -> Result<Image, Failure> {
+        let reference = &spec.image;
+        let look =
+            |error: RuntimeError| ("ImageInspectError", "ImageInspectError", error.to_string());
+        let mut present = self.context.runtime.image(reference).await.map_err(look)?;
+        if present.is_none() {
+            self.import_archives().await;
+            present = self.context.runtime.image(reference).await.map_err(look)?;
+        }
+        match (present, spec.pull_policy()) {
+            (Some(image), "IfNotPresent" | "Never") => {
+                let message = format!("Container image \"{reference}\" already present on machine");
+                self.event("Normal", "Pulled", message, &spec.name);
+                return Ok(image);
+            }
+            (None, "Never") => {
+                let message = format!(
+                    "Container image \"{reference}\" is not present with pull policy of Never"
+                );
+                return Err(("ErrImageNeverPull", "ErrImageNeverPull", message));
+            }
+            _ => {}
+        }
+        let keyring = self.keyring().map_err(|missing| {
+            (
+                "ContainerCreating",
+                "ContainerCreating",
+                missing.to_string(),
+            )
+        })?;
+        self.event(
+            "Normal",
+            "Pulling",
+            format!("Pulling image \"{reference}\""),
+            &spec.name,
+        );
+        let failed = |message: String| ("ErrImagePull", "ImagePullBackOff", message);
+        let pulled = tokio::select! {
+            pulled = self.pull(reference, keyring.lookup(reference)) => pulled,
+            () = self.interrupt.cancelled() => return Err(failed("the pod is being deleted".to_owned())),
+        };
+        if let Err(error) = pulled {
+            self.event(
+                "Warning",
+                "Failed",
+                format!("Failed to pull image \"{reference}\": {error}"),
+                &spec.name,
+            );
+            return Err(failed(format!(
+                "failed to pull image \"{reference}\": {error}"
+            )));
+        }
+        self.event(
+            "Normal",
+            "Pulled",
+            format!("Successfully pulled image \"{reference}\""),
+            &spec.name,
+        );
+        let present = self.context.runtime.image(reference).await.map_err(look)?;
+        present.ok_or_else(|| failed(format!("image \"{reference}\" is not there after its pull")))
+    }
+
+    /// Tries each credential in turn. The pull is anonymous only if there is none.
+    async fn pull(&self, reference: &str, credentials: Vec<AuthConfig>) -> Result<(), String> {
+        let mut attempts: Vec<_> = credentials.into_iter().map(Some).collect();
+        if attempts.is_empty() {
+            attempts.push(None);
+        }
+        let mut errors = Vec::new();
+        for auth in attempts {
+            match self
+                .context
+                .runtime
+                .pull(reference, auth, self.sandbox_config(0))
+                .await
+            {
+                Ok(()) => return Ok(()),
+                Err(error) => errors.push(error.to_string()),
+            }
+        }
+        errors.dedup();
+        Err(errors.join("; "))
+    }
+
+    /// A Secret that is missing or invalid is reported and skipped. Fails only while the server has not sent one yet.
+    fn keyring(&self) -> Result<Keyring, Missing> {
+        let mut keyring = Keyring::default();
+        let mut unusable = Vec::new();
+        let names = self
+            .pod
+            .spec
+            .image_pull_secrets
+            .iter()
+            .map(|secret| &secret.name);
+        for name in names.filter(|name| !name.is_empty()) {
+            let namespace = &self.pod.metadata.namespace;
+            let added =
+                match self
+                    .context
+                    .objects
+                    .get_optional(Source::Secret, namespace, name, true)?
+                {
+                    Some(secret) => keyring.add(&secret),
+                    None => Err("not found".to_owned()),
+                };
+            if let Err(cause) = added {
+                unusable.push(format!("{name}: {cause}"));
+            }
+        }
+        if !unusable.is_empty() {
+            let message = format!(
+                "Unable to use some image pull secrets ({}); the pull may fail",
+                unusable.join("; ")
+            );
+            self.event("Warning", "FailedToRetrieveImagePullSecret", message, "");
+        }
+        Ok(keyring)
+    }
+
+    /// Archives that were just put there, so that no registry need be asked for what they hold.
+    async fn import_archives(&self) {
+        tokio::select! {
+            () = async { self.context.archives.lock().await.scan().await } => {}
+            () = self.interrupt.cancelled() => {}
+        }
+    }
+}

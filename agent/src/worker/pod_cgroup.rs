@@ -1,0 +1,99 @@
+//! Applies `spec.resources.limits` to the pod's cgroup, which CRI leaves to its caller. The runtime creates the cgroup with the sandbox.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::pod::Pod;
+use crate::quantity;
+use crate::runtime::configs::{CPU_PERIOD_US, NodeFacts, cpu_quota_us, pod_cgroup};
+
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
+
+/// The error names the field.
+pub(super) fn apply_limits(pod: &Pod, node: &NodeFacts) -> Result<(), String> {
+    for (resource, file, value) in limit_files(pod, &pod_cgroup(pod, node), node.features.cgroup_v2)
+    {
+        fs::write(&file, value).map_err(|error| {
+            format!(
+                "spec.resources.limits[{resource}]: failed to write {}: {error}",
+                file.display()
+            )
+        })?;
+    }
+    Ok(())
+}
+
+/// Removes the pod's cgroup, which must be empty, from the unified hierarchy or from each controller's.
+pub(super) fn remove(cgroup: &str) {
+    let controllers = fs::read_dir(CGROUP_ROOT).into_iter().flatten().flatten();
+    for hierarchy in controllers
+        .map(|entry| entry.path())
+        .chain([CGROUP_ROOT.into()])
+    {
+        let _ = fs::remove_dir(hierarchy.join(cgroup.trim_start_matches('/')));
+    }
+}
+
+/// The resource, the file and its content for each limit.
+fn limit_files(pod: &Pod, cgroup: &str, cgroup_v2: bool) -> Vec<(&'static str, PathBuf, String)> {
+    let limits = &pod.spec.resources.limits;
+    let file = |controller: &str, name: &str| {
+        let hierarchy = Path::new(CGROUP_ROOT).join(if cgroup_v2 { "" } else { controller });
+        hierarchy.join(cgroup.trim_start_matches('/')).join(name)
+    };
+    let mut files = Vec::new();
+    if let Some(bytes) = limits
+        .get("memory")
+        .and_then(quantity::whole)
+        .filter(|bytes| *bytes > 0)
+    {
+        let name = if cgroup_v2 {
+            "memory.max"
+        } else {
+            "memory.limit_in_bytes"
+        };
+        files.push(("memory", file("memory", name), bytes.to_string()));
+    }
+    match cpu_quota_us(&pod.spec.resources) {
+        Some(quota) if cgroup_v2 => files.push((
+            "cpu",
+            file("cpu", "cpu.max"),
+            format!("{quota} {CPU_PERIOD_US}"),
+        )),
+        Some(quota) => files.push(("cpu", file("cpu", "cpu.cfs_quota_us"), quota.to_string())),
+        None => {}
+    }
+    files
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn limits_become_cgroup_files() {
+        let pod = json!({"spec": {"resources": {"limits": {"cpu": "500m", "memory": "1Mi"}}}});
+        let pod = Pod::parse(&pod).unwrap();
+        for (cgroup_v2, expected) in [
+            (
+                false,
+                [
+                    "memory/n/podu/memory.limit_in_bytes=1048576",
+                    "cpu/n/podu/cpu.cfs_quota_us=50000",
+                ],
+            ),
+            (
+                true,
+                ["n/podu/memory.max=1048576", "n/podu/cpu.max=50000 100000"],
+            ),
+        ] {
+            let found: Vec<String> = limit_files(&pod, "/n/podu", cgroup_v2)
+                .into_iter()
+                .map(|(_, file, value)| format!("{}={value}", file.display()))
+                .collect();
+            assert_eq!(found, expected.map(|file| format!("/sys/fs/cgroup/{file}")));
+            assert_eq!(limit_files(&Pod::default(), "/n/podu", cgroup_v2), []);
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Runs a probing task for each of a pod's running containers, and records the results.
+
+use serde_json::Value;
+
+use super::Worker;
+use crate::plan::{Fate, State};
+use crate::probes::{self, Finding};
+
+impl Worker {
+    /// A probing task for each running container that has probes, none for others.
+    pub(super) fn watch_probes(&mut self) {
+        let running: Vec<_> = self
+            .observed
+            .containers
+            .iter()
+            .filter(|container| container.state == State::Running)
+            .collect();
+        self.probers.retain(|id, task| {
+            let lives =
+                running.iter().any(|container| container.id == *id) && self.fate == Fate::Run;
+            if !lives {
+                task.abort();
+            }
+            lives
+        });
+        if self.fate != Fate::Run {
+            return;
+        }
+        let ip = self.ips().first().cloned().unwrap_or_default();
+        for container in running {
+            let Some(spec) = self.desired.pod.container(&container.name) else {
+                continue;
+            };
+            if self.probers.contains_key(&container.id) || !probes::has_any(spec) {
+                continue;
+            }
+            let (was_started, was_ready) = reported_of(&self.reported, &container.id);
+            let verdict = probes::initial(spec, was_started, was_ready);
+            self.memory.verdicts.insert(container.id.clone(), verdict);
+            let target = probes::Target {
+                container_id: container.id.clone(),
+                spec: spec.clone(),
+                ip: ip.clone(),
+                runtime: self.context.runtime.clone(),
+            };
+            let age = container
+                .started_at
+                .map(|at| self.context.now() - at)
+                .and_then(|age| age.to_std().ok());
+            let task = probes::run(
+                target,
+                verdict,
+                age.unwrap_or_default(),
+                self.findings.clone(),
+            );
+            self.probers
+                .insert(container.id.clone(), tokio::spawn(task).abort_handle());
+        }
+    }
+
+    pub(super) fn learn(&mut self, finding: Finding) {
+        if let Some(complaint) = finding.complaint {
+            let name = self
+                .observed
+                .containers
+                .iter()
+                .find(|container| container.id == finding.container_id);
+            let name = name
+                .map(|container| container.name.clone())
+                .unwrap_or_default();
+            self.event("Warning", "Unhealthy", complaint, &name);
+        }
+        if let Some(held) = self.memory.verdicts.get_mut(&finding.container_id) {
+            *held = finding.verdict;
+        }
+    }
+}
+
+/// Whether a status told this container to be started, and ready.
+fn reported_of(status: &Value, container_id: &str) -> (bool, bool) {
+    let id = format!("containerd://{container_id}");
+    let mut told = ["containerStatuses", "initContainerStatuses"]
+        .into_iter()
+        .flat_map(|list| status[list].as_array().into_iter().flatten())
+        .filter(|one| one["containerID"] == id.as_str());
+    told.next().map_or((false, false), |one| {
+        (one["started"] == true, one["ready"] == true)
+    })
+}

@@ -1,0 +1,192 @@
+//! Enforces `ephemeral-storage` limits and `emptyDir.sizeLimit` as the kubelet does: it measures periodically and evicts a pod that is over.
+//! Only pods with such a limit are measured.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::{Handle, NodeContext};
+use crate::pod::{Container, EmptyDir, Pod};
+use crate::volumes::{PodDirs, disk_usage};
+use crate::{logs, quantity};
+
+const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Bytes on disk.
+#[derive(Debug, Default)]
+struct Usage {
+    /// By volume name.
+    empty_dirs: BTreeMap<String, u64>,
+    /// Writable layer and logs, by container name.
+    containers: BTreeMap<String, u64>,
+}
+
+pub(super) fn has_limits(pod: &Pod) -> bool {
+    pod_limit(pod).is_some() || disk_volumes(pod).any(|(_, dir)| bytes(&dir.size_limit).is_some())
+}
+
+/// Runs until the pod is over a limit, and then asks its worker to evict it.
+pub(super) async fn watch(context: Arc<NodeContext>, handle: Handle) {
+    let mut first_sizes = BTreeMap::new();
+    loop {
+        sleep(MEASURE_INTERVAL).await;
+        let pod = handle.pod();
+        let (measured_pod, node) = (pod.clone(), context.clone());
+        let Ok(mut usage) =
+            tokio::task::spawn_blocking(move || measure(&measured_pod, &node)).await
+        else {
+            continue;
+        };
+        let layers = context.runtime.writable_layers(&pod.metadata.uid).await;
+        let layers = layers.unwrap_or_else(|error| {
+            tracing::warn!(pod = pod.path(), %error, "failed to measure writable layers");
+            Vec::new()
+        });
+        for layer in layers.into_iter().filter(|layer| layer.bytes > 0) {
+            // Where a layer is a copy of the image, only its growth since the first measurement counts.
+            let (id, first) = first_sizes
+                .entry(layer.container_name.clone())
+                .or_insert((String::new(), 0));
+            if *id != layer.container_id && context.facts.features.layers_include_image {
+                (*id, *first) = (layer.container_id, layer.bytes);
+            }
+            let used = usage.containers.entry(layer.container_name).or_default();
+            *used = used.saturating_add(layer.bytes.saturating_sub(*first));
+        }
+        if let Some(message) = violation(&pod, &usage) {
+            handle.evict(message);
+            return;
+        }
+    }
+}
+
+/// The message of the eviction.
+fn violation(pod: &Pod, usage: &Usage) -> Option<String> {
+    let over =
+        |used: Option<&u64>, limit: &Value| bytes(limit).is_some_and(|limit| used > Some(&limit));
+    for (name, dir) in disk_volumes(pod) {
+        if over(usage.empty_dirs.get(name), &dir.size_limit) {
+            return Some(format!(
+                "Usage of EmptyDir volume \"{name}\" exceeds the limit {}.",
+                dir.size_limit
+            ));
+        }
+    }
+    for container in pod.spec.init_containers.iter().chain(&pod.spec.containers) {
+        let limit = container_limit(container);
+        if over(usage.containers.get(&container.name), limit) {
+            return Some(format!(
+                "Container {} exceeded its local ephemeral storage limit {limit}.",
+                container.name
+            ));
+        }
+    }
+    let all = usage.empty_dirs.values().chain(usage.containers.values());
+    let total = all.fold(0, |sum: u64, used| sum.saturating_add(*used));
+    let limit = pod_limit(pod).filter(|limit| total > *limit)?;
+    Some(format!(
+        "Pod ephemeral local storage usage exceeds the total limit of containers, {limit} bytes."
+    ))
+}
+
+fn bytes(limit: &Value) -> Option<u64> {
+    u64::try_from(quantity::whole(limit)?)
+        .ok()
+        .filter(|bytes| *bytes > 0)
+}
+
+fn container_limit(container: &Container) -> &Value {
+    container
+        .resources
+        .limits
+        .get("ephemeral-storage")
+        .unwrap_or(&Value::Null)
+}
+
+/// The highest sum of the limits of containers that run at the same time.
+fn pod_limit(pod: &Pod) -> Option<u64> {
+    let limit = |container: &Container| bytes(container_limit(container)).unwrap_or(0);
+    let (mut running, mut highest) = (0u64, 0);
+    for init in &pod.spec.init_containers {
+        let with_init = running.saturating_add(limit(init));
+        highest = highest.max(with_init);
+        if init.is_sidecar() {
+            running = with_init;
+        }
+    }
+    let all = pod
+        .spec
+        .containers
+        .iter()
+        .map(limit)
+        .fold(running, u64::saturating_add);
+    Some(highest.max(all)).filter(|limit| *limit > 0)
+}
+
+/// The size of a tmpfs is enforced by the kernel.
+fn disk_volumes(pod: &Pod) -> impl Iterator<Item = (&String, &EmptyDir)> {
+    let volumes = pod.spec.volumes.iter();
+    volumes
+        .filter_map(|volume| Some((&volume.name, volume.empty_dir.as_ref()?)))
+        .filter(|(_, dir)| dir.medium != "Memory")
+}
+
+/// Volumes and logs.
+fn measure(pod: &Pod, context: &NodeContext) -> Usage {
+    let meta = &pod.metadata;
+    let dirs = PodDirs::new(&context.pods_dir, &meta.uid);
+    let logs = logs::pod_dir(&context.logs_dir, &meta.namespace, &meta.name, &meta.uid);
+    let containers = pod.spec.init_containers.iter().chain(&pod.spec.containers);
+    Usage {
+        empty_dirs: disk_volumes(pod)
+            .map(|(name, _)| (name.clone(), disk_usage(&dirs.volume(name))))
+            .collect(),
+        containers: containers
+            .map(|spec| (spec.name.clone(), disk_usage(&logs.join(&spec.name))))
+            .collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_exceeded_limit_is_named() {
+        let limited = |name: &str, limit: &str| json!({"name": name, "resources": {"limits": {"ephemeral-storage": limit}}});
+        let pod = Pod::parse(&json!({"spec": {
+            "initContainers": [limited("init", "1k")],
+            "containers": [limited("a", "1k"), limited("b", "2k")],
+            "volumes": [{"name": "small", "emptyDir": {"sizeLimit": "500"}}, {"name": "free", "emptyDir": {}}],
+        }}))
+        .unwrap();
+        assert!(has_limits(&pod) && !has_limits(&Pod::default()));
+        for ([small, free, a, b], expected) in [
+            ([500, 0, 1000, 1500], None),
+            (
+                [501, 0, 0, 0],
+                Some("Usage of EmptyDir volume \"small\" exceeds the limit \"500\"."),
+            ),
+            (
+                [0, 0, 1001, 0],
+                Some("Container a exceeded its local ephemeral storage limit \"1k\"."),
+            ),
+            (
+                [0, 2001, 1000, 0],
+                Some(
+                    "Pod ephemeral local storage usage exceeds the total limit of containers, 3000 bytes.",
+                ),
+            ),
+        ] {
+            let usage = Usage {
+                empty_dirs: BTreeMap::from([("small".into(), small), ("free".into(), free)]),
+                containers: BTreeMap::from([("a".into(), a), ("b".into(), b)]),
+            };
+            assert_eq!(violation(&pod, &usage).as_deref(), expected);
+        }
+    }
+}
