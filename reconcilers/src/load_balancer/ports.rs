@@ -7,6 +7,9 @@ use crate::world::{Service, resource};
 use eventstore::Key;
 use std::collections::BTreeMap;
 
+/// The UDP port of the pod network's VXLAN devices.
+const VXLAN_PORT: i64 = 8472;
+
 /// Why each refused Service was refused. Computed once a round, in one pass over the Services.
 #[derive(Debug)]
 pub struct PortConflicts(BTreeMap<Key, String>);
@@ -14,6 +17,7 @@ pub struct PortConflicts(BTreeMap<Key, String>);
 #[derive(Clone, Copy)]
 enum User<'a> {
     ApiServers,
+    PodNetwork,
     NodePort(&'a Key),
     LoadBalancer(&'a Key),
 }
@@ -38,6 +42,7 @@ impl PortConflicts {
         for port in server_ports(world).chain(server_port.map(i64::from)) {
             used.insert(("TCP", port), User::ApiServers);
         }
+        used.insert(("UDP", VXLAN_PORT), User::PodNetwork);
         // Creation times have whole seconds. Within one second, the Service that has the port keeps it.
         balancers.sort_by_key(|(thing, service)| {
             (
@@ -73,6 +78,7 @@ fn conflict(used: &BTreeMap<(&str, i64), User>, key: &Key, service: &Service) ->
         let user = match *used.get(&(&*port.protocol, port.port))? {
             User::NodePort(own) if own == key => return None,
             User::ApiServers => "the port of the API servers".to_owned(),
+            User::PodNetwork => "the VXLAN port of the pod network".to_owned(),
             User::NodePort(other) => {
                 format!("a node port of Service {}/{}", other.namespace, other.name)
             }
