@@ -36,6 +36,7 @@ pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
 pub use world::{
     CidrHolder, Deployment, EndpointSlice, EventView, HostPort, IntOrPercent, Kind, Meta,
     Namespace, Node, NodeReadiness, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodCidrs,
-    PodPhase, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector, Service,
-    ServicePort, Strategy, Taint, TargetPort, Thing, Toleration, Touched, World,
+    PodPhase, PodTerm, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector,
+    Service, ServicePort, Spread, Strategy, Taint, TargetPort, Thing, Toleration, Topology,
+    Touched, World,
 };

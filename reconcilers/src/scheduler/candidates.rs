@@ -4,6 +4,7 @@
 //! selectors, preferences) is worked out once for all pods of an owner that ask for the same.
 
 use super::filter::{self, Filtered};
+use super::neighbours::Neighbours;
 use super::score;
 use crate::World;
 use crate::world::{
@@ -20,6 +21,7 @@ pub struct Candidates {
     pub nodes: Vec<Candidate>,
     /// By owner: what was worked out for its pods last.
     asked: BTreeMap<Uuid, Asked>,
+    neighbours: Neighbours,
 }
 
 #[derive(Debug)]
@@ -66,17 +68,19 @@ impl Candidates {
             });
         Self {
             nodes: nodes.collect(),
-            asked: BTreeMap::new(),
+            ..Self::default()
         }
     }
 
     /// The index of the best node and how many fit, or how many nodes each reason rules out.
     pub fn choose(
         &mut self,
-        thing: &Thing,
+        world: &World,
+        thing: &Arc<Thing>,
         pod: &Pod,
     ) -> Result<(usize, usize), BTreeMap<String, usize>> {
         let of_template = self.of_template(thing, pod);
+        let by_neighbours = self.neighbours.filter(world, thing, pod);
         let asked = FAST.map(|name| pod.requests.get(name));
         let others = pod
             .requests
@@ -89,10 +93,15 @@ impl Candidates {
             match &of_template[index] {
                 Filtered::Out(reason) => *reasons.entry(reason.clone()).or_insert(0) += 1,
                 Filtered::In { preference } => {
-                    if candidate.fits(pod, &asked, others) {
-                        fitting.push((index, *preference));
-                    } else {
+                    if !candidate.fits(pod, &asked, others) {
                         filter::explain(candidate, pod, &mut reasons);
+                    } else if let Some(reason) = by_neighbours
+                        .as_ref()
+                        .and_then(|filter| filter(&candidate.thing))
+                    {
+                        *reasons.entry(reason.to_owned()).or_insert(0) += 1;
+                    } else {
+                        fitting.push((index, *preference));
                     }
                 }
             }
@@ -103,8 +112,9 @@ impl Candidates {
     }
 
     /// Counts a pod that this round binds.
-    pub fn place(&mut self, index: usize, thing: &Thing, pod: &Pod) {
+    pub fn place(&mut self, index: usize, thing: &Arc<Thing>, pod: &Pod) {
         let candidate = &mut self.nodes[index];
+        self.neighbours.place(thing, &candidate.thing);
         candidate.used.add(thing, pod);
         for (asked, name) in candidate.asked.iter_mut().zip(FAST) {
             *asked = asked.saturating_add(pod.requests.get(name));

@@ -11,6 +11,7 @@
 
 mod candidates;
 mod filter;
+mod neighbours;
 mod score;
 
 use crate::change::{absent, expect, put, unchanged};
@@ -38,6 +39,11 @@ fn all_pending() -> Key {
     Key::new(resource::PODS, "", "*")
 }
 
+/// Stands for those of them that have pod affinity, anti-affinity or spread constraints.
+fn all_constrained() -> Key {
+    Key::new(resource::PODS, "", "*constrained")
+}
+
 impl Reconciler for Scheduler {
     fn name(&self) -> &'static str {
         NAME
@@ -56,6 +62,17 @@ impl Reconciler for Scheduler {
             }
             return;
         }
+        let relabelled = before
+            .as_ref()
+            .zip(after.as_ref())
+            .is_some_and(|(before, after)| before.meta.labels != after.meta.labels);
+        // Affinity terms select namespaces by label, and compare with the labels of their own pod.
+        let anti_affine = touched
+            .pods()
+            .any(|(_, pod)| !pod.anti_affinity().is_empty());
+        if relabelled && (anti_affine || &*key.resource == resource::NAMESPACES) {
+            wakes.wake(all_pending());
+        }
         if &*key.resource != resource::PODS {
             return;
         }
@@ -64,6 +81,8 @@ impl Reconciler for Scheduler {
         }
         if leaves_room(before.as_ref(), after.as_ref()) {
             wakes.wake(all_pending());
+        } else if relabelled || placement(before.as_ref()) != placement(after.as_ref()) {
+            wakes.wake(all_constrained());
         }
     }
 
@@ -72,10 +91,11 @@ impl Reconciler for Scheduler {
     }
 
     fn stands_for(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
-        (*key == all_pending()).then(|| {
+        let all = *key == all_pending();
+        (all || *key == all_constrained()).then(|| {
             world
                 .unbound()
-                .filter(|(thing, _)| pending(thing))
+                .filter(|(thing, pod)| pending(thing) && (all || pod.topology.is_some()))
                 .map(|(thing, _)| thing.object.key.clone())
                 .collect()
         })
@@ -101,7 +121,7 @@ impl Reconciler for Scheduler {
             });
         }
         let placed = round.placed.get_or_insert_with(|| Candidates::read(world));
-        match placed.choose(thing, pod) {
+        match placed.choose(world, thing, pod) {
             Ok((index, fitting)) => {
                 let node = &placed.nodes[index];
                 let draft = bind(
@@ -155,6 +175,12 @@ fn leaves_room(before: Option<&Arc<Thing>>, after: Option<&Arc<Thing>>) -> bool 
         (Some(before), after) => after.as_ref() != Some(&before),
         (None, _) => false,
     }
+}
+
+/// The node of a bound pod, and whether it is living: what other pods' constraints count.
+fn placement(thing: Option<&Arc<Thing>>) -> Option<(&str, bool)> {
+    let thing = thing?;
+    Some((thing.pod()?.node.as_deref()?, thing.object.living()))
 }
 
 fn bind(world: &World, thing: &Thing, node: &Candidate, why: String, now: Time) -> Draft {

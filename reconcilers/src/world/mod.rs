@@ -21,6 +21,7 @@ mod replica_set;
 mod selector;
 mod service;
 mod thing;
+mod topology;
 mod touched;
 
 pub use deployment::{Deployment, IntOrPercent, Strategy};
@@ -39,6 +40,7 @@ pub use replica_set::ReplicaSet;
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{Service, ServicePort, TargetPort};
 pub use thing::{Kind, Thing, resource};
+pub use topology::{PodTerm, Spread, Topology};
 pub use touched::Touched;
 
 use eventstore::{Event, Happened, Key, Object, Session, Text, View};
@@ -61,6 +63,8 @@ pub struct World {
     contents: OrdSet<(Text, Key)>,
     /// (node, pod): bound pods, finished ones too.
     bound: OrdSet<(Text, Key)>,
+    /// Bound pods with required anti-affinity, which every other pod has to respect.
+    anti_affine: OrdSet<Key>,
     /// Pods without a node.
     unbound: OrdSet<Key>,
     /// Pods and replica sets without a controller: what a selector may adopt.
@@ -249,6 +253,11 @@ impl World {
             .filter_map(|(_, key)| self.pod(key))
     }
 
+    /// The bound pods with required anti-affinity.
+    pub fn anti_affine(&self) -> impl Iterator<Item = (&Arc<Thing>, &Pod)> {
+        self.anti_affine.iter().filter_map(|key| self.pod(key))
+    }
+
     /// The pods without a node.
     pub fn unbound(&self) -> impl Iterator<Item = (&Arc<Thing>, &Pod)> {
         self.unbound.iter().filter_map(|key| self.pod(key))
@@ -378,6 +387,9 @@ impl World {
             match &pod.node {
                 Some(node) => {
                     self.bound.insert((node.clone(), key.clone()));
+                    if !pod.anti_affinity().is_empty() {
+                        self.anti_affine.insert(key.clone());
+                    }
                     if !pod.finished() {
                         self.uses.entry(node.clone()).or_default().add(thing, pod);
                     }
@@ -399,6 +411,7 @@ impl World {
         self.contents.remove(&(key.namespace.clone(), key.clone()));
         self.orphans.remove(key);
         self.unbound.remove(key);
+        self.anti_affine.remove(key);
         if let Kind::Pod(pod) = &thing.kind
             && let Some(node) = &pod.node
         {

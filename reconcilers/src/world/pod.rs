@@ -2,7 +2,8 @@
 
 use super::json::{ConditionJson, or_default};
 use super::thing::Read;
-use super::{Requirement, Resources, Thing};
+use super::topology::PodAffinityJson;
+use super::{PodTerm, Requirement, Resources, Spread, Thing, Topology};
 use eventstore::{Text, Time};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ pub struct Pod {
     /// Required node affinity: one of the terms must hold. None: it asks nothing; an empty list: no node will do.
     pub required_terms: Option<Vec<NodeTerm>>,
     pub preferred_terms: Vec<PreferredTerm>,
+    pub topology: Option<Box<Topology>>,
     pub tolerations: Vec<Toleration>,
     pub hostname: Option<Text>,
     pub subdomain: Option<Text>,
@@ -93,6 +95,13 @@ impl Pod {
         matches!(self.phase, PodPhase::Succeeded | PodPhase::Failed)
     }
 
+    /// Its required pod anti-affinity.
+    pub fn anti_affinity(&self) -> &[PodTerm] {
+        self.topology
+            .as_ref()
+            .map_or(&[], |topology| &topology.anti_affinity)
+    }
+
     /// Counts as a replica: neither finished nor being deleted.
     pub fn active(&self, thing: &Thing) -> bool {
         !self.finished() && thing.object.living()
@@ -140,6 +149,8 @@ struct SpecJson {
     #[serde(deserialize_with = "or_default")]
     affinity: AffinityJson,
     #[serde(deserialize_with = "or_default")]
+    topology_spread_constraints: Vec<Spread>,
+    #[serde(deserialize_with = "or_default")]
     tolerations: Vec<Toleration>,
     termination_grace_period_seconds: Option<i64>,
     hostname: Option<Text>,
@@ -185,6 +196,10 @@ struct GateJson {
 struct AffinityJson {
     #[serde(deserialize_with = "or_default")]
     node_affinity: NodeAffinityJson,
+    #[serde(deserialize_with = "or_default")]
+    pod_affinity: PodAffinityJson,
+    #[serde(deserialize_with = "or_default")]
+    pod_anti_affinity: PodAffinityJson,
 }
 
 #[derive(Default, Deserialize)]
@@ -304,6 +319,11 @@ impl Read for Pod {
                 .required
                 .map(|required| required.node_selector_terms),
             preferred_terms: spec.affinity.node_affinity.preferred,
+            topology: Topology::of(
+                spec.affinity.pod_affinity,
+                spec.affinity.pod_anti_affinity,
+                spec.topology_spread_constraints,
+            ),
             tolerations: spec.tolerations,
             hostname: spec.hostname,
             subdomain: spec.subdomain,

@@ -67,6 +67,13 @@ impl Thing {
         }
     }
 
+    pub fn pod(&self) -> Option<&Pod> {
+        match &self.kind {
+            Kind::Pod(pod) => Some(pod),
+            _ => None,
+        }
+    }
+
     pub fn service(&self) -> Option<&Service> {
         match &self.kind {
             Kind::Service(service) => Some(service),

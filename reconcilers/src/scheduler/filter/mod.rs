@@ -3,8 +3,10 @@
 
 mod node_affinity;
 mod node_ports;
+mod pod_affinity;
 mod resources;
 mod taints;
+mod topology_spread;
 mod unschedulable;
 
 use super::candidates::Candidate;
@@ -13,8 +15,10 @@ use std::collections::BTreeMap;
 
 pub use node_affinity::term_holds;
 pub use node_ports::ports_taken;
+pub use pod_affinity::PodAffinity;
 pub use resources::lacking;
 pub use taints::{first_toleration, preferred_against};
+pub use topology_spread::TopologySpread;
 
 /// What the filters that read only the pod's template and the node say.
 #[derive(Clone, Debug, PartialEq, Eq)]
