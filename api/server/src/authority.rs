@@ -1,21 +1,27 @@
-//! The cluster's certificate authority, where a server was given its key: signs the certificates of servers that join.
+//! The cluster's certificate authority, on a server that has its key: signs certificates for joining servers and nodes, and for users.
 //!
-//! Only the public key is taken from a request. What a certificate says comes from the record that an administrator made:
-//! a token is good for one server's name and address and no other's.
-//!
-//! A certificate lasts as long as the authority. None can be taken back, so that an earlier end would keep nobody out; it would only take down
-//! servers that nobody has started again in time.
+//! Only the public key is taken from a request; the server decides the subject and the names. Certificates of servers and nodes last as
+//! long as the authority: none can be revoked, so an earlier expiry would only take down machines that were not restarted in time.
 
+pub mod check;
+mod subject;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
 use eventstore::Digest;
 use rcgen::{
-    CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
+    CertificateParams, CertificateSigningRequestParams, ExtendedKeyUsagePurpose, Issuer, KeyPair,
+    KeyUsagePurpose, PublicKeyData,
 };
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 /// Certificates of servers carry this organisation.
 pub const SERVERS_GROUP: &str = "system:reckon:servers";
+/// Certificates of nodes carry this organisation, and the node's name behind this prefix as their common name.
+pub const NODES_GROUP: &str = "system:nodes";
+pub const NODE_USER_PREFIX: &str = "system:node:";
+pub const SIMULATED_NODES_GROUP: &str = "system:simulated-nodes";
 /// Under these a server is reached besides its own name and address: on its machine, and as the Service `kubernetes`.
 pub const SERVED_NAMES: [&str; 8] = [
     "localhost",
@@ -37,6 +43,25 @@ const VALID_BEFORE_S: i64 = 86_400;
 /// joining knows the authority by.
 pub fn digest(ca_pem: &str) -> String {
     Digest::of(&[ca_pem.as_bytes()]).to_string()
+}
+
+/// The digest of the public key of the first certificate in `ca_pem`, and that certificate alone, as PEM. Join tokens carry the digest,
+/// which survives a renewal of the authority. Only the returned certificate may be trusted on the strength of it.
+pub fn pinned(ca_pem: &str) -> Result<(String, String), String> {
+    let (_, pem) =
+        x509_parser::pem::parse_x509_pem(ca_pem.as_bytes()).map_err(|error| error.to_string())?;
+    let certificate = pem.parse_x509().map_err(|error| error.to_string())?;
+    let digest = Digest::of(&[certificate.public_key().raw]);
+    Ok((digest.to_string(), certificate_pem(&pem.contents)))
+}
+
+fn certificate_pem(der: &[u8]) -> String {
+    // 48 bytes are one line of 64 characters (RFC 7468).
+    let lines: Vec<String> = der.chunks(48).map(|line| STANDARD.encode(line)).collect();
+    format!(
+        "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+        lines.join("\n")
+    )
 }
 
 /// When a certificate (PEM) ends, in Unix time.
@@ -86,44 +111,69 @@ impl Authority {
         Ok(Self { issuer, ends_s })
     }
 
+    /// The authority's private key, for a server that joins with a server token.
+    pub(crate) fn key_pem(&self) -> String {
+        self.issuer.key().serialize_pem()
+    }
+
     /// A certificate for serving as `name` at `host`, and for being a client of the other servers. `now_s`: Unix time.
-    pub(crate) fn sign(
+    pub(crate) fn sign_server(
         &self,
         request_pem: &str,
         name: &str,
         host: &str,
         now_s: i64,
     ) -> Result<Signed, String> {
-        let request = CertificateSigningRequestParams::from_pem(request_pem)
-            .map_err(|error| error.to_string())?;
         let mut names = vec![name.to_owned(), host.to_owned()];
         names.extend(SERVED_NAMES.map(str::to_owned));
         names.sort();
         names.dedup();
         let mut params = CertificateParams::new(names).map_err(|error| error.to_string())?;
-        params.distinguished_name = DistinguishedName::new();
-        params
-            .distinguished_name
-            .push(DnType::CommonName, name.to_owned());
-        params
-            .distinguished_name
-            .push(DnType::OrganizationName, SERVERS_GROUP);
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        let groups = [SERVERS_GROUP.to_owned()];
+        self.sign(request_pem, params, name, &groups, now_s..self.ends_s)
+    }
+
+    /// A client certificate that lasts `ttl_s` seconds, but no longer than the authority.
+    pub(crate) fn sign_client(
+        &self,
+        request_pem: &str,
+        user: &str,
+        groups: &[String],
+        now_s: i64,
+        ttl_s: u64,
+    ) -> Result<Signed, String> {
+        let ends_s = now_s.saturating_add_unsigned(ttl_s).min(self.ends_s);
+        let params = CertificateParams::default();
+        self.sign(request_pem, params, user, groups, now_s..ends_s)
+    }
+
+    fn sign(
+        &self,
+        request_pem: &str,
+        mut params: CertificateParams,
+        common_name: &str,
+        groups: &[String],
+        valid_s: Range<i64>,
+    ) -> Result<Signed, String> {
+        let request = CertificateSigningRequestParams::from_pem(request_pem)
+            .map_err(|error| error.to_string())?;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ClientAuth,
-            ExtendedKeyUsagePurpose::ServerAuth,
-        ];
+        params
+            .extended_key_usages
+            .insert(0, ExtendedKeyUsagePurpose::ClientAuth);
         params.use_authority_key_identifier_extension = true;
         let at = |unix_s: i64| {
             rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_s.max(0) as u64)
         };
-        params.not_before = at(now_s - VALID_BEFORE_S);
-        params.not_after = at(self.ends_s);
-        let certificate = params
+        params.not_before = at(valid_s.start - VALID_BEFORE_S);
+        params.not_after = at(valid_s.end);
+        let unnamed = params
             .signed_by(&request.public_key, &self.issuer)
             .map_err(|error| error.to_string())?;
+        let der = subject::replace(unnamed.der(), common_name, groups, self.issuer.key())?;
         Ok(Signed {
-            certificate_pem: certificate.pem(),
+            certificate_pem: certificate_pem(&der),
             key: Digest::of(&[request.public_key.der_bytes()]),
         })
     }

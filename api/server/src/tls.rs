@@ -1,5 +1,7 @@
 //! TLS of the one port: the server's certificate, and the clients' checked against the cluster's authority if they show one.
 
+mod verifier;
+
 use crate::Config;
 use crate::http::ClientCertificate;
 use rustls::RootCertStore;
@@ -9,6 +11,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use seams::PeerTls;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use verifier::LoggingVerifier;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +81,7 @@ impl Identity {
         let mut config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| used(&error))?
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(Arc::new(LoggingVerifier::new(verifier)))
             .with_single_cert(certificates(&self.cert_pem)?, key)
             .map_err(|error| used(&error))?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

@@ -5,8 +5,12 @@
 //! nothing. An id whose disk has been seen is not given again: an empty disk under it would not know what it had promised.
 //!
 //! The key that came with a token gets another certificate whenever it asks: to whoever doesn't have the key that is worth nothing.
+//!
+//! The reusable tokens of `reckon token create` need no invitation: see `new_server` and `new_node`.
 
+use super::certificates::{self, invalid_request};
 use super::record::{self, Joined, Record};
+use super::tokens::{self, Role};
 use crate::authority::{self, SERVERS_GROUP, Signed};
 use crate::core::Core;
 use crate::http::{Call, Reply};
@@ -17,8 +21,12 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{sleep, timeout_at};
 
+mod new_node;
+mod new_server;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod token_tests;
 
 /// Between two looks at whether it has been taken in.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -31,6 +39,9 @@ struct Body {
     /// PEM.
     #[serde(rename = "certificateRequest")]
     request: Option<String>,
+    /// With a reusable token: what the caller wants to be.
+    server: Option<new_server::Candidate>,
+    node: Option<new_node::Candidate>,
 }
 
 /// What a newcomer shows.
@@ -48,8 +59,26 @@ pub(super) fn digest(secret: &str) -> String {
 pub(super) async fn serve(call: &Call) -> Result<Reply, StatusError> {
     let body: Body = serde_json::from_slice(&call.body)
         .map_err(|error| StatusError::bad_request(format!("the request to join: {error}")))?;
-    if let (None, Some(request)) = (&body.token, &body.request) {
-        return sign_anew(call, request);
+    match (&body.token, &body.request, &body.server, &body.node) {
+        (None, Some(request), None, None) => return sign_anew(call, request),
+        (Some(token), Some(request), Some(server), None) => {
+            return new_server::admit(call, token, request, server).await;
+        }
+        (Some(token), Some(request), None, Some(node)) => {
+            return new_node::admit(call, token, request, node).await;
+        }
+        (Some(token), _, None, None) if tokens::role_of(token) == Some(Role::Server) => {
+            return Err(no(
+                "this token needs the joining server's name and address: upgrade reckon on that machine, or use 'reckon member add'"
+                    .to_owned(),
+            ));
+        }
+        (_, _, None, None) => {}
+        _ => {
+            return Err(StatusError::bad_request(
+                "a join request needs a token, a certificateRequest, and either server or node",
+            ));
+        }
     }
     let shown = match &body.token {
         Some(token) => token_of(token)?,
@@ -94,25 +123,24 @@ pub(super) async fn serve(call: &Call) -> Result<Reply, StatusError> {
     })
     .await?;
     taken_in(call, found.id).await?;
-    Ok(told(call, &found, signed))
+    Ok(Reply::json(200, &told(call, &found, signed)))
 }
 
 /// What a server is told that is in.
-fn told(call: &Call, record: &Record, signed: Option<Signed>) -> Reply {
+fn told(call: &Call, record: &Record, signed: Option<Signed>) -> Value {
     let (cluster, authority) = (call.core().node().cluster(), &call.api.settings().ca_pem);
-    Reply::json(
-        200,
-        &json!({
-            "id": record.id, "name": record.name, "address": record.address, "cluster": cluster,
-            "certificate": signed.map(|signed| signed.certificate_pem), "authority": authority,
-        }),
-    )
+    json!({
+        "id": record.id, "name": record.name, "address": record.address, "cluster": cluster,
+        "certificate": signed.map(|signed| signed.certificate_pem), "authority": authority,
+    })
 }
 
 /// Another certificate for a server that came in by a token, and the authority's as it is now. By what this server knows itself: where
 /// certificates have ended there may be no majority to ask.
 fn sign_anew(call: &Call, request: &str) -> Result<Reply, StatusError> {
-    let key = authority::key_of(request).map_err(unsigned)?.to_string();
+    let key = authority::key_of(request)
+        .map_err(invalid_request)?
+        .to_string();
     let has_key = |record: &&Record| {
         let joined = record.joined.as_ref();
         record.is_wanted() && joined.is_some_and(|joined| joined.key.as_ref() == Some(&key))
@@ -122,7 +150,7 @@ fn sign_anew(call: &Call, request: &str) -> Result<Reply, StatusError> {
         no("no member has joined with this key: 'reckon member list' shows who is one".to_owned())
     })?;
     let signed = sign(call, request, record)?;
-    Ok(told(call, record, Some(signed)))
+    Ok(Reply::json(200, &told(call, record, Some(signed))))
 }
 
 /// `4.SECRET.DIGEST`: the id, the secret, and the authority's digest, by which the newcomer has known us.
@@ -190,27 +218,15 @@ fn uninvited(core: &Core, name: &str) -> String {
 }
 
 fn sign(call: &Call, request: &str, record: &Record) -> Result<Signed, StatusError> {
-    let Some(authority) = &call.api.settings().authority else {
-        return Err(StatusError::service_unavailable(format!(
-            "{} can't sign certificates, for it was started without --ca-key: ask another server, or join with a certificate",
-            call.core().name()
-        )));
-    };
+    let authority = certificates::authority(call)?;
     let (host, _) = record
         .address
         .rsplit_once(':')
         .unwrap_or((&record.address, ""));
     let host = host.trim_matches(['[', ']']);
-    // It begins by wall clocks, which the log's may be ahead of.
-    let wall_s = call.core().seams().clock.wall_ms() as i64 / 1_000;
-    let now_s = call.core().now().s().min(wall_s);
     authority
-        .sign(request, &record.name, host, now_s)
-        .map_err(unsigned)
-}
-
-fn unsigned(why: String) -> StatusError {
-    StatusError::bad_request(format!("the certificate request: {why}"))
+        .sign_server(request, &record.name, host, certificates::now_s(call))
+        .map_err(invalid_request)
 }
 
 /// Waits until it is a member here: from then on the leader sends it the log.
@@ -232,6 +248,6 @@ async fn taken_in(call: &Call, id: u64) -> Result<(), StatusError> {
 }
 
 /// Who may not come in is told why.
-fn no(why: String) -> StatusError {
+pub(super) fn no(why: String) -> StatusError {
     StatusError::new(403, "Forbidden", why, Value::Null)
 }

@@ -4,9 +4,12 @@
 //! asked for it, and answered once the leader's `keep` has carried it out. So the history says who did it, and an act that its server
 //! did not live to see the end of is ended by the next leader.
 
+mod certificates;
 mod join;
 mod keep;
 mod record;
+mod stored;
+mod tokens;
 
 use crate::authority;
 use crate::core::Core;
@@ -29,18 +32,16 @@ pub(crate) use keep::run as keep;
 
 /// Members at most: a majority of more is slow, and nobody needs it.
 const VOTERS_MAX: usize = 9;
-/// How long a token is good, unless said otherwise (kubeadm: a day).
-const TOKEN_S: u64 = 86_400;
-const TOKEN_S_MAX: u64 = 30 * 86_400;
 /// Between two looks at whether an act has been carried out.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Whether `serve` answers this path.
 pub(crate) fn answers(path: &str) -> bool {
-    matches!(path, "/reckon/v1/ca" | "/reckon/v1/join")
-        || path
-            .strip_prefix("/reckon/v1/members")
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    let Some(path) = path.strip_prefix("/reckon/v1/") else {
+        return false;
+    };
+    matches!(path, "ca" | "join" | "servers" | "certificates")
+        || matches!(path.split('/').next(), Some("members" | "tokens"))
 }
 
 pub(crate) async fn serve(call: &Call) -> Result<Reply, StatusError> {
@@ -58,9 +59,28 @@ pub(crate) async fn serve(call: &Call) -> Result<Reply, StatusError> {
         ("get", ["members", name, "history"]) => history(call, name).await,
         ("create", ["members", name, "promote"]) => promote(call, name).await,
         ("create", ["members", name, "remove"]) => remove(call, name).await,
-        (_, ["ca" | "join" | "members"]) => Err(StatusError::method_not_allowed()),
+        ("get", ["servers"]) => Ok(Reply::json(200, &json!({"servers": servers(call.core())}))),
+        ("get", ["tokens"]) => tokens::list(call).await,
+        ("create", ["tokens"]) => tokens::create(call).await,
+        ("delete", ["tokens", id]) => tokens::delete(call, id).await,
+        ("create", ["certificates"]) => certificates::create(call).await,
+        (_, ["ca" | "join" | "members" | "servers" | "tokens" | "certificates"]) => {
+            Err(StatusError::method_not_allowed())
+        }
         _ => Err(StatusError::no_such_path()),
     }
+}
+
+/// Name and URL of each voter, as far as this server knows.
+fn servers(core: &Core) -> Vec<Value> {
+    let members = core.node().status().members;
+    let voters = members.iter().filter(|member| member.voter);
+    voters
+        .map(|member| {
+            let Peer { name, address, .. } = &member.peer;
+            json!({"name": name, "url": format!("https://{address}")})
+        })
+        .collect()
 }
 
 /// A server as acts name it: by its name, or by its id.
@@ -195,19 +215,13 @@ async fn add(call: &Call) -> Result<Reply, StatusError> {
     let asked: Add = body(call)?;
     well_named(&asked.name)?;
     well_placed(&asked.address)?;
-    let ttl_s = asked.ttl_seconds.unwrap_or(TOKEN_S);
-    if !(1..=TOKEN_S_MAX).contains(&ttl_s) {
-        return Err(StatusError::bad_request(format!(
-            "a token may be good for 1 to {TOKEN_S_MAX} seconds, not {ttl_s}"
-        )));
-    }
     let core = call.core();
+    let expires_ms = tokens::expiry_ms(core, asked.ttl_seconds)?;
     let secret = hex(&core.draw().salt().0);
-    let expires_ms = core.now().ms() + ttl_s as i64 * 1_000;
     let mut made = None;
     let mut request = call.request();
     let written = record::write(core, &mut request, Intent::Create, call.deadline, |view| {
-        free(core, view, &asked)?;
+        free(core, view, &asked.name, &asked.address)?;
         let record = Record {
             id: next_id(core, view),
             name: asked.name.clone(),
@@ -253,7 +267,7 @@ async fn add(call: &Call) -> Result<Reply, StatusError> {
 }
 
 /// Nobody who is there or invited has this name or this address.
-fn free(core: &Core, view: &View, asked: &Add) -> Result<(), StatusError> {
+fn free(core: &Core, view: &View, name: &str, address: &str) -> Result<(), StatusError> {
     let conflict = |id: u64, name: &str, address: &str, what: &str| {
         Err(refused(format!(
             "{name} at {address} is {what} already (id {id}): to replace it, 'reckon member remove {id}' first"
@@ -262,13 +276,13 @@ fn free(core: &Core, view: &View, asked: &Add) -> Result<(), StatusError> {
     let members = core.node().status().members;
     for member in &members {
         let peer = &member.peer;
-        if peer.name == asked.name || peer.address == asked.address {
+        if peer.name == name || peer.address == address {
             return conflict(peer.id, &peer.name, &peer.address, "a member");
         }
     }
     let records = record::all(view);
     for record in records.iter().filter(|record| record.is_wanted()) {
-        if record.name == asked.name || record.address == asked.address {
+        if record.name == name || record.address == address {
             return conflict(record.id, &record.name, &record.address, "invited");
         }
     }
@@ -448,21 +462,8 @@ fn body<'a, T: Deserialize<'a>>(call: &'a Call) -> Result<T, StatusError> {
         .map_err(|error| StatusError::bad_request(format!("the body: {error}")))
 }
 
-/// What a certificate can say and an act can tell from an id.
 fn well_named(name: &str) -> Result<(), StatusError> {
-    let fine = (1..=63).contains(&name.len())
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
-        && !name.starts_with('-')
-        && !name.ends_with('-')
-        && !name.bytes().all(|byte| byte.is_ascii_digit());
-    if fine {
-        return Ok(());
-    }
-    Err(StatusError::bad_request(format!(
-        "{name:?} is no name for a server: small letters, digits and '-', 63 at most, and not digits alone"
-    )))
+    authority::check::server_name(name).map_err(StatusError::bad_request)
 }
 
 fn well_placed(address: &str) -> Result<(), StatusError> {

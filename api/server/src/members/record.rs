@@ -3,22 +3,17 @@
 //! A record is a hidden object, so every act on the members is an event that says who. Records stay when their servers go: an id is
 //! never given twice. The leader's `keep` makes the membership follow the records; the records never follow the membership.
 
-use crate::core::{Core, Draft, ProposeError, Request};
-use crate::http::{propose_error, unavailable};
-use eventstore::{
-    Act, Body, Change, Event, Expectation, Expected, Intent, Key, Rejection, Time, View, What,
-};
+use super::stored;
+use crate::core::{Core, Draft, Request};
+use eventstore::{Event, Intent, Key, Time, View};
 use kinds::error::StatusError;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::iter::once;
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Hidden from the API.
 const RESOURCE: &str = "~members";
-/// Repetitions of one act: each is another act that was quicker.
-const ATTEMPTS_MAX: u32 = 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -105,15 +100,14 @@ pub(crate) fn of_member(member: &raft::Member) -> Record {
 pub(crate) fn all(view: &View) -> Vec<Record> {
     let mut records: Vec<Record> = view
         .list(RESOURCE, None)
-        .filter_map(|object| serde_json::from_value(object.to_value()["spec"].clone()).ok())
+        .filter_map(|object| stored::spec(object))
         .collect();
     records.sort_by_key(|record| record.id);
     records
 }
 
 pub(crate) fn get(view: &View, id: u64) -> Option<Record> {
-    let object = view.get(&key(id))?;
-    serde_json::from_value(object.to_value()["spec"].clone()).ok()
+    stored::spec(view.get(&key(id))?)
 }
 
 pub(crate) fn is_record(key: &Key) -> bool {
@@ -145,53 +139,18 @@ pub(crate) async fn write_beside(
     others: &[u64],
     mut plan: impl FnMut(&View) -> Result<Option<Record>, StatusError>,
 ) -> Result<Option<Arc<Event>>, StatusError> {
-    for _ in 0..ATTEMPTS_MAX {
-        let view = core
-            .linearizable(deadline)
-            .await
-            .map_err(|error| unavailable(&error))?;
-        let Some(record) = plan(&view)? else {
-            return Ok(None);
-        };
-        let draft = draft(&view, intent.clone(), &record, others);
-        match core.propose(request, draft, deadline).await {
-            Ok(event) => return Ok(Some(event)),
-            Err(ProposeError::Rejected(Rejection::Expectation { .. })) => {}
-            Err(error) => return Err(propose_error(error)),
-        }
-    }
-    Err(StatusError::too_many_requests(
-        "others change the members all the time; try again",
-        1,
-    ))
+    stored::write(core, request, deadline, |view| {
+        Ok(plan(view)?.map(|record| draft(view, intent.clone(), &record, others)))
+    })
+    .await
 }
 
 fn draft(view: &View, intent: Intent, record: &Record, others: &[u64]) -> Draft {
-    let as_it_is = |id: u64| {
-        let key = key(id);
-        let is = match view.get(&key) {
-            Some(object) => Expected::Revision(object.revision()),
-            None => Expected::Absent,
-        };
-        Expectation { key, is }
-    };
     let others = others.iter().copied().filter(|id| *id != record.id);
-    let expectations = once(record.id).chain(others).map(as_it_is).collect();
-    let object = json!({
-        "apiVersion": "reckon.io/v1", "kind": "Member",
-        "metadata": {"name": record.id.to_string()}, "spec": record,
-    });
-    let body = Body::cut(&object).expect("a record has a name");
-    let change = Change {
-        key: key(record.id),
-        what: What::Put {
-            body,
-            delete_grace_s: None,
-        },
-    };
-    Draft {
-        intent,
-        expectations,
-        act: Act::Objects(vec![change]),
-    }
+    let expectations = once(record.id)
+        .chain(others)
+        .map(|id| stored::unchanged(view, key(id)))
+        .collect();
+    let change = stored::put(key(record.id), "Member", record);
+    Draft::objects(intent, expectations, vec![change])
 }

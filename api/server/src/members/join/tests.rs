@@ -13,13 +13,13 @@ const MEMBERS: &str = "/reckon/v1/members";
 const JOIN: &str = "/reckon/v1/join";
 
 /// A request for a certificate, for a key of its own.
-fn request() -> String {
+pub(super) fn request() -> String {
     let request = CertificateParams::default().serialize_request(&KeyPair::generate().unwrap());
     request.unwrap().pem().unwrap()
 }
 
 /// The only server of a cluster, which signs.
-async fn signing(folder: &std::path::Path) -> (Server, MemoryHub, String) {
+pub(super) async fn signing(folder: &std::path::Path) -> (Server, MemoryHub, String) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

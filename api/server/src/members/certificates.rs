@@ -1,0 +1,105 @@
+//! `POST /reckon/v1/certificates`: an administrator has a user's key signed. The log records who asked for which user and groups.
+
+use super::{body, servers, stored};
+use crate::authority::{self, Authority, NODE_USER_PREFIX, NODES_GROUP, SERVERS_GROUP};
+use crate::core::Draft;
+use crate::http::{Call, Reply};
+use eventstore::{Digest, Intent, Key, Time};
+use kinds::error::StatusError;
+use serde::Deserialize;
+use serde_json::json;
+
+/// Hidden from the API. One object for each user; its history lists the certificates.
+const RESOURCE: &str = "~user-certificates";
+const NAME_BYTES_MAX: usize = 253;
+const GROUPS_MAX: usize = 64;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct Create {
+    user: String,
+    #[serde(default)]
+    groups: Vec<String>,
+    ttl_seconds: u64,
+    /// PEM.
+    certificate_request: String,
+}
+
+pub(super) async fn create(call: &Call) -> Result<Reply, StatusError> {
+    let asked: Create = body(call)?;
+    validate(&asked).map_err(StatusError::bad_request)?;
+    let Create { user, groups, .. } = &asked;
+    let (request, ttl_s) = (&asked.certificate_request, asked.ttl_seconds);
+    let signed = authority(call)?
+        .sign_client(request, user, groups, now_s(call), ttl_s)
+        .map_err(invalid_request)?;
+    let ends_s = authority::ends_s(signed.certificate_pem.as_bytes());
+    let ends_s = ends_s.map_err(|why| StatusError::internal(&why))?;
+    let expires = Time::from_ms(ends_s * 1_000).to_string();
+    let record =
+        json!({"user": user, "groups": groups, "expires": expires, "key": signed.key.to_string()});
+    let key = Key::new(RESOURCE, "", Digest::of(&[user.as_bytes()]).to_string());
+    stored::write(call.core(), &mut call.request(), call.deadline, |view| {
+        let expectations = vec![stored::unchanged(view, key.clone())];
+        let changes = vec![stored::put(key.clone(), "UserCertificate", &record)];
+        Ok(Some(Draft::objects(Intent::Create, expectations, changes)))
+    })
+    .await?;
+    let requester = &call.user.name;
+    tracing::info!(
+        user,
+        ?groups,
+        expires,
+        requester,
+        "issued a user certificate"
+    );
+    let answer = json!({
+        "certificate": signed.certificate_pem, "expires": expires,
+        "authority": call.api.settings().ca_pem, "servers": servers(call.core()),
+    });
+    Ok(Reply::json(201, &answer))
+}
+
+fn validate(asked: &Create) -> Result<(), String> {
+    if asked.ttl_seconds == 0 {
+        return Err("a certificate must last at least one second".to_owned());
+    }
+    if asked.groups.len() > GROUPS_MAX {
+        return Err(format!("a certificate has at most {GROUPS_MAX} groups"));
+    }
+    for name in std::iter::once(&asked.user).chain(&asked.groups) {
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
+            return Err(format!(
+                "{name:?} is not a valid user or group name: use 1 to {NAME_BYTES_MAX} bytes and no control characters"
+            ));
+        }
+        if [SERVERS_GROUP, NODES_GROUP].contains(&name.as_str())
+            || name.starts_with(NODE_USER_PREFIX)
+        {
+            return Err(format!(
+                "{name} is reserved for servers and nodes, which join with 'reckon token create'"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The authority, if this server has its key.
+pub(super) fn authority(call: &Call) -> Result<&Authority, StatusError> {
+    call.api.settings().authority.as_deref().ok_or_else(|| {
+        StatusError::service_unavailable(format!(
+            "{} can't sign certificates, for it was started without --ca-key: ask another server, or join with a certificate",
+            call.core().name()
+        ))
+    })
+}
+
+/// Unix time for a new certificate. Clients check it by their wall clocks, which the log's clock may be ahead of.
+pub(super) fn now_s(call: &Call) -> i64 {
+    let wall_s = call.core().seams().clock.wall_ms() as i64 / 1_000;
+    call.core().now().s().min(wall_s)
+}
+
+pub(super) fn invalid_request(why: String) -> StatusError {
+    StatusError::bad_request(format!("the certificate request: {why}"))
+}

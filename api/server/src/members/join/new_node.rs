@@ -1,0 +1,118 @@
+//! Admits a node that shows an agent token: signs its key for a name that no other node has.
+//!
+//! A hidden claim ties the name to the key. It lets the same key ask again, and reserves the name until the agent has registered its Node.
+//! From then on the Node holds the name, and deleting the Node frees it.
+
+use super::super::tokens::{self, Role};
+use super::super::{certificates, servers, stored};
+use super::no;
+use crate::authority::{NODE_USER_PREFIX, NODES_GROUP};
+use crate::core::{Core, Draft};
+use crate::http::{Call, Reply, past_error};
+use eventstore::{Intent, Key, Time, View};
+use kinds::error::StatusError;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// Hidden from the API.
+const CLAIMS: &str = "~node-names";
+/// How long a name stays reserved for an agent that never registers.
+const RESERVED_MS: i64 = 10 * 60_000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Candidate {
+    name: String,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Claim {
+    /// Digest of the node's public key.
+    key: String,
+    /// The id of the token that it showed.
+    token: String,
+    reserved_until_ms: i64,
+}
+
+pub(super) async fn admit(
+    call: &Call,
+    token: &str,
+    certificate_request: &str,
+    Candidate { name }: &Candidate,
+) -> Result<Reply, StatusError> {
+    if let Some(why) = kinds::resources::names::subdomain(name).first() {
+        return Err(StatusError::bad_request(format!(
+            "{name:?} is not a valid node name: {why}"
+        )));
+    }
+    let (user, groups) = (format!("{NODE_USER_PREFIX}{name}"), [NODES_GROUP.into()]);
+    let (signer, now_s) = (certificates::authority(call)?, certificates::now_s(call));
+    let key = crate::authority::key_of(certificate_request);
+    let key = key.map_err(certificates::invalid_request)?.to_string();
+    let core = call.core();
+    let (claim_key, node_key) = (
+        Key::new(CLAIMS, "", name.as_str()),
+        Key::new("nodes", "", name.as_str()),
+    );
+    stored::write(core, &mut call.request(), call.deadline, |view| {
+        let token = tokens::verify(view, token, Role::Agent, core.now())?;
+        let claim = view
+            .get(&claim_key)
+            .and_then(|object| Some((stored::spec::<Claim>(object)?, object.revision())));
+        if claim.as_ref().is_some_and(|(claim, _)| claim.key == key) {
+            return Ok(None);
+        }
+        ensure_free(core, view, &node_key, claim)?;
+        let intent = Intent::Reconcile {
+            what: format!("node {name} joins with the token {}", token.id).into(),
+        };
+        let claim = Claim {
+            key: key.clone(),
+            token: token.id,
+            reserved_until_ms: core.now().ms() + RESERVED_MS,
+        };
+        let expectations = [&claim_key, &node_key].map(|key| stored::unchanged(view, key.clone()));
+        let changes = vec![stored::put(claim_key.clone(), "NodeName", &claim)];
+        Ok(Some(Draft::objects(intent, expectations.into(), changes)))
+    })
+    .await?;
+    let signed = signer
+        .sign_client(certificate_request, &user, &groups, now_s, u64::MAX)
+        .map_err(certificates::invalid_request)?;
+    let answer = json!({
+        "certificate": signed.certificate_pem, "authority": call.api.settings().ca_pem,
+        "servers": servers(core),
+    });
+    Ok(Reply::json(200, &answer))
+}
+
+/// `claim`: another key's, with its revision.
+fn ensure_free(
+    core: &Core,
+    view: &View,
+    node: &Key,
+    claim: Option<(Claim, u64)>,
+) -> Result<(), StatusError> {
+    let name = &node.name;
+    if view.get(node).is_some() {
+        return Err(no(format!(
+            "the node {name} already exists: choose another --name, or run 'kubectl delete node {name}' if this machine replaces it"
+        )));
+    }
+    let reserved = claim.filter(|(claim, _)| claim.reserved_until_ms > core.now().ms());
+    let Some((claim, claimed_at)) = reserved else {
+        return Ok(());
+    };
+    let last_change = core.store().history(node, None, 1).map_err(past_error)?;
+    if last_change
+        .iter()
+        .any(|deletion| deletion.revision > claimed_at)
+    {
+        return Ok(());
+    }
+    Err(no(format!(
+        "another machine is joining as {name}: choose another --name, or try again after {}",
+        Time::from_ms(claim.reserved_until_ms)
+    )))
+}

@@ -1,0 +1,184 @@
+//! `/reckon/v1/tokens`: reusable join tokens, each for either servers or agents.
+//!
+//! A token is `ID.SECRET.PIN`. The id starts with the role, and the pin is a digest of the authority's public key. The log holds only a
+//! digest of the secret, so every server can check a token and no backup reveals one.
+
+use super::{body, certificates, hex, join, refused, servers, stored};
+use crate::authority;
+use crate::core::{Core, Draft};
+use crate::http::{Call, Reply, unavailable};
+use eventstore::{Intent, Key, Time, View};
+use kinds::error::StatusError;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// Hidden from the API.
+const RESOURCE: &str = "~tokens";
+/// The default lifetime (kubeadm: the same), and the longest.
+const TTL_S: u64 = 86_400;
+const TTL_S_MAX: u64 = 30 * 86_400;
+/// Unexpired tokens at a time.
+const TOKENS_MAX: usize = 200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Role {
+    Server,
+    Agent,
+}
+
+impl Role {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Server => "server",
+            Self::Agent => "agent",
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Token {
+    pub id: String,
+    role: Role,
+    /// Of the secret.
+    pub digest: String,
+    /// By the log's clock.
+    pub expires_ms: i64,
+    created_by: String,
+}
+
+impl Token {
+    fn describe(&self) -> Value {
+        json!({
+            "id": self.id, "role": self.role, "createdBy": self.created_by,
+            "expires": Time::from_ms(self.expires_ms).to_string(),
+        })
+    }
+}
+
+fn key(id: &str) -> Key {
+    Key::new(RESOURCE, "", id)
+}
+
+fn all(view: &View) -> impl Iterator<Item = Token> {
+    view.list(RESOURCE, None)
+        .filter_map(|object| stored::spec(object))
+}
+
+/// The role that a token claims by its prefix.
+pub(super) fn role_of(text: &str) -> Option<Role> {
+    let (prefix, _) = text.split_once('-')?;
+    [Role::Server, Role::Agent]
+        .into_iter()
+        .find(|role| role.name() == prefix)
+}
+
+/// The stored token, if `text` has its secret, it has not expired, and it was created for `role`. Otherwise 403.
+pub(super) fn verify(view: &View, text: &str, role: Role, now: Time) -> Result<Token, StatusError> {
+    let mut parts = text.split('.');
+    let (id, secret) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
+    let token = all(view).find(|token| token.id == id && token.digest == join::digest(secret));
+    let cause = match token {
+        None => "the token is unknown, expired or deleted".to_owned(),
+        Some(token) if token.role != role => {
+            format!("the token {id} can only join {}s", token.role.name())
+        }
+        Some(token) if token.expires_ms < now.ms() => {
+            let expired = Time::from_ms(token.expires_ms);
+            format!("the token {id} expired at {expired}")
+        }
+        Some(token) => return Ok(token),
+    };
+    Err(join::no(format!(
+        "{cause}: create another with 'reckon token create {}'",
+        role.name()
+    )))
+}
+
+/// When a token that is created now expires.
+pub(super) fn expiry_ms(core: &Core, ttl_s: Option<u64>) -> Result<i64, StatusError> {
+    let ttl_s = ttl_s.unwrap_or(TTL_S);
+    if !(1..=TTL_S_MAX).contains(&ttl_s) {
+        return Err(StatusError::bad_request(format!(
+            "a token may be good for 1 to {TTL_S_MAX} seconds, not {ttl_s}"
+        )));
+    }
+    Ok(core.now().ms() + ttl_s as i64 * 1_000)
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct Create {
+    role: Role,
+    ttl_seconds: Option<u64>,
+}
+
+/// Also removes the tokens that have expired.
+pub(super) async fn create(call: &Call) -> Result<Reply, StatusError> {
+    let Create { role, ttl_seconds } = body(call)?;
+    let (core, settings) = (call.core(), call.api.settings());
+    // A token is of no use in a cluster where nobody signs.
+    certificates::authority(call)?;
+    let (pin, _) =
+        authority::pinned(&settings.ca_pem).map_err(|why| StatusError::internal(&why))?;
+    let secret = hex(&core.draw().salt().0);
+    let token = Token {
+        id: format!("{}-{}", role.name(), hex(&core.draw().salt().0[..4])),
+        role,
+        digest: join::digest(&secret),
+        expires_ms: expiry_ms(core, ttl_seconds)?,
+        created_by: call.user.name.clone(),
+    };
+    stored::write(core, &mut call.request(), call.deadline, |view| {
+        let now_ms = core.now().ms();
+        let (expired, valid): (Vec<_>, Vec<_>) =
+            all(view).partition(|token| token.expires_ms < now_ms);
+        if valid.len() >= TOKENS_MAX {
+            return Err(refused(format!(
+                "the cluster already has {TOKENS_MAX} tokens: delete some with 'reckon token delete'"
+            )));
+        }
+        let mut changes = vec![stored::put(key(&token.id), "JoinToken", &token)];
+        changes.extend(expired.iter().map(|token| stored::remove(key(&token.id))));
+        let keys = changes.iter().map(|change| change.key.clone());
+        let expectations = keys.map(|key| stored::unchanged(view, key)).collect();
+        Ok(Some(Draft::objects(Intent::Create, expectations, changes)))
+    })
+    .await?;
+    let mut answer = token.describe();
+    answer["token"] = json!(format!("{}.{secret}.{pin}", token.id));
+    answer["servers"] = json!(servers(core));
+    answer["flags"] = json!(settings.flags);
+    Ok(Reply::json(201, &answer))
+}
+
+/// The tokens that have not expired, without their secrets.
+pub(super) async fn list(call: &Call) -> Result<Reply, StatusError> {
+    let core = call.core();
+    let view = core
+        .linearizable(call.deadline)
+        .await
+        .map_err(|error| unavailable(&error))?;
+    let valid = all(&view).filter(|token| token.expires_ms >= core.now().ms());
+    let tokens: Vec<Value> = valid.map(|token| token.describe()).collect();
+    Ok(Reply::json(200, &json!({"tokens": tokens})))
+}
+
+pub(super) async fn delete(call: &Call, id: &str) -> Result<Reply, StatusError> {
+    stored::write(call.core(), &mut call.request(), call.deadline, |view| {
+        if !all(view).any(|token| token.id == id) {
+            let message = format!("there is no token {id}: see 'reckon token list'");
+            return Err(StatusError::new(404, "NotFound", message, Value::Null));
+        }
+        let intent = Intent::Delete {
+            grace_s: None,
+            propagation: "Background".into(),
+        };
+        let expectations = vec![stored::unchanged(view, key(id))];
+        let changes = vec![stored::remove(key(id))];
+        Ok(Some(Draft::objects(intent, expectations, changes)))
+    })
+    .await?;
+    Ok(Reply::json(200, &json!({"id": id})))
+}
