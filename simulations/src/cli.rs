@@ -5,6 +5,9 @@ use crate::planted::Planted;
 use crate::run::{Failure, Options, Report, run};
 use std::fmt::Write;
 
+/// Whether a seed determines the run. Seeding tokio's own choices needs `--cfg tokio_unstable`, which `cargo install` does not set.
+pub const REPRODUCIBLE: bool = cfg!(tokio_unstable);
+
 /// What the command line says.
 #[derive(Clone, Debug)]
 pub struct SimulateArguments {
@@ -30,6 +33,11 @@ pub fn simulate(arguments: &SimulateArguments, mut say: impl FnMut(&str)) -> Res
                 seeds += 1;
                 virtual_s += report.virtual_s;
                 writes += report.writes;
+            }
+            Err(failure) if !REPRODUCIBLE => {
+                return Err(format!(
+                    "{failure}\nthis build cannot reproduce the run from its seed"
+                ));
             }
             Err(failure) => {
                 say(&format!(

@@ -5,9 +5,9 @@
 //! must hold, one a file; `history` shows them what the servers write; `run` is one seed from beginning to end. The same seed gives the
 //! same log digest. Nothing here may be in the way of the production code: no part of a server is replaced.
 
-#[cfg(not(tokio_unstable))]
+#[cfg(all(test, not(tokio_unstable)))]
 compile_error!(
-    "the simulation seeds tokio's own choices: build with --cfg tokio_unstable (.cargo/config.toml sets it; a RUSTFLAGS variable overrides it)"
+    "the simulation's tests seed tokio's own choices: build with --cfg tokio_unstable (.cargo/config.toml sets it; a RUSTFLAGS variable overrides it)"
 );
 
 mod agents;
@@ -25,7 +25,7 @@ mod run;
 pub mod sides;
 mod workload;
 
-pub use cli::{SimulateArguments, simulate};
+pub use cli::{REPRODUCIBLE, SimulateArguments, simulate};
 pub use faults::counts::FaultCounts;
 pub use planted::Planted;
 pub use run::{Failure, Options, Report, run};

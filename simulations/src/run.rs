@@ -27,7 +27,7 @@ use server::archive::Archive;
 use server::config::Retain;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
-use tokio::runtime::{Builder, RngSeed, Runtime};
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -112,12 +112,12 @@ const INFORMERS: u64 = 2;
 
 /// One thread, paused clock, seeded choices.
 pub(crate) fn runtime(seed: u64) -> Runtime {
-    let seed = RngSeed::from_bytes(&seed.to_le_bytes());
-    let runtime = Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .rng_seed(seed)
-        .build();
+    let mut builder = Builder::new_current_thread();
+    #[cfg(tokio_unstable)]
+    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+    #[cfg(not(tokio_unstable))]
+    let _ = seed;
+    let runtime = builder.enable_time().start_paused(true).build();
     runtime.expect("a runtime of one thread, without I/O, has nothing that can be missing")
 }
 

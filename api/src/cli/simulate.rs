@@ -16,7 +16,7 @@ Examples:
   reckon simulate --seed 7 --steps 2000
   reckon simulate --seeds 1..50
 
-The same seed gives the same final digest.")]
+The same seed gives the same final digest. A build without --cfg tokio_unstable, such as that of 'cargo install', cannot promise this, and says so.")]
 pub struct Args {
     /// What the whole run is drawn from
     #[arg(long, value_name = "S", default_value_t = 1, conflicts_with = "seeds")]
@@ -34,6 +34,12 @@ pub struct Args {
 
 pub fn run(args: Args) -> Result<ExitCode> {
     log_in_virtual_time();
+    if !simulations::REPRODUCIBLE {
+        super::tell(
+            "warning: seeds are not reproducible in this build: the checks run, but the same seed may take another course. \
+             Build in a checkout, or with RUSTFLAGS='--cfg tokio_unstable'",
+        );
+    }
     let (first, last) = args.seeds.unwrap_or((args.seed, args.seed));
     let arguments = SimulateArguments {
         seeds: first..=last,
