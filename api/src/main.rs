@@ -2,18 +2,20 @@
 //!
 //! Nothing is decided here: what `reckon up` starts is this same binary again, as `reckon server` and `reckon agent`.
 
+mod address;
 mod cli;
 mod files;
+mod kubeconfig;
+mod owner;
+mod pki;
 mod up;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 fn main() -> ExitCode {
     // One crypto provider for all of TLS; a second call would fail, and there is none.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    match cli::run(cli::Cli::parse()) {
+    match cli::parse().and_then(cli::run) {
         Ok(code) => code,
         Err(error) => {
             cli::tell(&format!("error: {error:#}"));

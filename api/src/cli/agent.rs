@@ -1,5 +1,6 @@
 //! `reckon agent`: one node with real containers, or any number of simulated ones.
 
+mod credentials;
 mod network;
 
 use std::net::IpAddr;
@@ -8,45 +9,58 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent::{AgentConfig, Credentials, SimulatedConfig, StopMode, TonicDialer, run_simulated};
+use agent::{AgentConfig, SimulatedConfig, StopMode, run_simulated};
 use anyhow::{Context, Result, bail};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::join::TokenArgs;
 use super::parent;
 
 /// With SIGUSR1: the most that a pod's processes get between SIGTERM and SIGKILL.
 const STOP_GRACE: Duration = Duration::from_secs(10);
+/// The flags that a token cannot be combined with.
+const NO_TOKEN: [&str; 4] = ["ca", "cert", "key", "simulated"];
 
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
+  sudo reckon agent --server https://10.0.0.1:6443 --token TOKEN
   sudo reckon agent --name worker-1 --server https://10.0.0.1:6443,https://10.0.0.2:6443 \\
       --ca ca.crt --cert worker-1.crt --key worker-1.key --data-dir /var/lib/reckon-agent
   reckon agent --simulated 100 --server https://127.0.0.1:6443 \\
       --ca ca.crt --cert simulated.crt --key simulated.key
 
-The certificate's CN is system:node:NAME and its O system:nodes; for simulated nodes its O is system:simulated-nodes. \
+With a token, the agent gets its certificate from the cluster and learns the other servers; to restart it, run the same command again. \
+Your own certificate's CN is system:node:NAME and its O system:nodes; for simulated nodes its O is system:simulated-nodes. \
 SIGTERM or Ctrl-C stops the agent and leaves its pods running: the next one takes them up. SIGUSR1 stops it and removes its \
 containers, bridge, rules and containerd, as 'reckon agent --remove' does for one that is gone.")]
+#[command(mut_arg("token", |token| token.conflicts_with_all(NO_TOKEN)))]
+#[command(mut_arg("token_file", |token| token.conflicts_with_all(NO_TOKEN)))]
 pub struct Args {
-    /// The node's name [default: the machine's]; simulated nodes are called this and a number [default: simulated]
+    /// Read flags from this TOML file, whose keys are the long flags. The command line overrides it
+    #[arg(id = "config", long = "config", value_name = "FILE")]
+    _config: Option<PathBuf>,
+    /// The node's name [default: the one it joined under, or the machine's]; simulated nodes are called this and a number
+    /// [default: simulated]
     #[arg(long)]
     name: Option<String>,
     /// The servers, tried in turn
-    #[arg(long, value_name = "URL,…", value_delimiter = ',', required = true)]
+    #[arg(long, value_name = "URL,…", value_delimiter = ',', value_parser = crate::address::server_url, required_unless_present = "remove")]
     server: Vec<String>,
-    /// The cluster's certificate authority, PEM
-    #[arg(long, value_name = "FILE")]
-    ca: PathBuf,
+    #[command(flatten)]
+    token: TokenArgs,
+    /// Instead of a token: the cluster's certificate authority, PEM
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    ca: Option<PathBuf>,
     /// The agent's certificate, PEM
-    #[arg(long, value_name = "FILE")]
-    cert: PathBuf,
+    #[arg(long, value_name = "FILE", requires = "key")]
+    cert: Option<PathBuf>,
     /// Its key, PEM
-    #[arg(long, value_name = "FILE")]
-    key: PathBuf,
+    #[arg(long, value_name = "FILE", requires = "ca")]
+    key: Option<PathBuf>,
     /// Where containerd, its images and the pods' volumes are kept
     #[arg(long, value_name = "DIR", default_value = "/var/lib/reckon-agent")]
     data_dir: PathBuf,
@@ -102,7 +116,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
 
 async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
     let stop = super::asked_to_stop()?;
-    let dialer = Arc::new(args.dialer()?);
+    let dialer = credentials::of_simulated_nodes(&args)?;
     let defaults = SimulatedConfig::default();
     let prefix = args.name.unwrap_or(defaults.prefix.clone());
     let config = SimulatedConfig {
@@ -118,23 +132,22 @@ async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
 }
 
 async fn real(args: Args) -> Result<ExitCode> {
-    let stop = super::asked_to_stop()?;
+    let mut stop = Box::pin(super::asked_to_stop()?);
     let mut removal = signal(SignalKind::user_defined1()).context("cannot listen for signals")?;
-    let dialer = Arc::new(args.dialer()?);
-    let node_name = match args.name {
-        Some(name) => name,
-        None => hostname()?,
+    let node = tokio::select! {
+        node = credentials::of_node(&args) => node?,
+        () = &mut stop => return Ok(ExitCode::SUCCESS),
     };
     let cluster = match args.cluster {
         Some(cluster) => cluster,
-        None => authority_digest(&args.ca)?,
+        None => authority_digest(&node.ca)?,
     };
     let config = AgentConfig {
-        node_name,
+        node_name: node.name,
         cluster,
         images_dir: args.images.unwrap_or_else(|| args.data_dir.join("images")),
         data_dir: args.data_dir,
-        servers: args.server,
+        servers: node.servers,
         node_ip: args.node_ip,
         pods: args.max_pods,
         labels: args.label,
@@ -154,32 +167,12 @@ async fn real(args: Args) -> Result<ExitCode> {
             _ = removal.recv() => StopMode::RemoveAll,
         }
     };
-    agent::run(config, dialer, shutdown).await?;
+    agent::run(config, node.dialer, shutdown).await?;
     Ok(ExitCode::SUCCESS)
-}
-
-impl Args {
-    fn dialer(&self) -> Result<TonicDialer> {
-        let read = |path: &Path| {
-            std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
-        };
-        let credentials = Credentials {
-            ca_pem: read(&self.ca)?,
-            certificate_pem: read(&self.cert)?,
-            key_pem: read(&self.key)?,
-        };
-        Ok(TonicDialer::new(&credentials))
-    }
 }
 
 fn wall_clock() -> agent::WallClock {
     Arc::new(|| std::time::SystemTime::now().into())
-}
-
-fn hostname() -> Result<String> {
-    let name =
-        nix::unistd::gethostname().context("this machine has no name: give one with --name")?;
-    Ok(name.to_string_lossy().to_lowercase())
 }
 
 /// Of the authority's public key, which stays when its certificate is renewed.

@@ -37,8 +37,12 @@ pub struct Client {
     servers: Vec<Server>,
     /// The context's, if it names one.
     pub namespace: Option<String>,
+    /// The chosen context's, for members that the kubeconfig does not list.
+    user: User,
+    tls: rustls::ClientConfig,
 }
 
+#[derive(Clone)]
 pub struct Server {
     pub name: String,
     url: String,
@@ -158,7 +162,19 @@ impl Client {
         Ok(Self {
             servers,
             namespace: namespace.filter(|namespace| !namespace.is_empty()),
+            user: user.clone(),
+            tls,
         })
+    }
+
+    /// A member at its `host:port`. Its certificate is verified by its name, as the other servers do.
+    pub fn member(&self, name: &str, address: &str) -> Result<Server> {
+        let cluster = Cluster {
+            server: format!("https://{address}"),
+            tls_server_name: Some(name.to_owned()),
+            ..Cluster::default()
+        };
+        Server::new(name, &cluster, &self.user, &self.tls)
     }
 
     /// All of them, for what each has to say of itself.

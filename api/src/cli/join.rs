@@ -1,26 +1,21 @@
-//! How a server that was invited comes in, before it starts: it learns its id, and gets a certificate for its own key.
+//! How a server joins a cluster, before it starts: it learns its id, and gets a certificate for its own key.
 //!
 //! With a token: fetch the authority's certificate from anybody, take it only if its digest is the one in the token, and only then
 //! show the token's secret, over a connection that this authority vouches for. What came of it lies in the directory's `pki/`, so a
 //! later start needs nobody, but for another certificate when this one's end comes near. The key never leaves this machine.
 
+pub mod node;
+mod pin;
+mod token;
+
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use base64::{Engine, engine::general_purpose::STANDARD};
-use bytes::Bytes;
-use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_rustls::HttpsConnectorBuilder;
-use hyper_util::client::legacy;
-use hyper_util::rt::TokioExecutor;
+use http::{Method, StatusCode};
 use rcgen::{CertificateParams, KeyPair};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::{DigitallySignedStruct, SignatureScheme};
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use server::authority;
@@ -28,18 +23,16 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Client;
 use super::client::Failure;
-use super::kubeconfig::{
-    Cluster, Context as KubeContext, Kubeconfig, NamedCluster, NamedContext, NamedUser, User,
-};
-use crate::files;
+use super::kubeconfig::{NamedUser, User};
+use crate::{files, kubeconfig};
+
+pub use token::{Kind, Token, TokenArgs};
 
 /// How long the others are asked again that can't be reached, or have no leader.
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(1);
-const FETCH_LIMIT: Duration = Duration::from_secs(10);
 /// For each of those that may sign a certificate anew: a start waits for it.
 const SIGN_LIMIT: Duration = Duration::from_secs(3);
-const AUTHORITY_BYTES_MAX: usize = 1 << 20;
 
 /// What `--join` is asked with.
 pub struct Asking<'a> {
@@ -50,14 +43,21 @@ pub struct Asking<'a> {
 }
 
 pub enum How<'a> {
-    Token(&'a str),
+    /// A token of `reckon member add`.
+    Token(&'a Token),
+    /// A reusable token, with which the server chooses its name and its `host:port`.
+    ServerToken {
+        token: &'a Token,
+        name: &'a str,
+        address: &'a str,
+    },
     /// A certificate that somebody else made.
     Certificate(&'a Files),
     /// The key that came with a token before.
     Key,
 }
 
-/// Where a server's certificates lie.
+/// Where a server's or an agent's certificates lie.
 #[derive(Clone, Debug)]
 pub struct Files {
     pub ca: PathBuf,
@@ -74,6 +74,12 @@ pub struct Place {
     pub address: String,
     /// The cluster's name to raft.
     pub cluster: String,
+    /// `pki/ca.key` came with `--init` or a server token, and the server signs its own certificate at each start.
+    #[serde(default)]
+    pub has_authority_key: bool,
+    /// The cluster-wide flags of the server that admitted it.
+    #[serde(default)]
+    pub flags: Option<Vec<String>>,
 }
 
 /// Where a server that joined by a token keeps its certificates.
@@ -88,8 +94,21 @@ pub fn files(data_dir: &Path) -> Files {
 
 /// What this directory's server is, if it has come in before.
 pub fn known(data_dir: &Path) -> Result<Option<Place>> {
-    let path = place_file(data_dir);
-    match fs::read(&path) {
+    read_json(&place_file(data_dir))
+}
+
+/// Records what this directory's server is.
+pub fn remember(data_dir: &Path, place: &Place) -> Result<()> {
+    write_json(&place_file(data_dir), place)
+}
+
+fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
+    let text = serde_json::to_string_pretty(value).context("cannot write JSON")? + "\n";
+    write(path, text.as_bytes(), 0o644)
+}
+
+fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+    match fs::read(path) {
         Ok(bytes) => serde_json::from_slice(&bytes)
             .map(Some)
             .with_context(|| format!("{} cannot be read", path.display())),
@@ -104,12 +123,21 @@ fn place_file(data_dir: &Path) -> PathBuf {
 
 /// Asks until one of the servers lets this one in, or says no.
 pub async fn come_in(asking: &Asking<'_>) -> Result<Place> {
-    let pki = asking.data_dir.join("pki");
+    let place = until_admitted(asking.data_dir, async || ask_all(asking).await).await?;
+    remember(asking.data_dir, &place)?;
+    Ok(place)
+}
+
+async fn until_admitted<T>(
+    data_dir: &Path,
+    ask: impl AsyncFn() -> Result<T, Refusal>,
+) -> Result<T> {
+    let pki = data_dir.join("pki");
     fs::create_dir_all(&pki).with_context(|| format!("cannot make {}", pki.display()))?;
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let last = match ask_all(asking).await {
-            Ok(place) => return keep(asking, place),
+        let last = match ask().await {
+            Ok(admitted) => return Ok(admitted),
             Err(Refusal::ForGood(error)) => return Err(error),
             Err(Refusal::ForNow(error)) => error,
         };
@@ -119,7 +147,7 @@ pub async fn come_in(asking: &Asking<'_>) -> Result<Place> {
                 PATIENCE.as_secs()
             )));
         }
-        tracing::info!(error = format!("{last:#}"), "asking again to be let in");
+        tracing::info!(error = format!("{last:#}"), "failed to join; retrying");
         sleep(RETRY).await;
     }
 }
@@ -168,7 +196,7 @@ async fn ask_all(asking: &Asking<'_>) -> Result<Place, Refusal> {
     for server in asking.servers {
         let asked = match asking.how {
             How::Key => ask_shortly(asking, server).await,
-            How::Token(_) | How::Certificate(_) => ask(asking, server).await,
+            _ => ask(asking, server).await,
         };
         match asked {
             Err(Refusal::ForNow(error)) => last = error,
@@ -202,150 +230,88 @@ impl From<anyhow::Error> for Refusal {
 
 async fn ask(asking: &Asking<'_>, server: &str) -> Result<Place, Refusal> {
     let own = files(asking.data_dir);
-    let read =
-        |path: &Path| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
-    let authority_of =
-        |files: &Files| String::from_utf8(read(&files.ca)?).context("the authority is no PEM");
     let (authority, user, body) = match asking.how {
-        How::Token(token) => {
-            let authority = fetch_authority(server, token).await?;
-            let body = json!({ "token": token, "certificateRequest": request(&own.key)? });
+        How::Token(token) | How::ServerToken { token, .. } => {
+            let authority = pin::fetch_authority(server, token).await?;
+            let mut body = json!({ "token": token.text, "certificateRequest": request(&own.key)? });
+            if let How::ServerToken { name, address, .. } = asking.how {
+                body["server"] = json!({ "name": name, "address": address });
+            }
             (authority, User::default(), body)
         }
         How::Key => {
             let body = json!({ "certificateRequest": request(&own.key)? });
-            (authority_of(&own)?, User::default(), body)
+            (read(&own.ca)?, User::default(), body)
         }
         How::Certificate(files) => {
-            let user = User {
-                client_certificate_data: Some(STANDARD.encode(read(&files.cert)?)),
-                client_key_data: Some(STANDARD.encode(read(&files.key)?)),
-                ..User::default()
-            };
-            (authority_of(files)?, user, json!({}))
+            let user = kubeconfig::certificate_user(read(&files.cert)?, read(&files.key)?);
+            (read(&files.ca)?, user, json!({}))
         }
     };
-    let client = client(server, &authority, user)?;
-    let answer = match client.ask(Method::POST, "/reckon/v1/join", &body).await {
-        Ok(answer) => answer,
-        Err(Failure::Refused { code, message, .. })
-            if code == StatusCode::FORBIDDEN || code == StatusCode::BAD_REQUEST =>
-        {
-            return Err(Refusal::ForGood(anyhow::anyhow!(
-                "{server} says: {message}"
-            )));
-        }
-        Err(failure) => return Err(Refusal::ForNow(failure.into())),
-    };
+    let answer = post(server, &authority, user, &body).await?;
     // The cluster's name is taken as it is told: the authority vouches for who tells it, and need not be the one that it was made of any more.
-    let place: Place = serde_json::from_value(answer.clone())
+    let mut place: Place = serde_json::from_value(answer.clone())
         .with_context(|| format!("{server} answered what cannot be read"))?;
-    let authority = match asking.how {
-        How::Certificate(_) => return Ok(place),
-        How::Token(_) => authority.as_str(),
-        // It may have been signed anew.
-        How::Key => answer["authority"].as_str().unwrap_or(&authority),
-    };
+    if matches!(asking.how, How::Certificate(_)) {
+        return Ok(place);
+    }
+    store_certificates(&own, server, &answer, &authority)?;
+    if let Some(key) = answer["authorityKey"].as_str() {
+        write(&own.ca.with_extension("key"), key.as_bytes(), 0o600)?;
+        place.has_authority_key = true;
+    }
+    Ok(place)
+}
+
+/// One join request.
+async fn post(server: &str, authority: &str, user: User, body: &Value) -> Result<Value, Refusal> {
+    let client = client(server, authority, user)?;
+    match client.ask(Method::POST, "/reckon/v1/join", body).await {
+        Ok(answer) => Ok(answer),
+        // During an upgrade, another server may be new enough.
+        Err(Failure::Refused { message, .. }) if message.contains("unknown field") => {
+            Err(Refusal::ForNow(anyhow::anyhow!(
+                "{server} runs a release without reusable tokens: upgrade it, or join through another server"
+            )))
+        }
+        Err(Failure::Refused {
+            code: StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST,
+            message,
+            ..
+        }) => Err(Refusal::ForGood(anyhow::anyhow!(
+            "{server} says: {message}"
+        ))),
+        Err(failure) => Err(Refusal::ForNow(failure.into())),
+    }
+}
+
+/// The answer's authority replaces `known_authority`, because it may have been renewed.
+fn store_certificates(
+    own: &Files,
+    server: &str,
+    answer: &Value,
+    known_authority: &str,
+) -> Result<()> {
+    let authority = answer["authority"].as_str().unwrap_or(known_authority);
     let certificate = answer["certificate"]
         .as_str()
         .with_context(|| format!("{server} signed no certificate"))?;
     write(&own.ca, authority.as_bytes(), 0o644)?;
-    write(&own.cert, certificate.as_bytes(), 0o644)?;
-    Ok(place)
-}
-
-fn keep(asking: &Asking<'_>, place: Place) -> Result<Place> {
-    let text = serde_json::to_string_pretty(&place).context("cannot write JSON")? + "\n";
-    write(&place_file(asking.data_dir), text.as_bytes(), 0o644)?;
-    Ok(place)
+    write(&own.cert, certificate.as_bytes(), 0o644)
 }
 
 pub(super) fn client(server: &str, authority: &str, user: User) -> Result<Client> {
-    let name = "join".to_string();
-    let cluster = NamedCluster {
-        name: name.clone(),
-        cluster: Cluster {
-            server: server.to_string(),
-            certificate_authority_data: Some(STANDARD.encode(authority)),
-            ..Cluster::default()
-        },
-    };
-    let context = NamedContext {
-        name: name.clone(),
-        context: KubeContext {
-            cluster: name.clone(),
-            user: name.clone(),
-            namespace: None,
-        },
-    };
-    let user = NamedUser { name, user };
-    Client::new(
-        &Kubeconfig::new(vec![cluster], vec![user], vec![context]),
-        None,
-    )
+    let name = "server".to_owned();
+    let servers = [(name.clone(), server.to_owned())];
+    let config = kubeconfig::for_user(NamedUser { name, user }, authority, &servers);
+    Client::new(&config, None)
 }
 
-/// The authority's certificate, if it is the one that the token names.
-async fn fetch_authority(server: &str, token: &str) -> Result<String, Refusal> {
-    let Some(expected) = token.split('.').nth(2) else {
-        return Err(Refusal::ForGood(anyhow::anyhow!(
-            "this is no token of 'reckon member add'"
-        )));
-    };
-    let fetched = match timeout(FETCH_LIMIT, fetch(server)).await {
-        Ok(Ok(fetched)) => fetched,
-        Ok(Err(error)) => return Err(Refusal::ForNow(error)),
-        Err(_) => {
-            return Err(Refusal::ForNow(anyhow::anyhow!(
-                "{server} did not answer in time"
-            )));
-        }
-    };
-    if authority::digest(&fetched) != expected {
-        return Err(Refusal::ForGood(anyhow::anyhow!(
-            "{server} is not of the cluster that gave this token: its certificate authority is another"
-        )));
-    }
-    Ok(fetched)
+fn read(path: &Path) -> Result<String> {
+    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// Whoever answers: nothing secret is said, and the answer is checked by its digest.
-async fn fetch(server: &str) -> Result<String> {
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let tls = rustls::ClientConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()
-        .context("TLS has no protocol version")?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Anybody(provider)))
-        .with_no_client_auth();
-    let connector = HttpsConnectorBuilder::new()
-        .with_tls_config(tls)
-        .https_only()
-        .enable_all_versions()
-        .build();
-    let http: legacy::Client<_, Full<Bytes>> =
-        legacy::Client::builder(TokioExecutor::new()).build(connector);
-    let request = Request::get(format!("{server}/reckon/v1/ca"))
-        .body(Full::default())
-        .with_context(|| format!("'{server}' is no URL"))?;
-    let answer = http
-        .request(request)
-        .await
-        .with_context(|| format!("{server} cannot be reached"))?;
-    let body = Limited::new(answer.into_body(), AUTHORITY_BYTES_MAX)
-        .collect()
-        .await
-        .map_err(|error| anyhow::anyhow!("{server} broke off: {error}"))?
-        .to_bytes();
-    let answer: Value = serde_json::from_slice(&body)
-        .with_context(|| format!("{server} answered what cannot be read"))?;
-    let certificate = answer["certificate"].as_str();
-    Ok(certificate
-        .with_context(|| format!("{server} told no certificate authority"))?
-        .to_string())
-}
-
-/// For a certificate of this server's own key, which is made if there is none.
+/// For a certificate of this machine's own key, which is made if there is none.
 fn request(key: &Path) -> Result<String> {
     let request = CertificateParams::default().serialize_request(&own_key(key)?);
     request
@@ -367,45 +333,4 @@ fn own_key(path: &Path) -> Result<KeyPair> {
 
 fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     files::replace(path, bytes, mode, |_| Ok(()))
-}
-
-/// Takes any certificate: for what is checked otherwise.
-#[derive(Debug)]
-struct Anybody(Arc<rustls::crypto::CryptoProvider>);
-
-impl ServerCertVerifier for Anybody {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        rustls::crypto::verify_tls12_signature(message, certificate, signed, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        rustls::crypto::verify_tls13_signature(message, certificate, signed, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
 }

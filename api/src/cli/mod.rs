@@ -4,8 +4,10 @@
 
 mod agent;
 mod backup;
+mod certificate;
 mod client;
 mod completion;
+mod config_file;
 mod demo_image;
 mod diff;
 mod duration;
@@ -23,16 +25,19 @@ mod restore;
 mod server;
 mod simulate;
 mod status;
+mod survey;
+mod token;
 mod up;
+mod user_kubeconfig;
 mod verify;
 mod version;
 mod why;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
 pub use client::{Client, Failure};
@@ -53,6 +58,7 @@ const EXAMPLES: &str = "\
 Examples:
   sudo reckon up                        three servers and an agent on this machine, in ./reckon-data
   reckon up --agents 0                  the servers alone: needs neither root nor containerd
+  sudo reckon server --init             the first server of a cluster on several machines
   export KUBECONFIG=$PWD/reckon-data/admin.kubeconfig
   kubectl create deployment web --image=IMAGE --replicas=3
   reckon history deployment/web         who changed it, when, and what
@@ -81,6 +87,10 @@ enum Command {
     Status(status::Args),
     /// Show the servers, and let them come and go
     Member(member::Args),
+    /// Create, list and delete the tokens with which servers and agents join
+    Token(token::Args),
+    /// Print a kubeconfig with a new certificate for a user and groups
+    Kubeconfig(user_kubeconfig::Args),
     /// List every change of an object: revision, time, actor, intent, what changed
     History(history::Args),
     /// Print the chain of causes from an object back to a user's act
@@ -105,6 +115,12 @@ enum Command {
     Version(version::Args),
 }
 
+/// The process's command line, completed from the file that `--config` names.
+pub fn parse() -> Result<Cli> {
+    let arguments = config_file::expand(&Cli::command(), std::env::args_os().collect())?;
+    Ok(Cli::parse_from(arguments))
+}
+
 pub fn run(cli: Cli) -> Result<ExitCode> {
     match cli.command {
         Command::Up(args) => up::run(args),
@@ -112,6 +128,8 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Agent(args) => agent::run(args),
         Command::Status(args) => block_on(status::run(args)),
         Command::Member(args) => block_on(member::run(args)),
+        Command::Token(args) => block_on(token::run(args)),
+        Command::Kubeconfig(args) => block_on(user_kubeconfig::run(args)),
         Command::History(args) => block_on(history::run(args)),
         Command::Why(args) => block_on(why::run(args)),
         Command::Diff(args) => block_on(diff::run(args)),
@@ -129,7 +147,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
 /// What every command that talks to a cluster takes.
 #[derive(clap::Args)]
 struct Connection {
-    /// How to reach the cluster [default: the files of $KUBECONFIG, else ./reckon-data/admin.kubeconfig]
+    /// How to reach the cluster [default: the files of $KUBECONFIG, else admin.kubeconfig in ./reckon-data or /var/lib/reckon]
     #[arg(long, value_name = "FILE", global = true)]
     kubeconfig: Option<PathBuf>,
     /// The kubeconfig's context to use [default: its current one]
@@ -153,9 +171,14 @@ impl Connection {
         let paths: Vec<PathBuf> = std::env::split_paths(&list)
             .filter(|path| !path.as_os_str().is_empty())
             .collect();
-        match paths.is_empty() {
-            true => vec![PathBuf::from("reckon-data/admin.kubeconfig")],
-            false => paths,
+        if !paths.is_empty() {
+            return paths;
+        }
+        let [of_up, of_server] = ["reckon-data", server::DATA_DIR]
+            .map(|directory| Path::new(directory).join(crate::kubeconfig::ADMIN_FILE));
+        match !of_up.exists() && of_server.exists() {
+            true => vec![of_server],
+            false => vec![of_up],
         }
     }
 }
@@ -211,7 +234,7 @@ fn asked_to_stop() -> Result<impl Future<Output = ()>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::{Command, CommandFactory};
+    use clap::Command;
 
     /// The width that help is wrapped to where a terminal has more, or there is none.
     const WIDTH: usize = 100;

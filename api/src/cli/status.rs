@@ -1,14 +1,12 @@
 //! `reckon status`: each server asked about itself, so that what one has not heard of another does not hide it.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::Result;
-use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::Connection;
 use super::output::{self, table};
+use super::{Connection, survey};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -17,41 +15,29 @@ Examples:
   reckon status -o json
   reckon status --kubeconfig /srv/reckon/admin.kubeconfig
 
-The exit code is not 0 when no server answers. Equal revisions must have equal digests.")]
+Every member is asked, also one that the kubeconfig does not list. The exit code is not 0 when no server answers. Equal revisions must have equal digests.")]
 pub struct Args {
     #[command(flatten)]
     connection: Connection,
 }
 
-/// One that hangs is told as such, and not waited for as long as a write would be.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let client = args.connection.client()?;
-    let asked = client.servers().iter().map(|server| async {
-        let answer = server.get("/reckon/v1/status");
-        let answer = tokio::time::timeout(ANSWER_LIMIT, answer).await;
-        let answer = answer.unwrap_or_else(|_| {
-            Err(server.unreachable(
-                true,
-                format!("no answer within {} s", ANSWER_LIMIT.as_secs()),
-            ))
-        });
-        match answer {
-            Ok(status) => (status, true),
-            Err(failure) => (
-                json!({ "name": server.name, "url": server.url(), "error": failure.to_string() }),
-                false,
-            ),
-        }
-    });
-    let (mut members, answered): (Vec<Value>, Vec<bool>) =
-        join_all(asked).await.into_iter().unzip();
+    let surveyed = survey::members(&args.connection.client()?).await?;
+    let answered = surveyed.iter().any(|member| member.status.is_ok());
+    let mut members: Vec<Value> = surveyed
+        .into_iter()
+        .map(|member| {
+            member.status.unwrap_or_else(|failure| {
+                let (name, url) = (&member.server.name, member.server.url());
+                json!({ "name": name, "url": url, "error": failure.to_string(), "inKubeconfig": member.in_kubeconfig })
+            })
+        })
+        .collect();
     // And not the kubeconfig's current context first.
     members.sort_by(|one, other| one["name"].as_str().cmp(&other["name"].as_str()));
     let status = summary(members);
     output::print(args.connection.output, &status, || text(&status))?;
-    Ok(if answered.contains(&true) {
+    Ok(if answered {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
@@ -114,10 +100,11 @@ fn silent(asked: &[Value], known: Option<&[Value]>) -> Vec<Value> {
         .collect()
 }
 
-/// Whether this command has asked a member and got no answer.
+/// Whether a member of the kubeconfig did not answer. Others may be out of this client's reach by design, as behind a load balancer.
 fn is_unreachable(asked: &[Value], member: &Value) -> bool {
     let address = member["address"].as_str().unwrap_or_default();
-    let mut failed = asked.iter().filter(|server| !server["error"].is_null());
+    let failed = asked.iter().filter(|server| !server["error"].is_null());
+    let mut failed = failed.filter(|server| server["inKubeconfig"] != false);
     failed.any(|server| {
         server["name"] == member["name"]
             || server["url"].as_str() == Some(&format!("https://{address}"))
@@ -267,6 +254,17 @@ mod tests {
                     ]),
                 )],
                 true,
+            ),
+            // They cannot be reached from here, and answer the leader.
+            (
+                vec![
+                    up(
+                        "s1",
+                        json!([member("s1", true, yes), member("s2", true, yes)]),
+                    ),
+                    json!({ "name": "s2", "error": "refused", "inKubeconfig": false }),
+                ],
+                false,
             ),
             // Who only learns does not count.
             (

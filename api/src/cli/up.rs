@@ -36,6 +36,9 @@ pub struct Args {
     /// The address that servers listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     listen: IpAddr,
+    /// More names or addresses for the servers' certificates; may be repeated
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = crate::address::certificate_name)]
+    tls_san: Vec<String>,
     /// Leave a member that dies dead
     #[arg(long)]
     no_restart: bool,
@@ -51,6 +54,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
         simulated_nodes: args.simulated_nodes,
         api_port: args.api_port,
         listen: args.listen,
+        cluster_cidr: args.tunables.cluster_cidr.map(|range| range.to_string()),
+        tls_sans: args.tls_san,
         no_restart: args.no_restart,
         tunables: Tunables(args.tunables.flags()),
     })

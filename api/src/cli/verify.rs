@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
 use super::client::{Failure, Server};
-use super::{Connection, output};
+use super::{Connection, output, survey};
 
 /// A line of the answer's stream.
 const MAX_LINE_BYTES: usize = 1 << 20;
@@ -21,7 +21,7 @@ Examples:
   reckon verify
   reckon verify -o json
 
-A server does one check at a time: another waits for its turn. It ends when you break it off.
+Every member is checked, also one that the kubeconfig does not list. A server does one check at a time: another waits for its turn. It ends when you break it off.
 
 The exit code is 0 only when every server that could be reached found every digest right, and one at least was reached.")]
 pub struct Args {
@@ -32,7 +32,8 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let mut results = Vec::new();
-    for server in client.servers() {
+    for member in &survey::members(&client).await? {
+        let server = &member.server;
         results.push(match verify(server).await {
             Ok(found) => found,
             Err(failure @ Failure::Unreachable { .. }) => {
@@ -54,10 +55,20 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         );
     }
     let ok = reached.iter().all(|result| result["ok"] == true);
+    let unreachable = results.iter().filter(|result| result["ok"].is_null());
+    let unreachable: Vec<&str> = unreachable
+        .filter_map(|result| result["server"].as_str())
+        .collect();
     output::print(
         args.connection.output,
-        &json!({ "ok": ok, "servers": results }),
-        || results.iter().map(text).collect(),
+        &json!({ "ok": ok, "servers": results, "unreachable": unreachable }),
+        || {
+            let lines: String = results.iter().map(text).collect();
+            match unreachable.join(", ").as_str() {
+                "" => lines,
+                names => format!("{lines}\nNot verified, because unreachable: {names}\n"),
+            }
+        },
     )?;
     Ok(if ok {
         ExitCode::SUCCESS

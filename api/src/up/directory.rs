@@ -13,8 +13,8 @@ use anyhow::{Context, Result, bail};
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
-use super::owner::Owner;
 use crate::files;
+use crate::owner::Owner;
 
 /// A log that has grown beyond this is put aside when its member starts; one such is kept.
 const MAX_LOG_BYTES: u64 = 64 << 20;
@@ -43,6 +43,9 @@ pub struct Recorded {
     pub api_port: u16,
     /// The host under which the servers know each other.
     pub host: String,
+    /// The pod range, where it is not the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_cidr: Option<String>,
 }
 
 impl Recorded {

@@ -5,11 +5,9 @@
 //! ends the members with the thread that started them.
 
 mod directory;
-mod kubeconfig;
 mod leftovers;
 mod member;
-mod owner;
-mod pki;
+mod pod_range;
 mod ports;
 mod preflight;
 mod progress;
@@ -31,11 +29,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, timeout_at};
 
 use crate::cli::{ALIAS, Client, Failure, Kubeconfig, tell, yaml};
+use crate::kubeconfig::{self, ADMIN_FILE};
+use crate::owner::Owner;
+use crate::pki::Pki;
 
 use directory::{Directory, Recorded};
 use member::Role;
-use owner::Owner;
-use pki::Pki;
 use progress::Progress;
 use supervisor::{Happened, Supervisor};
 
@@ -57,12 +56,14 @@ pub struct Request {
     pub simulated_nodes: u32,
     pub api_port: Option<u16>,
     pub listen: IpAddr,
+    pub cluster_cidr: Option<String>,
+    pub tls_sans: Vec<String>,
     pub no_restart: bool,
     pub tunables: Tunables,
 }
 
-/// Flags and their values, handed on to the servers.
-pub struct Tunables(pub Vec<(&'static str, String)>);
+/// Flags and their values, handed on to the servers. A switch has no value.
+pub struct Tunables(pub Vec<(&'static str, Option<String>)>);
 
 pub fn run(request: Request) -> Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -182,17 +183,14 @@ async fn come_up(
     Ok(())
 }
 
-fn open_pki(directory: &Directory) -> Result<Pki<'_>> {
-    Pki::open(directory, std::time::SystemTime::now().into())
+fn open_pki(directory: &Directory) -> Result<Pki> {
+    let now = std::time::SystemTime::now().into();
+    Pki::open(directory.root(), directory.owner(), now)
 }
 
 fn write_kubeconfig(directory: &Directory, recorded: &Recorded, pki: &Pki) -> Result<Kubeconfig> {
-    let mut config = kubeconfig::administrators(pki, &specs::urls(recorded))?;
-    // The first start has none, and one that cannot be read is of no use to its user either.
-    if let Ok(before) = Kubeconfig::read(&[directory.path("admin.kubeconfig")]) {
-        kubeconfig::keep_choices(&mut config, &before);
-    }
-    directory.write("admin.kubeconfig", yaml(&config)?.as_bytes(), 0o600)?;
+    let config = kubeconfig::renewed(&directory.path(ADMIN_FILE), pki, &specs::urls(recorded))?;
+    directory.write(ADMIN_FILE, yaml(&config)?.as_bytes(), 0o600)?;
     Ok(config)
 }
 
@@ -340,7 +338,7 @@ fn ready_line(request: &Request, recorded: &Recorded, directory: &Directory) -> 
     if request.simulated_nodes > 0 {
         parts.push(count(request.simulated_nodes, "simulated node"));
     }
-    let kubeconfig = directory.path("admin.kubeconfig");
+    let kubeconfig = directory.path(ADMIN_FILE);
     let next = if on_path("kubectl") {
         "kubectl get nodes"
     } else {

@@ -8,7 +8,8 @@ use nix::unistd::geteuid;
 
 use super::directory::{Directory, Recorded};
 use super::specs::port;
-use super::{Request, leftovers, ports};
+use super::{Request, leftovers, pod_range, ports};
+use crate::cli::tell;
 
 /// The default of a directory that has none recorded.
 const SERVERS: u32 = 3;
@@ -20,7 +21,14 @@ pub async fn check(request: &Request, root: &Path) -> Result<Recorded> {
         bail!("'reckon up' runs on Linux only");
     }
     Directory::check_free(root)?;
-    let recorded = settle(request, Directory::recorded(root)?)?;
+    let before = Directory::recorded(root)?;
+    let is_new = before.is_none();
+    let mut recorded = settle(request, before)?;
+    if request.cluster_cidr.is_some() {
+        recorded.cluster_cidr.clone_from(&request.cluster_cidr);
+    } else if is_new {
+        recorded.cluster_cidr = free_pod_range(request);
+    }
     if request.agents > 0 {
         if !geteuid().is_root() {
             bail!(
@@ -33,6 +41,19 @@ pub async fn check(request: &Request, root: &Path) -> Result<Recorded> {
     let ports = recorded.members().map(|number| port(number, &recorded));
     ports::check_free(request.listen, ports)?;
     Ok(recorded)
+}
+
+/// None: the default is free.
+fn free_pod_range(request: &Request) -> Option<String> {
+    let choice = pod_range::choose(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
+    if choice.is_beside_another_cluster && request.agents > 0 {
+        tell(&format!(
+            "warning: another cluster runs pods on this machine. This one's pods get addresses from {}, but the two clusters' Service \
+             addresses conflict",
+            choice.range
+        ));
+    }
+    Some(choice.range.to_string()).filter(|range| range != server::Config::CLUSTER_CIDR)
 }
 
 /// What was asked for, held against what the directory's servers were built on: they know each other by it.
@@ -49,6 +70,7 @@ fn settle(request: &Request, recorded: Option<Recorded>) -> Result<Recorded> {
             first_members: None,
             api_port: request.api_port.unwrap_or(API_PORT),
             host: host.to_string(),
+            cluster_cidr: None,
         });
     };
     let mut recorded = recorded;
@@ -110,6 +132,8 @@ mod tests {
                 simulated_nodes: 0,
                 api_port: port,
                 listen: listen.parse().unwrap(),
+                cluster_cidr: None,
+                tls_sans: Vec::new(),
                 no_restart: false,
                 tunables: Tunables(Vec::new()),
             };
@@ -119,6 +143,7 @@ mod tests {
                 first_members: None,
                 api_port: 7000,
                 host: "127.0.0.1".into(),
+                cluster_cidr: None,
             };
             let found = settle(&request, Some(recorded)).map_err(|error| error.to_string());
             match (found, expected) {
@@ -129,7 +154,8 @@ mod tests {
                         removed: vec![2],
                         first_members: (servers != 6).then_some(6),
                         api_port,
-                        host: host.into()
+                        host: host.into(),
+                        cluster_cidr: None,
                     }
                 ),
                 (Err(found), Err(part)) => assert!(found.contains(part), "{found}"),

@@ -9,8 +9,8 @@ use nix::sys::signal::Signal;
 
 use super::directory::{Directory, Recorded};
 use super::member::{Role, Spec};
-use super::pki::{Pair, Pki};
 use super::{Request, SIMULATED_PREFIX};
+use crate::pki::{Pair, Pki};
 
 pub fn server_name(number: u32) -> String {
     format!("server-{number}")
@@ -48,7 +48,10 @@ pub fn server(
     pki: &Pki,
 ) -> Result<Spec> {
     let name = server_name(number);
-    let pair = pki.server(&name, &reachable_at(request.listen, recorded)?)?;
+    let addresses = reachable_at(request.listen, recorded)?;
+    let mut hosts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
+    hosts.extend_from_slice(&request.tls_sans);
+    let pair = pki.server(&name, &name, &hosts)?;
     let first_members: Vec<String> = (1..=recorded.first_members())
         .map(|number| format!("{}={}", server_name(number), address(number, recorded)))
         .collect();
@@ -64,8 +67,19 @@ pub fn server(
     }
     arguments.pair(&pair, pki);
     arguments.flag("--ca-key", pki.authority_key());
+    if let Some(range) = &recorded.cluster_cidr {
+        arguments.flag("--cluster-cidr", range);
+    }
+    // On a machine without a network, pods have no address to reach the servers at.
+    if request.agents > 0
+        && crate::address::is_loopback(&recorded.host)
+        && let Ok(address) = crate::address::primary()
+    {
+        arguments.flag("--pod-facing-ip", address.to_string());
+    }
     for (flag, value) in &request.tunables.0 {
-        arguments.flag(flag, value);
+        arguments.0.push(flag.into());
+        arguments.0.extend(value.iter().map(OsString::from));
     }
     Ok(Spec {
         name,

@@ -1,1 +1,7 @@
 //! Installation: servers and agents that are started one command each, on loopback addresses that stand for machines.
+
+mod agents;
+mod certificates;
+mod host;
+mod packages;
+mod servers;

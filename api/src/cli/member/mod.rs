@@ -74,7 +74,7 @@ async fn act(connection: &Connection, path: &str, body: &Value, done: &str) -> R
 }
 
 /// What a server refuses it explains by itself.
-fn why(failure: Failure) -> anyhow::Error {
+pub(super) fn why(failure: Failure) -> anyhow::Error {
     match failure {
         Failure::Refused { message, .. } => anyhow::anyhow!(message),
         other => other.into(),

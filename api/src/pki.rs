@@ -1,13 +1,13 @@
 //! The cluster's certificates: one authority that signs servers, agents and the administrator.
 //!
-//! They are made once and read again by every later `up`; one that does not last as long as the authority, or whose names no longer fit, is
+//! They are made once and read again at every later start of `reckon up` or of a server that has the authority's key; one that does not last as long as the authority, or whose names no longer fit, is
 //! signed anew with its own key. The authority's key never changes, for a kubeconfig that someone copied must go on working. So a key or an
 //! authority that is there is never replaced because it can't be used: only whoever knows what happened to it can tell what is right.
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -21,14 +21,36 @@ use rustls_pki_types::pem::PemObject;
 use server::authority::{RENEW_S, SERVED_NAMES, SERVERS_GROUP};
 use x509_parser::extensions::GeneralName;
 
-use super::directory::Directory;
+use crate::files;
+use crate::owner::Owner;
 
 const DAY_S: i64 = 86_400;
 /// As kubeadm's. What it signs lasts as long: see `server::authority`.
 const AUTHORITY_S: i64 = 3_650 * DAY_S;
 
-pub struct Pki<'a> {
-    directory: &'a Directory,
+/// The common name of the authorities that Reckon creates. It renews no others.
+const AUTHORITY_NAME: &str = "reckon-ca";
+
+/// The directory that holds `pki/`, and the owner of new files.
+struct Directory {
+    root: PathBuf,
+    owner: Option<Owner>,
+}
+
+impl Directory {
+    fn path(&self, name: &str) -> PathBuf {
+        self.root.join(name)
+    }
+
+    fn write(&self, name: &str, bytes: &[u8], mode: u32) -> Result<()> {
+        files::replace(&self.path(name), bytes, mode, |beside| {
+            self.owner.map_or(Ok(()), |owner| owner.give(beside))
+        })
+    }
+}
+
+pub struct Pki {
+    directory: Directory,
     now_s: i64,
     authority: Issuer<'static, KeyPair>,
     authority_pem: String,
@@ -44,19 +66,24 @@ pub struct Pair {
     pub key_pem: String,
 }
 
-impl<'a> Pki<'a> {
-    /// Of the directory; made if there is none.
-    pub fn open(directory: &'a Directory, now: DateTime<Utc>) -> Result<Self> {
-        directory.folder("pki")?;
-        let known = read(directory, "ca.crt")?;
-        if known.is_some() && read(directory, "ca.key")?.is_none() {
+impl Pki {
+    /// The authority in `root/pki`; made if there is none.
+    pub fn open(root: &Path, owner: Option<Owner>, now: DateTime<Utc>) -> Result<Self> {
+        let folder = root.join("pki");
+        std::fs::create_dir_all(&folder)
+            .with_context(|| format!("cannot make the directory {}", folder.display()))?;
+        owner.map_or(Ok(()), |owner| owner.give_all(&folder))?;
+        let root = root.to_owned();
+        let directory = Directory { root, owner };
+        let known = read(&directory, "ca.crt")?;
+        if known.is_some() && read(&directory, "ca.key")?.is_none() {
             bail!(
                 "{} is gone, with which the cluster's certificates are signed: put it back. If it is lost, remove the folder it was in, and \
                  a new authority is made, which copied kubeconfigs and servers on other machines don't know",
                 directory.path("pki/ca.key").display()
             );
         }
-        let (key, now_s) = (key(directory, "ca")?, now.timestamp());
+        let (key, now_s) = (key(&directory, "ca")?, now.timestamp());
         let lasting = match &known {
             Some(pem) => lasts(pem, &key, now).with_context(|| {
                 let path = directory.path("pki/ca.crt");
@@ -68,7 +95,7 @@ impl<'a> Pki<'a> {
             (Some(pem), Some(ends_s)) => (pem, ends_s),
             _ => {
                 let ends_s = now_s + AUTHORITY_S;
-                let mut params = params("reckon-ca", None, now_s, ends_s);
+                let mut params = params(AUTHORITY_NAME, None, now_s, ends_s);
                 params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
                 params.key_usages = vec![
                     KeyUsagePurpose::KeyCertSign,
@@ -107,14 +134,14 @@ impl<'a> Pki<'a> {
         &self.authority_pem
     }
 
-    /// For serving, and for being a client of the other servers.
-    pub fn server(&self, name: &str, addresses: &[IpAddr]) -> Result<Pair> {
+    /// `pki/FILE.crt`, for serving under `name` and `hosts`, and for being a client of the other servers.
+    pub fn server(&self, file: &str, name: &str, hosts: &[String]) -> Result<Pair> {
         let mut names = vec![name.to_string()];
         names.extend(SERVED_NAMES.map(str::to_string));
-        names.extend(addresses.iter().map(IpAddr::to_string));
+        names.extend_from_slice(hosts);
         names.sort();
         names.dedup();
-        self.pair(name, name, SERVERS_GROUP, Some(names))
+        self.pair(file, name, SERVERS_GROUP, Some(names))
     }
 
     pub fn agent(&self, node: &str) -> Result<Pair> {
@@ -142,7 +169,7 @@ impl<'a> Pki<'a> {
         organization: &str,
         names: Option<Vec<String>>,
     ) -> Result<Pair> {
-        let key = key(self.directory, file)?;
+        let key = key(&self.directory, file)?;
         let certificate = format!("pki/{file}.crt");
         let fits = |pem: &String| {
             Said::by(pem).is_some_and(|said| {
@@ -152,7 +179,7 @@ impl<'a> Pki<'a> {
                     && names.as_ref().is_none_or(|names| said.names == *names)
             })
         };
-        let known = read(self.directory, &format!("{file}.crt"))?.filter(fits);
+        let known = read(&self.directory, &format!("{file}.crt"))?.filter(fits);
         let certificate_pem = match known {
             Some(pem) => pem,
             None => {
@@ -253,11 +280,13 @@ fn lasts(pem: &str, key: &KeyPair, now: DateTime<Utc>) -> Result<Option<i64>> {
         );
     }
     let ends_s = said.ends_s;
-    Ok((ends_s - now.timestamp() >= RENEW_S).then_some(ends_s))
+    let is_due = said.common_name == AUTHORITY_NAME && ends_s - now.timestamp() < RENEW_S;
+    Ok((!is_due).then_some(ends_s))
 }
 
 /// What a certificate says.
 struct Said {
+    common_name: String,
     begins_s: i64,
     ends_s: i64,
     key: Vec<u8>,
@@ -281,7 +310,10 @@ impl Said {
         };
         names.sort();
         let validity = certificate.validity();
+        let common_name = certificate.subject().iter_common_name().next();
+        let common_name = common_name.and_then(|name| name.as_str().ok());
         Some(Self {
+            common_name: common_name.unwrap_or_default().to_owned(),
             begins_s: validity.not_before.timestamp(),
             ends_s: validity.not_after.timestamp(),
             key: certificate.public_key().subject_public_key.data.to_vec(),
@@ -303,151 +335,4 @@ fn name(name: &GeneralName) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::fs;
-    use std::path::Path;
-
-    use chrono::TimeDelta;
-
-    use super::*;
-
-    fn pems(directory: &Directory, now: DateTime<Utc>, addresses: &[&str]) -> [String; 4] {
-        let pki = Pki::open(directory, now).unwrap();
-        let addresses: Vec<IpAddr> = addresses
-            .iter()
-            .map(|address| address.parse().unwrap())
-            .collect();
-        let server = pki.server("server-1", &addresses).unwrap();
-        let admin = pki.administrator().unwrap();
-        [
-            pki.authority_pem().to_string(),
-            server.certificate_pem,
-            server.key_pem,
-            admin.certificate_pem,
-        ]
-    }
-
-    #[test]
-    fn what_is_kept_and_what_is_signed_anew() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = Directory::open(folder.path(), None).unwrap();
-        let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-        let first = pems(&directory, now, &["127.0.0.1"]);
-        // (days later, addresses; unchanged: authority, server's certificate, its key, the administrator's)
-        let mut last = first;
-        let mut check = |days: i64, addresses: &[&str], unchanged: [bool; 4]| {
-            let next = pems(&directory, now + TimeDelta::days(days), addresses);
-            let same: Vec<bool> = last
-                .iter()
-                .zip(&next)
-                .map(|(last, next)| last == next)
-                .collect();
-            assert_eq!(same, unchanged, "{days} days later, {addresses:?}");
-            last = next;
-        };
-        check(0, &["127.0.0.1"], [true, true, true, true]);
-        check(300, &["127.0.0.1"], [true, true, true, true]);
-        check(300, &["10.1.2.3"], [true, false, true, true]);
-        // Until the authority's last year.
-        check(3_285, &["10.1.2.3"], [true, true, true, true]);
-        check(3_286, &["10.1.2.3"], [false, false, true, false]);
-    }
-
-    /// As `up` signed for a year once.
-    #[test]
-    fn what_ends_before_the_authority_is_signed_anew() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = Directory::open(folder.path(), None).unwrap();
-        let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-        let pki = Pki::open(&directory, now).unwrap();
-        let key = KeyPair::from_pem(&pki.administrator().unwrap().key_pem).unwrap();
-        let a_year = params("admin", None, pki.now_s, pki.now_s + 365 * DAY_S);
-        let a_year = a_year.signed_by(&key, &pki.authority).unwrap().pem();
-        directory
-            .write("pki/admin.crt", a_year.as_bytes(), 0o644)
-            .unwrap();
-        let signed = pki.administrator().unwrap().certificate_pem;
-        let ends = |pem: &str| Said::by(pem).unwrap().ends_s;
-        assert!(ends(&a_year) < ends(&signed));
-        assert_eq!(ends(&signed), ends(pki.authority_pem()));
-    }
-
-    #[test]
-    fn an_authority_that_can_not_be_used_is_never_replaced() {
-        type Harm = fn(&Path);
-        let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-        // (days from then, what happened to `pki`, what is said)
-        let rows: [(i64, Harm, &str); 5] = [
-            (-20_000, |_| (), "set the clock right"),
-            (
-                0,
-                |pki| fs::write(pki.join("ca.crt"), "no certificate").unwrap(),
-                "it is damaged",
-            ),
-            (
-                0,
-                |pki| {
-                    fs::remove_file(pki.join("ca.crt")).unwrap();
-                    fs::create_dir(pki.join("ca.crt")).unwrap();
-                },
-                "cannot read",
-            ),
-            (
-                0,
-                |pki| fs::remove_file(pki.join("ca.key")).unwrap(),
-                "ca.key is gone",
-            ),
-            (
-                0,
-                |pki| {
-                    let another = KeyPair::generate().unwrap().serialize_pem();
-                    fs::write(pki.join("ca.key"), another).unwrap();
-                },
-                "it is of another key",
-            ),
-        ];
-        for (days, harm, says) in rows {
-            let folder = tempfile::tempdir().unwrap();
-            let directory = Directory::open(folder.path(), None).unwrap();
-            drop(Pki::open(&directory, now).unwrap());
-            harm(&folder.path().join("pki"));
-            let file = folder.path().join("pki/ca.crt");
-            let before = fs::read(&file).ok();
-            let refused = Pki::open(&directory, now + TimeDelta::days(days)).err();
-            let refused = format!("{:#}", refused.unwrap());
-            assert!(refused.contains(says), "{refused}");
-            assert_eq!(fs::read(&file).ok(), before, "{says}");
-        }
-    }
-
-    /// What is told to whoever has a damaged one.
-    #[test]
-    fn an_authority_that_is_removed_is_signed_anew_with_its_key() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = Directory::open(folder.path(), None).unwrap();
-        let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-        let key = |pki: Pki| Said::by(pki.authority_pem()).unwrap().key;
-        let before = key(Pki::open(&directory, now).unwrap());
-        fs::remove_file(folder.path().join("pki/ca.crt")).unwrap();
-        assert_eq!(key(Pki::open(&directory, now).unwrap()), before);
-    }
-
-    #[test]
-    fn keys_are_the_owners_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = Directory::open(folder.path(), None).unwrap();
-        let pki = Pki::open(&directory, std::time::SystemTime::now().into()).unwrap();
-        for path in [
-            pki.administrator().unwrap().key,
-            pki.agent("agent-1").unwrap().key,
-            directory.path("pki/ca.key"),
-        ] {
-            assert_eq!(
-                std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
-                0o600,
-                "{}",
-                path.display()
-            );
-        }
-    }
-}
+mod tests;

@@ -1,4 +1,6 @@
-//! The administrator's kubeconfig: a context for each server, and `reckon`, which is the first's. Each start writes it anew.
+//! The kubeconfigs that Reckon writes: a context for each server, and `reckon`, which is the first's.
+
+use std::path::Path;
 
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -7,28 +9,51 @@ use crate::cli::{
     ALIAS, Cluster, KubeContext, Kubeconfig, NamedCluster, NamedContext, NamedUser, User,
 };
 
-use super::pki::Pki;
+use crate::pki::Pki;
 
-const USER: &str = "admin";
+/// In a data directory. Each start writes it anew.
+pub const ADMIN_FILE: &str = "admin.kubeconfig";
 
 /// `servers`: name and `https://host:port` of each.
 pub fn administrators(pki: &Pki, servers: &[(String, String)]) -> Result<Kubeconfig> {
     let pair = pki.administrator()?;
-    let user = User {
-        client_certificate_data: Some(STANDARD.encode(&pair.certificate_pem)),
-        client_key_data: Some(STANDARD.encode(&pair.key_pem)),
-        ..User::default()
+    let user = NamedUser {
+        name: "admin".to_owned(),
+        user: certificate_user(&pair.certificate_pem, &pair.key_pem),
     };
+    Ok(for_user(user, pki.authority_pem(), servers))
+}
+
+/// The administrator's kubeconfig to replace the one at `path`.
+pub fn renewed(path: &Path, pki: &Pki, servers: &[(String, String)]) -> Result<Kubeconfig> {
+    let mut config = administrators(pki, servers)?;
+    // The first start has none, and one that cannot be read is of no use to its user either.
+    if let Ok(before) = Kubeconfig::read(&[path.to_owned()]) {
+        keep_choices(&mut config, &before);
+    }
+    Ok(config)
+}
+
+pub fn certificate_user(certificate_pem: impl AsRef<[u8]>, key_pem: impl AsRef<[u8]>) -> User {
+    User {
+        client_certificate_data: Some(STANDARD.encode(certificate_pem)),
+        client_key_data: Some(STANDARD.encode(key_pem)),
+        ..User::default()
+    }
+}
+
+pub fn for_user(user: NamedUser, authority_pem: &str, servers: &[(String, String)]) -> Kubeconfig {
     let first = servers
         .iter()
         .take(1)
         .map(|(_, url)| (ALIAS.to_string(), url.clone()));
-    let entries: Vec<(String, String)> = first.chain(servers.iter().cloned()).collect();
+    let named = servers.iter().filter(|(name, _)| name != ALIAS).cloned();
+    let entries: Vec<(String, String)> = first.chain(named).collect();
     let cluster = |(name, server): &(String, String)| NamedCluster {
         name: name.clone(),
         cluster: Cluster {
             server: server.clone(),
-            certificate_authority_data: Some(STANDARD.encode(pki.authority_pem())),
+            certificate_authority_data: Some(STANDARD.encode(authority_pem)),
             ..Cluster::default()
         },
     };
@@ -36,23 +61,17 @@ pub fn administrators(pki: &Pki, servers: &[(String, String)]) -> Result<Kubecon
         name: name.clone(),
         context: KubeContext {
             cluster: name.clone(),
-            user: USER.to_string(),
+            user: user.name.clone(),
             namespace: None,
         },
     };
-    Ok(Kubeconfig::new(
-        entries.iter().map(cluster).collect(),
-        vec![NamedUser {
-            name: USER.to_string(),
-            user,
-        }],
-        entries.iter().map(context).collect(),
-    ))
+    let contexts = entries.iter().map(context).collect();
+    Kubeconfig::new(entries.iter().map(cluster).collect(), vec![user], contexts)
 }
 
 /// What was chosen in the one before stays: the current context, and the contexts' namespaces. Without them the next command might act on
 /// more than it is meant to.
-pub fn keep_choices(config: &mut Kubeconfig, before: &Kubeconfig) {
+fn keep_choices(config: &mut Kubeconfig, before: &Kubeconfig) {
     for entry in &mut config.contexts {
         let mut known = before.contexts.iter();
         let same = known.find(|known| known.name == entry.name);

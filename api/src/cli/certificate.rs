@@ -1,0 +1,25 @@
+//! The check of a server's or an agent's own certificate at start.
+
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, UnixTime};
+use server::authority::check::{self, Usage};
+
+use super::join::Files;
+
+pub fn common_name(files: &Files) -> Option<String> {
+    let der = CertificateDer::from_pem_file(&files.cert).ok()?;
+    let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
+    let name = certificate.subject().iter_common_name().next()?;
+    name.as_str().ok().map(str::to_owned)
+}
+
+/// Logs each mismatch and lets the process start: a lone server works without some names, and an agent keeps its pods running.
+pub fn report_mismatches(files: &Files, usage: Usage) {
+    // A file that cannot be read stops the start where it is loaded.
+    let (Ok(chain), Ok(ca)) = (std::fs::read(&files.cert), std::fs::read(&files.ca)) else {
+        return;
+    };
+    for cause in check::mismatches(&chain, &ca, usage, UnixTime::now()) {
+        tracing::error!(file = %files.cert.display(), cause, "certificate does not fit");
+    }
+}

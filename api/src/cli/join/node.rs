@@ -1,0 +1,129 @@
+//! How an agent joins with a token, and how it keeps its list of servers current. Both end up in the `pki/` of its data directory, so a
+//! restart needs neither the token nor the server that it joined through.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::{Files, Refusal, Token, client, pin, post, read, request, store_certificates};
+use crate::cli::User;
+use crate::kubeconfig::certificate_user;
+
+const REFRESH_EVERY: Duration = Duration::from_secs(10);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Joined {
+    pub name: String,
+    /// The voters' URLs.
+    pub servers: Vec<String>,
+}
+
+pub fn files(data_dir: &Path) -> Files {
+    let pki = data_dir.join("pki");
+    Files {
+        ca: pki.join("ca.crt"),
+        cert: pki.join("agent.crt"),
+        key: pki.join("agent.key"),
+    }
+}
+
+/// Written last: while it is missing, the agent has not joined.
+fn joined_file(data_dir: &Path) -> PathBuf {
+    data_dir.join("pki/agent.json")
+}
+
+pub fn known(data_dir: &Path) -> Result<Option<Joined>> {
+    super::read_json(&joined_file(data_dir))
+}
+
+/// Asks until a server signs this node's key, or refuses.
+pub async fn join(
+    data_dir: &Path,
+    servers: &[String],
+    token: &Token,
+    name: &str,
+) -> Result<Joined> {
+    let own = files(data_dir);
+    let ask_all = async || {
+        let mut last = anyhow!("--server names no server");
+        for server in servers {
+            match ask(&own, server, token, name).await {
+                Err(Refusal::ForNow(error)) => last = error,
+                answered => return answered,
+            }
+        }
+        Err(Refusal::ForNow(last))
+    };
+    let joined = super::until_admitted(data_dir, ask_all).await?;
+    super::write_json(&joined_file(data_dir), &joined)?;
+    tracing::info!(name, "joined the cluster");
+    Ok(joined)
+}
+
+async fn ask(own: &Files, server: &str, token: &Token, name: &str) -> Result<Joined, Refusal> {
+    let authority = pin::fetch_authority(server, token).await?;
+    let body = json!({ "token": token.text, "certificateRequest": request(&own.key)?, "node": { "name": name } });
+    let answer = post(server, &authority, User::default(), &body).await?;
+    store_certificates(own, server, &answer, &authority)?;
+    Ok(Joined {
+        name: name.to_owned(),
+        servers: urls(&answer),
+    })
+}
+
+fn urls(answer: &Value) -> Vec<String> {
+    let servers = answer["servers"].as_array().into_iter().flatten();
+    let urls = servers.filter_map(|server| server["url"].as_str());
+    urls.map(str::to_owned).collect()
+}
+
+/// Never returns. Asks the servers in turn who the voters are, stores each new answer and passes it to `changed`.
+pub async fn follow_servers(
+    data_dir: PathBuf,
+    configured: Vec<String>,
+    mut joined: Joined,
+    changed: impl Fn(Vec<String>),
+) {
+    let own = files(&data_dir);
+    for round in 0_usize.. {
+        // Each round starts at another server, so that one that is cut off does not keep the list stale.
+        let mut servers = [&configured[..], &joined.servers].concat();
+        let first = round % servers.len().max(1);
+        servers.rotate_left(first);
+        for server in &servers {
+            let voters = match voters(&own, server).await {
+                Ok(voters) => voters,
+                Err(error) => {
+                    let error = format!("{error:#}");
+                    tracing::debug!(server, error, "failed to list the servers");
+                    continue;
+                }
+            };
+            if voters != joined.servers {
+                tracing::info!(servers = ?voters, "the list of servers changed");
+                changed(voters.clone());
+                joined.servers = voters;
+                if let Err(error) = super::write_json(&joined_file(&data_dir), &joined) {
+                    let error = format!("{error:#}");
+                    tracing::warn!(error, "failed to store the list of servers");
+                }
+            }
+            break;
+        }
+        sleep(REFRESH_EVERY).await;
+    }
+}
+
+async fn voters(own: &Files, server: &str) -> Result<Vec<String>> {
+    let user = certificate_user(read(&own.cert)?, read(&own.key)?);
+    let client = client(server, &read(&own.ca)?, user)?;
+    let answer = timeout(REFRESH_TIMEOUT, client.get("/reckon/v1/servers")).await??;
+    Some(urls(&answer))
+        .filter(|urls| !urls.is_empty())
+        .context("the server knows no voters yet")
+}

@@ -1,0 +1,132 @@
+//! A server's name, address and id when it is started with `--init` or `--join`: remembered, newly founded, or granted by the cluster.
+
+use std::net::{SocketAddr, TcpListener};
+use std::time::SystemTime;
+
+use anyhow::{Context, Result, bail};
+use server::authority::{self, check::Usage};
+
+use super::{Args, first_tokens};
+use crate::address;
+use crate::cli::certificate;
+use crate::cli::join::{self, Asking, Files, How, Kind, Place};
+use crate::pki::Pki;
+
+/// The id of the server that founds a cluster.
+pub const FIRST_ID: u64 = 1;
+/// Raft writes this file into a data directory at its first start.
+const RAFT_IDENTITY: &str = "node";
+/// `reckon restore --from` writes this one.
+const RESTORE_MARKER: &str = "restored";
+
+/// For `--init`. Creates the authority unless `pki/` has one.
+pub fn found(args: &Args) -> Result<Place> {
+    let (directory, shown) = (&args.data_dir, args.data_dir.display());
+    let known = join::known(directory)?;
+    if directory.join(RAFT_IDENTITY).exists() {
+        return known.filter(|place| place.has_authority_key).with_context(|| {
+            format!("the server in {shown} was not created with --init: start it with the flags that it had, or give another --data-dir")
+        });
+    }
+    let marker = first_tokens::marker(directory);
+    if directory.join(RESTORE_MARKER).exists() {
+        // A restored cluster has no tokens. Usually the marker is not there either.
+        let _ = std::fs::remove_file(&marker);
+    } else if marker.exists() || known.is_some_and(|place| place.id != FIRST_ID) {
+        bail!(
+            "{shown} has a cluster's certificates but not its log. If other servers are left, run 'reckon member remove' there, empty \
+             this directory and use --join. To found a new cluster, keep nothing in it but pki/ca.crt and pki/ca.key"
+        );
+    }
+    let (name, address) = (name(args)?, advertised(args)?);
+    let pki = Pki::open(directory, None, SystemTime::now().into())?;
+    let place = Place {
+        id: FIRST_ID,
+        name,
+        address,
+        cluster: authority::digest(pki.authority_pem()),
+        has_authority_key: true,
+        flags: None,
+    };
+    join::remember(directory, &place)?;
+    Ok(place)
+}
+
+/// For `--join`. `given`: the certificates on the command line.
+pub async fn join(args: &Args, given: Option<&Files>) -> Result<Place> {
+    if let Some(place) = join::known(&args.data_dir)? {
+        if given.is_none() && !place.has_authority_key {
+            join::renew(&args.data_dir, &args.join).await;
+        }
+        return Ok(place);
+    }
+    let come_in = async |how: How<'_>| {
+        let asking = Asking {
+            data_dir: &args.data_dir,
+            servers: &args.join,
+            how,
+        };
+        join::come_in(&asking)
+            .await
+            .context("cannot join the cluster")
+    };
+    if let Some(files) = given {
+        // The cluster identifies the server by its certificate's name, and has yet to tell its address.
+        let name = &certificate::common_name(files).unwrap_or_default();
+        certificate::report_mismatches(files, Usage::Server { name, host: name });
+        return come_in(How::Certificate(files)).await;
+    }
+    let token = args.token.read()?.context(
+        "to join takes --token ('reckon token create server' prints one), or --ca, --cert and --key",
+    )?;
+    match token.kind {
+        Kind::Invitation => come_in(How::Token(&token)).await,
+        Kind::Agent => {
+            bail!("this token is for agents: a server needs one from 'reckon token create server'")
+        }
+        Kind::Server => {
+            if args.data_dir.join(RAFT_IDENTITY).exists() {
+                let shown = args.data_dir.display();
+                bail!(
+                    "{shown} already holds a server's log: a server joins with an empty directory"
+                );
+            }
+            // A server that cannot start must not become a member.
+            TcpListener::bind(args.listen)
+                .with_context(|| format!("cannot listen on {}", args.listen))?;
+            let (token, name, address) = (&token, &*name(args)?, &*advertised(args)?);
+            come_in(How::ServerToken {
+                token,
+                name,
+                address,
+            })
+            .await
+        }
+    }
+}
+
+fn name(args: &Args) -> Result<String> {
+    let name = match &args.name {
+        Some(name) => name.clone(),
+        None => address::hostname()?.split('.').take(1).collect(),
+    };
+    authority::check::server_name(&name)
+        .map_err(|why| anyhow::anyhow!("{why}: give another --name"))?;
+    Ok(name)
+}
+
+/// `host:port` for a new member.
+fn advertised(args: &Args) -> Result<String> {
+    let port = args.listen.port();
+    if let Some(text) = &args.advertise {
+        return address::with_port(text, port).context("cannot use --advertise");
+    }
+    let host = if !args.listen.ip().is_unspecified() {
+        Ok(args.listen.ip())
+    } else {
+        let routes = args.join.iter().map(|server| address::towards(server));
+        routes.reduce(Result::or).unwrap_or_else(address::primary)
+    };
+    let host = host.context("cannot choose this server's address: give --advertise")?;
+    Ok(SocketAddr::new(host, port).to_string())
+}

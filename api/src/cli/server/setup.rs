@@ -1,0 +1,173 @@
+//! Turns the command line, and what the cluster told this server when it joined, into the server's configuration.
+
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use anyhow::{Context, Result, bail};
+use server::Config;
+use server::authority::check::{self, Usage};
+use server::config::{HistoryRetention, Joined, Member, Snapshots};
+use server::core::QueueLimits;
+
+use super::{Args, identity};
+use crate::cli::join::{self, Files, Place};
+use crate::cli::{certificate, yaml};
+use crate::kubeconfig::{self, ADMIN_FILE};
+use crate::pki::Pki;
+use crate::{address, files};
+
+pub async fn config(args: Args) -> Result<Config> {
+    let given = match (args.ca.clone(), args.cert.clone(), args.key.clone()) {
+        (Some(ca), Some(cert), Some(key)) => Some(Files { ca, cert, key }),
+        _ => None,
+    };
+    let place = if args.init {
+        Some(identity::found(&args)?)
+    } else if args.initial_cluster.is_empty() {
+        Some(identity::join(&args, given.as_ref()).await?)
+    } else {
+        None
+    };
+    let (name, advertise) = name_and_address(&args, place.as_ref())?;
+    let (files, ca_key) = match (given, &place) {
+        (Some(files), _) => (files, None),
+        (None, Some(place)) if place.has_authority_key => {
+            let ca_key = issue_own_credentials(&args, place)?;
+            (join::files(&args.data_dir), Some(ca_key))
+        }
+        (None, Some(_)) => (join::files(&args.data_dir), None),
+        (None, None) => bail!("--ca, --cert and --key are missing; --init creates them"),
+    };
+    let host = address::host_of(&advertise);
+    certificate::report_mismatches(&files, Usage::Server { name: &name, host });
+    if ca_key.is_none() {
+        require_names(&files, &args.tls_san)?;
+    }
+
+    let admitting_flags = place.as_ref().and_then(|place| place.flags.clone());
+    let (members, joined) = match place {
+        Some(place) if args.init && place.id == identity::FIRST_ID => {
+            (vec![(place.name, place.address)], None)
+        }
+        Some(Place { id, cluster, .. }) => (Vec::new(), Some(Joined { id, cluster })),
+        None => (args.initial_cluster, None),
+    };
+    let members = members
+        .into_iter()
+        .map(|(name, address)| Member { name, address });
+    let tunables = args.tunables;
+    let mut inherited = admitting_flags.iter().flatten();
+    let inherited_cidr = inherited.find_map(|flag| flag.strip_prefix("--cluster-cidr="));
+    let cluster_cidr = match tunables.cluster_cidr {
+        Some(range) => range.to_string(),
+        None => inherited_cidr.unwrap_or(Config::CLUSTER_CIDR).to_owned(),
+    };
+    let config = Config {
+        name,
+        data_dir: args.data_dir,
+        listen: args.listen,
+        advertise,
+        initial_cluster: members.collect(),
+        joined,
+        ca: files.ca,
+        cert: files.cert,
+        key: files.key,
+        ca_key: args.ca_key.or(ca_key),
+        node_grace_s: tunables.node_grace,
+        default_not_ready_toleration_s: tunables.default_not_ready_toleration_seconds,
+        service_cidr: Config::SERVICE_CIDR.to_string(),
+        cluster_cidr,
+        pod_facing_ip: args.pod_facing_ip,
+        load_balancer: !tunables.no_load_balancer,
+        retention: HistoryRetention {
+            all: tunables.history_retention,
+            ephemeral: tunables.ephemeral_history_retention,
+        },
+        snapshots: Snapshots {
+            log_bytes: tunables.snapshot_log_bytes,
+            keep_entries: tunables.snapshot_keep_entries,
+            keep_bytes: tunables.snapshot_keep_bytes,
+        },
+        archive: tunables.archive,
+        queue: QueueLimits::default(),
+        disk_reserve: tunables.disk_reserve,
+        most_level: tunables.max_level.unwrap_or(Config::MOST_LEVEL),
+        election_timeout_ms: tunables.election_timeout,
+        most_outcomes: Config::MOST_OUTCOMES,
+    };
+    if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {
+        tracing::warn!(
+            own = config.flags().join(" "),
+            theirs = theirs.join(" "),
+            "this server's flags differ from those that the admitting server had at the join; the leader's flags apply"
+        );
+    }
+    Ok(config)
+}
+
+/// The server's name and its advertised `host:port`.
+fn name_and_address(args: &Args, place: Option<&Place>) -> Result<(String, String)> {
+    // A new member's address was validated when it was chosen. Here the flag only overrides what clients are told.
+    let advertise = args.advertise.clone();
+    let advertise =
+        advertise.map(|text| address::with_port(&text, args.listen.port()).unwrap_or(text));
+    let Some(place) = place else {
+        let name = args.name.clone().context("--name is missing")?;
+        let mut members = args.initial_cluster.iter();
+        let (_, address) = members
+            .find(|(member, _)| *member == name)
+            .with_context(|| format!("--initial-cluster does not name this server, {name}"))?;
+        return Ok((name, advertise.unwrap_or_else(|| address.clone())));
+    };
+    if let Some(name) = args.name.as_ref().filter(|name| **name != place.name) {
+        bail!(
+            "--name says {name}, and the cluster knows this server as {}",
+            place.name
+        );
+    }
+    let advertise = advertise.unwrap_or_else(|| place.address.clone());
+    if place.has_authority_key && advertise != place.address {
+        bail!(
+            "--advertise is {advertise}, but the cluster knows this server at {}: to move it, remove the member and join again with an \
+             empty directory",
+            place.address
+        );
+    }
+    Ok((place.name.clone(), advertise))
+}
+
+/// Signs the server's certificate if its names changed, and writes the admin kubeconfig. Returns the path of the authority's key.
+fn issue_own_credentials(args: &Args, place: &Place) -> Result<PathBuf> {
+    let ca = join::files(&args.data_dir).ca;
+    // Without both files `Pki` would create another authority, which the cluster does not trust.
+    if !ca.exists() && !ca.with_extension("key").exists() {
+        bail!(
+            "{} and ca.key beside it are missing: copy them from another server or a backup",
+            ca.display()
+        );
+    }
+    let pki = Pki::open(&args.data_dir, None, SystemTime::now().into())?;
+    let mut hosts = args.tls_san.clone();
+    hosts.push(address::host_of(&place.address).to_owned());
+    hosts.push(address::of_listener(args.listen).ip().to_string());
+    pki.server("server", &place.name, &hosts)?;
+    let path = args.data_dir.join(ADMIN_FILE);
+    let servers = [(place.name.clone(), format!("https://{}", place.address))];
+    let config = kubeconfig::renewed(&path, &pki, &servers)?;
+    files::replace(&path, yaml(&config)?.as_bytes(), 0o600, |_| Ok(()))?;
+    Ok(pki.authority_key())
+}
+
+/// `--tls-san` on a server that does not sign its own certificate can only be checked.
+fn require_names(files: &Files, names: &[String]) -> Result<()> {
+    let path = files.cert.display();
+    for name in names {
+        let chain = std::fs::read(&files.cert).with_context(|| format!("cannot read {path}"))?;
+        if !check::has_name(&chain, &name.replacen('*', "any", 1)) {
+            bail!(
+                "{path} lacks the name {name} of --tls-san, and only a server started with --init or a server token can add it"
+            );
+        }
+    }
+    Ok(())
+}

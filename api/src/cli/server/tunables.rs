@@ -1,0 +1,231 @@
+//! The server flags that should be the same on every server. `reckon up` takes them too, and passes them on.
+
+use ipnet::{IpNet, Ipv4Net};
+use server::Config;
+use server::config::{DiskReserve, Retain, Snapshots};
+
+use crate::cli::duration;
+
+/// Each node gets a pod range of this prefix length.
+const NODE_PREFIX: u8 = 24;
+/// "This network", loopback, link-local, and multicast with the reserved addresses above it.
+const UNUSABLE_RANGES: [&str; 4] = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3"];
+
+/// What `reckon up` hands on to its servers.
+#[derive(clap::Args)]
+pub struct TunableArgs {
+    /// How long a node may be out of touch before it is NotReady
+    #[arg(long, value_name = "DURATION", default_value = "40s", value_parser = duration::seconds)]
+    pub node_grace: u64,
+    /// How long pods that say nothing else tolerate a node that is not ready
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(i64).range(0..))]
+    pub default_not_ready_toleration_seconds: i64,
+    /// For how long every object's past can be read: a duration (90d), a number of revisions, or forever
+    #[arg(long, value_name = "DURATION|REVISIONS", default_value = "forever", value_parser = retain)]
+    pub history_retention: Retain,
+    /// The same for Events and Leases, which are many and seldom read later
+    #[arg(long, value_name = "DURATION|REVISIONS", default_value = "forever", value_parser = retain)]
+    pub ephemeral_history_retention: Retain,
+    /// Write history away as it is made, to go back to any moment of it: file:///DIR or s3://BUCKET/PREFIX; credentials come from
+    /// the environment (AWS_ACCESS_KEY_ID, …), see 'reckon backup --help'
+    #[arg(long, value_name = "URL")]
+    pub archive: Option<String>,
+    /// How long the leader may be silent before another stands for election: at least three round trips between servers, and the same
+    /// on all of them. Heartbeats follow from it
+    #[arg(long, value_name = "MILLISECONDS", default_value_t = Config::ELECTION_TIMEOUT_MS,
+        value_parser = clap::value_parser!(u64).range(Config::ELECTION_TIMEOUTS_MS))]
+    pub election_timeout: u64,
+    /// Log that may gather before a snapshot of the state is taken, after which the log can be shortened
+    #[arg(long, value_name = "BYTES", default_value_t = Snapshots::default().log_bytes)]
+    pub snapshot_log_bytes: u64,
+    /// Log entries to keep behind a snapshot: a server that lags by more is rebuilt from the snapshot. As long as this number is the default,
+    /// the leader keeps 512 MiB for one that lags
+    #[arg(long, value_name = "ENTRIES", default_value_t = Snapshots::default().keep_entries)]
+    pub snapshot_keep_entries: u64,
+    /// And of them no more bytes than this
+    #[arg(long, value_name = "BYTES", default_value_t = Snapshots::default().keep_bytes)]
+    pub snapshot_keep_bytes: u64,
+    /// What is to stay free of the disk: below it users' writes are refused, with 507, and everything else goes on; below a quarter of it the server falls behind until there is room
+    #[arg(long, value_name = "PERCENT|BYTES", default_value = "5%", value_parser = reserve)]
+    pub disk_reserve: DiskReserve,
+    /// The IPv4 range of pod addresses; each node gets a /24 of it [default: 10.44.0.0/14; a joining server takes the cluster's,
+    /// and 'reckon up' skips ranges that this machine routes]
+    #[arg(long, value_name = "CIDR", value_parser = cluster_cidr)]
+    pub cluster_cidr: Option<Ipv4Net>,
+    /// Leave LoadBalancer Services to another controller, instead of giving them the nodes' addresses
+    #[arg(long)]
+    pub no_load_balancer: bool,
+    /// Be as old a program as knows no level of the log above this
+    #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MOST_LEVEL)))]
+    pub max_level: Option<u32>,
+}
+
+impl TunableArgs {
+    /// As flags again, except for `--cluster-cidr`, which `reckon up` records.
+    pub fn flags(&self) -> Vec<(&'static str, Option<String>)> {
+        let mut flags = vec![
+            ("--node-grace", self.node_grace.to_string()),
+            (
+                "--default-not-ready-toleration-seconds",
+                self.default_not_ready_toleration_seconds.to_string(),
+            ),
+            ("--history-retention", self.history_retention.to_string()),
+            (
+                "--ephemeral-history-retention",
+                self.ephemeral_history_retention.to_string(),
+            ),
+            ("--election-timeout", self.election_timeout.to_string()),
+            ("--snapshot-log-bytes", self.snapshot_log_bytes.to_string()),
+            (
+                "--snapshot-keep-entries",
+                self.snapshot_keep_entries.to_string(),
+            ),
+            (
+                "--snapshot-keep-bytes",
+                self.snapshot_keep_bytes.to_string(),
+            ),
+            ("--disk-reserve", self.disk_reserve.to_string()),
+        ];
+        flags.extend(self.archive.clone().map(|url| ("--archive", url)));
+        flags.extend(
+            self.max_level
+                .map(|level| ("--max-level", level.to_string())),
+        );
+        let flags = flags.into_iter().map(|(flag, value)| (flag, Some(value)));
+        let switch = self
+            .no_load_balancer
+            .then_some(("--no-load-balancer", None));
+        flags.chain(switch).collect()
+    }
+}
+
+fn retain(text: &str) -> Result<Retain, String> {
+    if text == "forever" {
+        return Ok(Retain::Forever);
+    }
+    if let Ok(revisions) = text.parse() {
+        return Ok(Retain::Revisions(revisions));
+    }
+    duration::seconds(text).map(Retain::AgeS).map_err(|_| {
+        format!(
+            "'{text}' is neither a duration (90d, 12h), nor a number of revisions, nor 'forever'"
+        )
+    })
+}
+
+fn reserve(text: &str) -> Result<DiskReserve, String> {
+    let wrong = || {
+        format!(
+            "'{text}' is neither a part of the disk (5%) nor a number of bytes (1073741824, 1GiB, 500MiB)"
+        )
+    };
+    if let Some(percent) = text.strip_suffix('%') {
+        let percent = percent.parse().ok().filter(|percent| *percent <= 100);
+        return percent.map(DiskReserve::Percent).ok_or_else(wrong);
+    }
+    let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("TiB", 40)];
+    let unit = units
+        .iter()
+        .find_map(|(unit, shift)| Some((text.strip_suffix(unit)?, *shift)));
+    let (number, shift) = unit.unwrap_or((text, 0));
+    let number: u64 = number.parse().map_err(|_| wrong())?;
+    let bytes = number.checked_mul(1 << shift).ok_or_else(wrong)?;
+    Ok(DiskReserve::Bytes(bytes))
+}
+
+pub(super) fn cluster_cidr(text: &str) -> Result<Ipv4Net, String> {
+    let range = match text.parse() {
+        Ok(IpNet::V4(range)) => range,
+        Ok(IpNet::V6(_)) => return Err("only IPv4 is supported".to_owned()),
+        Err(_) => return Err(format!("expected a CIDR such as {}", Config::CLUSTER_CIDR)),
+    };
+    if range.prefix_len() > NODE_PREFIX {
+        return Err(format!(
+            "each node gets a /{NODE_PREFIX}, so the range must be at least that large"
+        ));
+    }
+    if range != range.trunc() {
+        return Err(format!(
+            "host bits are set: did you mean {}?",
+            range.trunc()
+        ));
+    }
+    let overlaps = |other: &str| {
+        let other = other.parse::<Ipv4Net>();
+        other.is_ok_and(|other| other.contains(&range) || range.contains(&other))
+    };
+    if overlaps(Config::SERVICE_CIDR) {
+        let services = Config::SERVICE_CIDR;
+        return Err(format!("it overlaps the Service range {services}"));
+    }
+    match UNUSABLE_RANGES.into_iter().find(|other| overlaps(other)) {
+        Some(other) => Err(format!("it overlaps {other}, which pods cannot use")),
+        None => Ok(range),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retentions() {
+        let check = |text: &str, expected: Option<Retain>| {
+            assert_eq!(retain(text).ok(), expected, "{text}");
+            if let Some(retain_as) = expected {
+                assert_eq!(retain(&retain_as.to_string()), Ok(retain_as), "{text}");
+            }
+        };
+        check("forever", Some(Retain::Forever));
+        check("90d", Some(Retain::AgeS(90 * 86_400)));
+        check("30s", Some(Retain::AgeS(30)));
+        check("1000000", Some(Retain::Revisions(1_000_000)));
+        check("0", Some(Retain::Revisions(0)));
+        check("", None);
+        check("never", None);
+        check("-1", None);
+        check("3w", None);
+    }
+
+    #[test]
+    fn reserves() {
+        let check = |text: &str, expected: Option<DiskReserve>| {
+            assert_eq!(reserve(text).ok(), expected, "{text}");
+            if let Some(expected) = expected {
+                assert_eq!(reserve(&expected.to_string()), Ok(expected), "{text}");
+            }
+        };
+        check("5%", Some(DiskReserve::Percent(5)));
+        check("0%", Some(DiskReserve::Percent(0)));
+        check("100%", Some(DiskReserve::Percent(100)));
+        check("101%", None);
+        check("-1%", None);
+        check("0", Some(DiskReserve::Bytes(0)));
+        check("1073741824", Some(DiskReserve::Bytes(1 << 30)));
+        check("2GiB", Some(DiskReserve::Bytes(2 << 30)));
+        check("500MiB", Some(DiskReserve::Bytes(500 << 20)));
+        check("18446744073709551615KiB", None);
+        check("2GB", None);
+        check("", None);
+        check("some", None);
+    }
+
+    #[test]
+    fn cluster_cidrs() {
+        for valid in [Config::CLUSTER_CIDR, "192.168.7.0/24", "10.97.0.0/16"] {
+            assert_eq!(cluster_cidr(valid).unwrap().to_string(), valid);
+        }
+        for (text, cause) in [
+            ("10.44.0.0", "expected a CIDR"),
+            ("fd00::/48", "only IPv4"),
+            ("10.44.0.0/25", "at least that large"),
+            ("10.44.0.1/16", "did you mean 10.44.0.0/16"),
+            ("10.0.0.0/8", "overlaps the Service range"),
+            ("10.96.7.0/24", "overlaps the Service range"),
+            ("127.1.0.0/16", "pods cannot use"),
+        ] {
+            let error = cluster_cidr(text).unwrap_err();
+            assert!(error.contains(cause), "{text}: {error}");
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Finds every member of a cluster: asks the kubeconfig's servers for their status, then the members that these name and that are missing.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use futures::future::join_all;
+use serde_json::Value;
+
+use super::client::{Client, Failure, Server};
+
+/// A server that hangs is reported sooner than a write would give up on it.
+const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+
+pub struct Member {
+    /// Named as the cluster names it, where that is known.
+    pub server: Server,
+    pub status: Result<Value, Failure>,
+    pub in_kubeconfig: bool,
+}
+
+/// Each server once, the kubeconfig's first.
+pub async fn members(client: &Client) -> Result<Vec<Member>> {
+    let listed = client.servers().iter().cloned();
+    let mut found: Vec<Member> = Vec::new();
+    for member in join_all(listed.map(|server| ask(server, true))).await {
+        // Two URLs may lead to one server, as a load balancer's does.
+        let is_same =
+            |other: &Member| other.status.is_ok() && other.server.name == member.server.name;
+        if member.status.is_err() || !found.iter().any(is_same) {
+            found.push(member);
+        }
+    }
+    let statuses = found
+        .iter()
+        .filter_map(|member| member.status.as_ref().ok());
+    let newest =
+        statuses.max_by_key(|status| (status["term"].as_u64(), status["applied"].as_u64()));
+    let named = newest.and_then(|status| status["members"].as_array().cloned());
+    let mut missing = Vec::new();
+    for member in named.unwrap_or_default() {
+        let (Some(name), Some(address)) = (member["name"].as_str(), member["address"].as_str())
+        else {
+            continue;
+        };
+        if found.iter().any(|known| known.server.name == name) {
+            continue;
+        }
+        let url = format!("https://{address}");
+        let is_at_url = |known: &&mut Member| known.status.is_err() && known.server.url() == url;
+        match found.iter_mut().find(is_at_url) {
+            Some(known) => known.server.name = name.to_owned(),
+            None => missing.push(ask(client.member(name, address)?, false)),
+        }
+    }
+    found.extend(join_all(missing).await);
+    Ok(found)
+}
+
+async fn ask(mut server: Server, in_kubeconfig: bool) -> Member {
+    let answer = tokio::time::timeout(ANSWER_LIMIT, server.get("/reckon/v1/status")).await;
+    let status = answer.unwrap_or_else(|_| {
+        let waited = format!("no answer within {} s", ANSWER_LIMIT.as_secs());
+        Err(server.unreachable(true, waited))
+    });
+    if let Some(name) = status.iter().find_map(|status| status["name"].as_str()) {
+        server.name = name.to_owned();
+    }
+    Member {
+        server,
+        status,
+        in_kubeconfig,
+    }
+}

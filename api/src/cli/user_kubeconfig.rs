@@ -1,0 +1,105 @@
+//! `reckon kubeconfig`: a kubeconfig for another user. The key is generated here, and a server signs it.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use http::Method;
+use rcgen::{CertificateParams, KeyPair};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::member::why;
+use super::output::{self, Format};
+use super::{ALIAS, Connection, NamedUser, duration};
+use crate::{address, kubeconfig};
+
+/// The groups that may do more than discovery.
+const PRIVILEGED_GROUPS: [&str; 2] = ["system:masters", "system:monitoring"];
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon kubeconfig --user alice --group system:masters --ttl 90d > alice.kubeconfig
+  reckon kubeconfig --user prometheus --group system:monitoring --server https://lb.example:6443
+
+The output contains a private key. The certificate cannot be revoked, so keep --ttl short.")]
+pub struct Args {
+    /// The user's name, which history will show
+    #[arg(long, value_name = "NAME")]
+    user: String,
+    /// A group of the user; may be repeated
+    #[arg(long, value_name = "NAME")]
+    group: Vec<String>,
+    /// How long the certificate is valid; at most as long as the certificate authority
+    #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = duration::seconds)]
+    ttl: u64,
+    /// The URLs to put into the kubeconfig, such as a load balancer's [default: those of the servers]
+    #[arg(long, value_name = "URL,…", value_delimiter = ',', value_parser = address::server_url)]
+    server: Vec<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Deserialize)]
+struct Issued {
+    certificate: String,
+    authority: String,
+    expires: String,
+    servers: Vec<Voter>,
+}
+
+#[derive(Deserialize)]
+struct Voter {
+    name: String,
+    url: String,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let client = args.connection.client()?;
+    let key = KeyPair::generate().context("cannot make a key")?;
+    let request = CertificateParams::default()
+        .serialize_request(&key)
+        .and_then(|request| request.pem())
+        .context("cannot make a request for a certificate")?;
+    let body = json!({ "user": args.user, "groups": args.group, "ttlSeconds": args.ttl, "certificateRequest": request });
+    let issued = client.ask(Method::POST, "/reckon/v1/certificates", &body);
+    let issued: Issued = serde_json::from_value(issued.await.map_err(why)?)
+        .context("cannot read the server's answer")?;
+
+    let mut servers: Vec<(String, String)> = Vec::new();
+    for (index, url) in args.server.into_iter().enumerate() {
+        let name = match index {
+            0 => ALIAS.to_owned(),
+            _ => format!("{ALIAS}-{}", index + 1),
+        };
+        servers.push((name, url));
+    }
+    if servers.is_empty() {
+        servers.extend(
+            issued
+                .servers
+                .into_iter()
+                .map(|voter| (voter.name, voter.url)),
+        );
+        // The current context is the caller's server, which is known to be up.
+        servers.sort_by_key(|(_, url)| url != client.servers()[0].url());
+    }
+    let user = NamedUser {
+        name: args.user,
+        user: kubeconfig::certificate_user(issued.certificate, key.serialize_pem()),
+    };
+    let config = kubeconfig::for_user(user, &issued.authority, &servers);
+    let format = args.connection.output.unwrap_or(Format::Yaml);
+    output::print(Some(format), &config, String::new)?;
+    output::tell(&format!(
+        "The certificate is valid until {}.",
+        issued.expires
+    ));
+    let mut groups = args.group.iter();
+    if !groups.any(|group| PRIVILEGED_GROUPS.contains(&group.as_str())) {
+        output::tell(
+            "warning: there is no RBAC yet, so a user outside system:masters and system:monitoring can only use discovery",
+        );
+    }
+    Ok(ExitCode::SUCCESS)
+}

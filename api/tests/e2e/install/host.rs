@@ -1,0 +1,209 @@
+//! Machines as directories with a loopback address each, and the commands that run on them.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::{Pid, geteuid};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::cluster::{free_ports, reckon, run, said_by};
+use crate::wait;
+
+/// A temporary directory, outside the checkout, in which all commands run.
+pub struct Site {
+    folder: TempDir,
+    pub program: PathBuf,
+    port: u16,
+}
+
+/// A command that keeps running.
+pub struct Daemon {
+    command: Command,
+    child: Child,
+    log: PathBuf,
+}
+
+impl Site {
+    pub fn new() -> Self {
+        Self {
+            folder: TempDir::with_prefix("reckon-").unwrap(),
+            program: fs::canonicalize(reckon()).unwrap(),
+            port: free_ports(),
+        }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        wait::until(name, 60, || fs::read_to_string(self.path(name)))
+            .trim()
+            .to_owned()
+    }
+
+    pub fn address(&self, machine: u8) -> String {
+        format!("127.0.0.{}:{}", 10 + machine, self.port)
+    }
+
+    pub fn url(&self, machine: u8) -> String {
+        format!("https://{}", self.address(machine))
+    }
+
+    /// `line` is split at blanks. Agents need root.
+    pub fn command(&self, program: &Path, line: &str) -> Command {
+        let needs_root =
+            line.starts_with("agent ") || (line.starts_with("up") && !line.contains("--agents 0"));
+        let mut command = Command::new(program);
+        if needs_root && !geteuid().is_root() {
+            command = Command::new("sudo");
+            command.arg("-n").arg(program);
+        }
+        command
+            .args(line.split_whitespace())
+            .current_dir(self.folder.path())
+            .env("HOME", self.folder.path())
+            .env_remove("KUBECONFIG");
+        command
+    }
+
+    /// `reckon LINE`, with its output in `NAME.log`.
+    pub fn start(&self, name: &str, line: &str) -> Daemon {
+        let log = self.path(&format!("{name}.log"));
+        let file = File::create(&log).unwrap();
+        let mut command = self.command(&self.program, line);
+        command
+            .stdin(Stdio::null())
+            .stdout(file.try_clone().unwrap())
+            .stderr(file);
+        let child = command.spawn().unwrap();
+        Daemon {
+            command,
+            child,
+            log,
+        }
+    }
+
+    /// `server-N`, on machine N and in the directory of its name.
+    pub fn server(&self, machine: u8, flags: &str) -> Daemon {
+        let (name, listen) = (format!("server-{machine}"), self.address(machine));
+        let line = format!("server --name {name} --data-dir {name} --listen {listen} {flags}");
+        self.start(&name, &line)
+    }
+
+    pub fn run(&self, line: &str) -> Output {
+        run(&mut self.command(&self.program, line), "")
+    }
+
+    /// The standard output of `reckon LINE` with the admin kubeconfig of a server. It must succeed.
+    #[track_caller]
+    pub fn admin(&self, machine: u8, line: &str) -> String {
+        stdout(self.run(&format!("{line} {}", admin_of(machine))))
+    }
+
+    #[track_caller]
+    pub fn admin_json(&self, machine: u8, line: &str) -> Value {
+        serde_json::from_str(&self.admin(machine, &format!("{line} -o json"))).unwrap()
+    }
+
+    /// `reckon LINE` must fail, and say this.
+    #[track_caller]
+    pub fn refused(&self, line: &str, cause: &str) {
+        let output = self.run(line);
+        let said = said_by(&output);
+        assert!(!output.status.success() && said.contains(cause), "{said}");
+    }
+
+    pub fn kubectl(&self, line: &str) -> Output {
+        let kubectl = std::env::var_os("RECKON_KUBECTL").unwrap_or("kubectl".into());
+        run(&mut self.command(Path::new(&kubectl), line), "")
+    }
+
+    /// Until `kubectl LINE` prints `expected`.
+    pub fn wait_for_kubectl(&self, line: &str, expected: &str) {
+        wait::until(&format!("kubectl {line}: {expected}"), 120, || {
+            let output = self.kubectl(line);
+            let is_there = String::from_utf8_lossy(&output.stdout).contains(expected);
+            is_there.then_some(()).ok_or_else(|| said_by(&output))
+        });
+    }
+
+    /// Until a server reports that this many voters answer the leader.
+    pub fn wait_for_voters(&self, machine: u8, count: usize) {
+        wait::until(&format!("{count} voters"), 60, || {
+            let output = self.run(&format!("member list -o json {}", admin_of(machine)));
+            let listed: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let members = listed["members"].as_array().into_iter().flatten();
+            let voters = members.filter(|member| {
+                member["answers"] == true
+                    && (member["role"] == "voter" || member["role"] == "leader")
+            });
+            (voters.count() == count)
+                .then_some(())
+                .ok_or_else(|| said_by(&output))
+        });
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        // What agents wrote is root's.
+        if !geteuid().is_root() {
+            let mut remove = Command::new("sudo");
+            let _ = remove.args(["-n", "rm", "-rf"]).arg(self.path("")).status();
+        }
+    }
+}
+
+pub fn admin_of(machine: u8) -> String {
+    format!("--kubeconfig server-{machine}/admin.kubeconfig")
+}
+
+#[track_caller]
+pub fn stdout(output: Output) -> String {
+    assert!(output.status.success(), "{}", said_by(&output));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+impl Daemon {
+    pub fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
+    /// Until one line of the log has all of these parts.
+    pub fn wait_for_line(&self, parts: &[&str]) {
+        wait::until(&format!("{parts:?} in {:?}", self.log), 120, || {
+            let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
+            self.log().lines().any(has_all).then_some(()).ok_or(())
+        });
+    }
+
+    pub fn stop(&mut self, signal: Signal) {
+        if let Ok(None) = self.child.try_wait() {
+            let _ = kill(Pid::from_raw(self.child.id() as i32), signal);
+            let _ = self.child.wait();
+        }
+    }
+
+    /// With the same command line.
+    pub fn start_again(&mut self) {
+        self.child = self.command.spawn().unwrap();
+    }
+}
+
+impl Drop for Daemon {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("--- {}:\n{}", self.log.display(), self.log());
+        }
+        let signal = match self.command.get_args().any(|argument| argument == "agent") {
+            // It removes its containers and its containerd.
+            true => Signal::SIGUSR1,
+            false => Signal::SIGTERM,
+        };
+        self.stop(signal);
+    }
+}
