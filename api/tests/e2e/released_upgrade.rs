@@ -79,6 +79,13 @@ fn full_a_released_cluster_is_upgraded_one_process_at_a_time() {
         .hosts
         .kubectl(&["exec", "a", "--", "cat", "/secret/password"]);
     assert_eq!(secret, "hunter2");
+    let rotated = r#"--patch={"stringData":{"password":"rotated"}}"#;
+    cluster
+        .hosts
+        .kubectl(&["patch", "secret", "login", rotated]);
+    becomes("the mounted Secret", "rotated", || {
+        cluster.get("node-1", &format!("{a}:8080/cgi-bin/cat?/secret/password"))
+    });
     let new = cluster.run_pod(&pod("new", "node-1"));
     assert_eq!(cluster.get_from_pod("node-1", &new, "b/cgi-bin/peer"), new);
     assert_eq!(self::containers(&cluster), containers);
