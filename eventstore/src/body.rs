@@ -5,6 +5,7 @@
 //! has the head `{"kind":"ConfigMap","apiVersion":"v1","metadata":{"name":"a","namespace":"b"` and the tail `,"labels":{}},"data":{}}`.
 //! A body without kind and apiVersion (a claim's) begins with `{"metadata":{`.
 
+use crate::json::{MAX_DEPTH, Unstorable, is_deeper_than};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -26,6 +27,8 @@ pub enum BodyError {
     NoMetadata,
     #[error("metadata.name must be a non-empty string")]
     NoName,
+    #[error(transparent)]
+    Unstorable(#[from] Unstorable),
 }
 
 /// What apply stamps, and so what a body never holds.
@@ -40,7 +43,11 @@ pub const STAMPED: [&str; 5] = [
 impl Body {
     /// Cuts an object. Stamps in it are dropped; kind, apiVersion and metadata come first, name and namespace first in metadata;
     /// otherwise the order of fields is kept. Fields of metadata that are null, and maps and lists in it that are empty, are dropped.
+    /// An object nested deeper than [`MAX_DEPTH`] is refused.
     pub fn cut(object: &Value) -> Result<Self, BodyError> {
+        if is_deeper_than(object, MAX_DEPTH) {
+            return Err(Unstorable::TooDeep.into());
+        }
         let object = object.as_object().ok_or(BodyError::NotAMap)?;
         let metadata = object
             .get("metadata")
@@ -167,6 +174,9 @@ mod tests {
             );
         }
         assert_eq!(Body::cut(&json!([])), Err(BodyError::NotAMap));
+        let mut deep = json!({"metadata": {"name": "a"}});
+        deep["deep"] = (1..MAX_DEPTH).fold(json!([]), |inner, _| vec![inner].into());
+        assert_eq!(Body::cut(&deep), Err(Unstorable::TooDeep.into()));
         assert_eq!(
             Body::cut(&json!({"metadata": null})),
             Err(BodyError::NoMetadata)

@@ -12,6 +12,7 @@ mod digest;
 mod entry;
 mod event;
 mod hashed;
+pub mod json;
 mod key;
 mod object;
 mod outcome;

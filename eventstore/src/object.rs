@@ -1,7 +1,7 @@
 //! An object as it is served: one copy of its bytes, shared by reads, lists, watches, agents and the reconcilers' world.
 
 use crate::hashed::Hashed;
-use crate::{Body, Digest, Key, Salt, Time};
+use crate::{Body, Digest, Key, Salt, Time, json};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
@@ -106,10 +106,34 @@ impl Object {
         )
     }
 
-    /// The object as JSON. Bytes that apply accepted are JSON: their writer made them with `Body::cut`; null for a value of the plain log,
-    /// which is whatever it is.
+    /// The object as JSON; null for a value of the plain log, which has no head and is not JSON.
+    ///
+    /// An object that an earlier release stored deeper than [`json::MAX_DEPTH`] is read down to that level, so that it can be
+    /// updated and deleted. Only `managedFields[].fieldsV1` can be that deep, where such paths name no field.
+    ///
+    /// # Panics
+    /// If the bytes are not JSON. Every writer makes them with [`Body::cut`], so that is a broken invariant.
     pub fn to_value(&self) -> serde_json::Value {
-        serde_json::from_slice(&self.bytes).unwrap_or(serde_json::Value::Null)
+        if self.cut.0 == 0 {
+            return serde_json::Value::Null;
+        }
+        self.parse(json::MAX_DEPTH)
+    }
+
+    /// The bytes for a reader with serde_json's default depth limit, such as an agent: as stored, except that
+    /// `managedFields[].fieldsV1` is cut off at level 100.
+    pub fn shallow_bytes(&self) -> Bytes {
+        if self.cut.0 == 0 || !json::text_is_deeper_than(&self.bytes, json::SHALLOW_DEPTH) {
+            return self.bytes.clone();
+        }
+        self.parse(json::SHALLOW_DEPTH).to_string().into()
+    }
+
+    fn parse(&self, max_depth: usize) -> serde_json::Value {
+        json::parse(&self.bytes, max_depth).unwrap_or_else(|error| {
+            let (key, revision) = (&self.key, self.revision());
+            panic!("stored object {key} at revision {revision} is not JSON: {error}")
+        })
     }
 }
 
@@ -142,5 +166,46 @@ impl Stamps {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn object(head: &'static str, tail: String) -> Object {
+        let body = Body {
+            head: head.into(),
+            tail: tail.into(),
+        };
+        let stamps = Stamps {
+            uid: Uuid::nil(),
+            revision: 7,
+            created: Time::from_ms(0),
+            deletion: None,
+        };
+        Object::stamp(Key::new("things", "", "a"), &body, stamps, Salt::default())
+    }
+
+    const HEAD: &str = r#"{"metadata":{"name":"a""#;
+
+    #[test]
+    fn deep_objects_are_read_whole_and_have_a_shallow_form() {
+        for depth in [3, 100, 101, 130, json::MAX_DEPTH] {
+            let lists = "[".repeat(depth - 2) + &"]".repeat(depth - 2);
+            let object = object(HEAD, format!(r#","deep":{lists}}},"last":1}}"#));
+            assert_eq!(object.bytes, object.to_value().to_string());
+            let shallow = object.shallow_bytes();
+            assert_eq!(shallow == object.bytes, depth <= 100);
+            let shallow: serde_json::Value = serde_json::from_slice(&shallow).unwrap();
+            assert_eq!(shallow["last"], 1);
+        }
+        assert!(object("", "plain".into()).to_value().is_null());
+    }
+
+    #[test]
+    #[should_panic(expected = "at revision 7 is not JSON")]
+    fn bytes_that_are_not_json_are_never_read_as_empty() {
+        object(HEAD, "garbage".into()).to_value();
     }
 }

@@ -259,7 +259,7 @@ fn last_applied(schema: &'static Schema, live: &Value) -> Option<Set> {
     let text = live["metadata"]["annotations"][LAST_APPLIED]
         .as_str()
         .filter(|text| !text.is_empty())?;
-    let config: Value = serde_json::from_str(text).ok()?;
+    let config = crate::schema::json::parse(text.as_bytes()).ok()?.value;
     let node = Node::root(schema);
     if config["apiVersion"] != managed::api_version(schema).as_str()
         || check::misfit(node, &config).is_some()

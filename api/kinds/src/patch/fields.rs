@@ -255,7 +255,10 @@ impl Element {
 
     fn parse(key: &str) -> Result<Self, FieldsError> {
         let wrong = || FieldsError(format!("{} is no path element", go_quote(key)));
-        let json = |text: &str| serde_json::from_str::<Value>(text).map_err(|_| wrong());
+        let json = |text: &str| {
+            let parsed = crate::schema::json::parse(text.as_bytes());
+            parsed.map(|parsed| parsed.value).map_err(|_| wrong())
+        };
         match key.split_once(':').ok_or_else(wrong)? {
             ("f", name) => Ok(Self::Field(name.to_owned())),
             ("v", value) => Ok(Self::Value(Scalar(json(value)?))),

@@ -1,14 +1,17 @@
 //! JSON patch (RFC 6902), with kube-apiserver's limits: so many operations, and so much that `copy` may add.
+//!
+//! Each operation is also checked against the depth limit before it runs, because copies and moves can double the depth.
 
 use crate::error::{StatusError, go_quote};
 use crate::schema::decode::{FieldValidation, decode_patched};
 use crate::schema::walk::name_of;
 use crate::schema::{Schema, json};
-use json_patch::{Patch, PatchOperation};
+use json_patch::PatchOperation;
 use serde_json::Value;
 
 pub const MAX_OPERATIONS: usize = 10_000;
-/// What all copies of a patch may add together: without it, a few copies of copies fill the memory.
+/// What all copies of a patch may add together: without it, a few copies of copies fill the memory. A move to a deeper
+/// level counts too, because its value has to be measured.
 pub const MAX_COPIED_BYTES: usize = 3 * 1024 * 1024;
 
 pub fn patch(
@@ -33,22 +36,62 @@ pub fn patch(
         );
         return Err(StatusError::too_large(&text));
     }
-    let Patch(operations) =
-        serde_json::from_value(parsed.value).map_err(|_| StatusError::unprocessable())?;
+    let Value::Array(operations) = parsed.value else {
+        return Err(StatusError::unprocessable());
+    };
     let (mut patched, mut copied) = (current.clone(), 0);
-    for operation in operations {
-        if let PatchOperation::Copy(copy) = &operation {
-            copied += patched
-                .pointer(copy.from.as_str())
-                .map_or(0, |value| value.to_string().len());
-            if copied > MAX_COPIED_BYTES {
-                return Err(StatusError::unprocessable());
+    for (index, operation) in operations.into_iter().enumerate() {
+        let operation = read_operation(operation).ok_or_else(StatusError::unprocessable)?;
+        let taken = match &operation {
+            PatchOperation::Copy(copy) => patched.pointer(copy.from.as_str()),
+            PatchOperation::Move(moved) if moved.path.count() > moved.from.count() => {
+                patched.pointer(moved.from.as_str())
             }
+            _ => None,
+        };
+        copied += taken.map_or(0, |value| value.to_string().len());
+        if copied > MAX_COPIED_BYTES {
+            return Err(StatusError::unprocessable());
+        }
+        let placed = match &operation {
+            PatchOperation::Add(add) => Some(&add.value),
+            PatchOperation::Replace(replace) => Some(&replace.value),
+            _ => taken,
+        };
+        if placed.is_some_and(|value| operation.path().count() + depth(value) > json::MAX_DEPTH) {
+            let mut error = StatusError::unprocessable();
+            error.message = format!(
+                "JSON patch operation {index} would nest the object more than {} levels deep",
+                json::MAX_DEPTH
+            );
+            return Err(error);
         }
         json_patch::patch_unsafe(&mut patched, &[operation])
             .map_err(|_| StatusError::unprocessable())?;
     }
     decode_patched(schema, patched, complaints, validation)
+}
+
+/// The operand is moved into place, not deserialized: serde_json would parse the string under its raw-value key.
+fn read_operation(mut operation: Value) -> Option<PatchOperation> {
+    let operand = operation.get_mut("value").map(Value::take);
+    let mut operation = serde_json::from_value(operation).ok()?;
+    match &mut operation {
+        PatchOperation::Add(add) => add.value = operand?,
+        PatchOperation::Replace(replace) => replace.value = operand?,
+        PatchOperation::Test(test) => test.value = operand?,
+        PatchOperation::Remove(_) | PatchOperation::Move(_) | PatchOperation::Copy(_) => {}
+    }
+    Some(operation)
+}
+
+/// Levels of maps and lists; 0 for a scalar.
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(map) => 1 + map.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
 }
 
 /// A list of operations, of which each has strings where strings belong. Gives the fields that an operation has not.

@@ -1,7 +1,8 @@
 //! Reads JSON text as kube-apiserver's decoder does: the same texts for what is malformed, and repeated keys reported by path.
 //!
 //! serde_json drops a repeated key silently and says errors in words of its own; both are seen by clients, hence a parser here.
-//! Depth and errors are bounded; the input's size is the caller's to bound.
+//! Depth and errors are bounded; the input's size is the caller's to bound. Use this parser for all JSON that a client wrote,
+//! also inside strings: serde_json's depth limit can be bypassed through its raw-value key.
 
 use serde_json::{Map, Number, Value};
 
@@ -12,8 +13,8 @@ pub struct Parsed {
     pub duplicates: Vec<String>,
 }
 
-/// Deeper nesting is refused, for decoding recurses.
-const MAX_DEPTH: usize = 500;
+/// The deepest nesting of a request body, and of a stored object. Deeper nesting is refused because decoding recurses.
+pub const MAX_DEPTH: usize = 500;
 /// As many strict errors as Kubernetes gathers.
 pub const MAX_STRICT_ERRORS: usize = 100;
 

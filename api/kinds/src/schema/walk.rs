@@ -9,6 +9,9 @@ use crate::error::go_quote;
 use crate::quantity::Quantity;
 use serde_json::{Map, Value, json};
 
+/// A schema may contain itself, and a struct takes far more stack to walk than a level of free-form JSON.
+const MAX_STRUCT_DEPTH: usize = 100;
+
 /// In whose words a wrong type is told.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Words {
@@ -82,6 +85,11 @@ impl Walk {
         fields: &'static Fields,
         map: Map<String, Value>,
     ) -> Result<Value, String> {
+        if self.stack.len() >= MAX_STRUCT_DEPTH {
+            return Err(format!(
+                "fields are nested more than {MAX_STRUCT_DEPTH} levels deep"
+            ));
+        }
         let outer = std::mem::replace(&mut self.owner, schema.short_name());
         let mut slots: Vec<Option<Value>> = vec![None; fields.list.len()];
         for (key, value) in map {

@@ -90,6 +90,7 @@ pub(crate) async fn create(
         }
         let claims =
             service_ips::allocate(call, view, kind, &key, None, &mut object, options.dry_run)?;
+        write::check_storable(kind, None, &object)?;
         if options.dry_run {
             return Ok(Plan::Done((key, write::as_if_made(call, object), warnings)));
         }

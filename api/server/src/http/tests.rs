@@ -22,6 +22,7 @@ use std::time::Duration;
 
 mod bad_input;
 mod connect;
+mod depth;
 mod objects;
 mod serving;
 
@@ -111,6 +112,7 @@ pub(crate) async fn cluster_on(hub: &MemoryHub, setups: Vec<Setup>) -> Vec<Serve
 }
 
 /// Where a server comes in, and with what.
+#[derive(Clone)]
 pub(crate) struct Place {
     pub name: String,
     pub first_members: Vec<String>,
@@ -134,14 +136,13 @@ impl Place {
     }
 }
 
-pub(crate) async fn start(place: Place) -> Server {
-    let directory = tempfile::tempdir().unwrap();
+pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
     let address = |name: &str| format!("{name}:6443");
-    let (ca_pem, ca_key) = place.authority;
+    let (_, ca_key) = place.authority;
     let setup = place.setup;
-    let config = Config {
+    Config {
         name: place.name.clone(),
-        data_dir: directory.path().to_owned(),
+        data_dir: data_dir.to_owned(),
         listen: ([127, 0, 0, 1], 0).into(),
         advertise: address(&place.name),
         initial_cluster: place
@@ -171,7 +172,13 @@ pub(crate) async fn start(place: Place) -> Server {
         most_level: eventstore::LEVEL,
         election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
         most_outcomes: 100,
-    };
+    }
+}
+
+pub(crate) async fn start(place: Place) -> Server {
+    let directory = tempfile::tempdir().unwrap();
+    let config = config(place.clone(), directory.path());
+    let (setup, (ca_pem, _)) = (place.setup, place.authority);
     let files = FileDirectory::open(directory.path()).unwrap();
     let seams = Seams {
         directory: match setup.disk {
@@ -228,6 +235,10 @@ impl Server {
         &self.parts.core
     }
 
+    pub(crate) fn hub(&self) -> &crate::agents::Hub {
+        &self.parts.hub
+    }
+
     pub(crate) fn archiving(&self) -> &crate::archive::Shown {
         &self.api.settings().archiving
     }
@@ -277,7 +288,7 @@ impl Server {
         let code = response.status().as_u16();
         let headers = response.headers().clone();
         let bytes = response.into_body().collect().await.unwrap().to_bytes();
-        let value = serde_json::from_slice(&bytes)
+        let value = eventstore::json::parse(&bytes, usize::MAX)
             .unwrap_or_else(|_| json!(String::from_utf8_lossy(&bytes)));
         (code, headers, value)
     }
@@ -400,6 +411,14 @@ pub(crate) const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 fn map(name: &str, text: &str) -> Value {
     json!({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": name}, "data": {"k": text}})
+}
+
+/// `metadata.managedFields` that make their object `depth` levels deep.
+pub(crate) fn deep_managed_fields(depth: usize) -> Value {
+    let mut entries = json!([{"manager": "m", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1"}]);
+    let wrap = |inner, _| Value::from_iter([("f:a", inner)]);
+    entries[0]["fieldsV1"] = (5..depth).fold(json!({}), wrap);
+    entries
 }
 
 /// Leadership moves to one of the servers, wherever it is.

@@ -187,6 +187,7 @@ pub(crate) async fn change(
         if new == old {
             return Ok(Plan::Done((Shown::Stored(current.clone()), warnings)));
         }
+        write::check_storable(kind, Some(&old), &new)?;
         if options.dry_run {
             return Ok(Plan::Done((Shown::Made(new), warnings)));
         }

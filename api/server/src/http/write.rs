@@ -158,6 +158,29 @@ pub(crate) fn check_name(target: &Target, object: &Value) -> Result<(), StatusEr
     }
 }
 
+/// The depth of a request body is the depth of a stored object.
+const _: () = assert!(kinds::schema::json::MAX_DEPTH == eventstore::json::MAX_DEPTH);
+
+/// Refuses an object that could not be read back. An object that an earlier release stored with the same fault may still be
+/// changed, so that its finalizers can be removed.
+pub(crate) fn check_storable(
+    kind: &Kind,
+    old: Option<&Value>,
+    new: &Value,
+) -> Result<(), StatusError> {
+    let Err(fault) = eventstore::json::check(new) else {
+        return Ok(());
+    };
+    if old.is_some_and(|old| eventstore::json::check(old) == Err(fault)) {
+        return Ok(());
+    }
+    let name = new["metadata"]["name"].as_str().unwrap_or_default();
+    Err(StatusError::bad_request(format!(
+        "{} {name:?} cannot be stored: {fault}",
+        kind.kind
+    )))
+}
+
 /// The object as it goes into the log.
 pub(crate) fn cut(object: &Value) -> Result<Body, StatusError> {
     Body::cut(object).map_err(|error| StatusError::internal(&error.to_string()))

@@ -8,7 +8,9 @@ use crate::resources::names;
 use crate::table::{AGE, NAME, age, column, name};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 pub static KIND: Kind = Kind {
     kind: "Secret",
@@ -132,7 +134,8 @@ fn validate_json(data: &Value, key: &str, found: &mut Findings) {
         return found.required(path, "");
     };
     let bytes = STANDARD.decode(text(value)).unwrap_or_default();
-    if let Err(error) = serde_json::from_slice::<serde_json::Map<String, Value>>(&bytes) {
+    // The values are skipped, which takes no recursion however deep they are.
+    if let Err(error) = serde_json::from_slice::<BTreeMap<String, &RawValue>>(&bytes) {
         found.invalid(path, REDACTED, error.to_string());
     }
 }
