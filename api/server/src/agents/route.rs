@@ -193,7 +193,7 @@ impl Router {
         self.send(
             node,
             Kind::PodAssigned(PodAssigned {
-                pod: pod.bytes.to_vec(),
+                pod: pod.shallow_bytes().to_vec(),
                 revision: pod.revision(),
             }),
         );
@@ -261,7 +261,7 @@ fn remove_referrer(referrers: &mut BTreeMap<Key, BTreeSet<String>>, key: &Key, n
     }
 }
 
-pub(super) fn removed(pod: &Object, revision: u64) -> PodRemoved {
+fn removed(pod: &Object, revision: u64) -> PodRemoved {
     PodRemoved {
         namespace: pod.key.namespace.to_string(),
         name: pod.key.name.to_string(),
@@ -275,7 +275,7 @@ fn object(key: &Key, object: Option<&Object>, revision: u64) -> Kind {
         resource: key.resource.to_string(),
         namespace: key.namespace.to_string(),
         name: key.name.to_string(),
-        json: object.map(|object| object.bytes.to_vec()),
+        json: object.map(|object| object.shallow_bytes().to_vec()),
         revision,
     })
 }

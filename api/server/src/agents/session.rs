@@ -129,6 +129,12 @@ impl Hub {
                 view.cluster, hello.cluster_id
             )));
         }
+        // The certificate of simulated nodes is good for any name that is not a real node's.
+        let mut expectations = Vec::new();
+        if !identity.may_be(&hello.node_name, false) {
+            let checked = report::check_simulated(&view, &hello.node_name);
+            expectations.push(checked.map_err(SessionEnd::Fenced)?);
+        }
         let actor = Actor::Server {
             name: core.name().into(),
         };
@@ -138,7 +144,7 @@ impl Hub {
         };
         let draft = Draft {
             intent: Intent::Session,
-            expectations: Vec::new(),
+            expectations,
             act,
         };
         let mut request = core.request(actor, Cause::default());

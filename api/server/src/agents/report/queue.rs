@@ -1,0 +1,192 @@
+//! The reports of one session that wait to be written, and the worker that writes them.
+//!
+//! Only the newest report of a pod matters, so it replaces the one that waits and a burst costs one write per pod. Heartbeats
+//! never wait for the worker.
+
+use super::{ReportError, Writer};
+use crate::agents::session::message;
+use agent_protocol::proto::{
+    NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage,
+    server_message::Kind,
+};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::sleep;
+
+/// After a write that failed, until it is tried again.
+const RETRY: Duration = Duration::from_millis(500);
+/// Pod events that may wait; the newest are dropped past it (they may be lost).
+const EVENTS_MAX: usize = 256;
+
+/// What waits to be written, the newest of each.
+#[derive(Default)]
+struct Pending {
+    order: VecDeque<String>,
+    pods: BTreeMap<String, PodReport>,
+    node: Option<NodeStatus>,
+    events: VecDeque<PodEvent>,
+    fenced: Option<String>,
+}
+
+enum PodReport {
+    Status(PodStatus),
+    Gone(PodGone),
+}
+
+enum Next {
+    Node(NodeStatus),
+    Pod(PodReport),
+    Event(PodEvent),
+}
+
+/// Where a session's reader puts reports.
+#[derive(Clone)]
+pub(in crate::agents) struct Reports {
+    writer: Writer,
+    pending: Arc<Mutex<Pending>>,
+    more: Arc<Notify>,
+}
+
+impl Reports {
+    pub fn pod_status(&self, status: PodStatus) {
+        self.add(|pending| {
+            let uid = status.uid.clone();
+            if !pending.pods.contains_key(&uid) {
+                pending.order.push_back(uid.clone());
+            }
+            pending.pods.insert(uid, PodReport::Status(status));
+        });
+    }
+
+    pub fn pod_gone(&self, gone: PodGone) {
+        self.add(|pending| {
+            let uid = gone.uid.clone();
+            if !pending.pods.contains_key(&uid) {
+                pending.order.push_back(uid.clone());
+            }
+            pending.pods.insert(uid, PodReport::Gone(gone));
+        });
+    }
+
+    pub fn node_status(&self, status: NodeStatus) {
+        self.add(|pending| pending.node = Some(status));
+    }
+
+    /// Ownership is checked on arrival, because the pod may be gone by the time its last events are written.
+    pub fn pod_event(&self, event: PodEvent) {
+        if !self
+            .writer
+            .has_pod(&event.namespace, &event.name, &event.uid)
+        {
+            return;
+        }
+        self.add(|pending| {
+            if pending.events.len() < EVENTS_MAX {
+                pending.events.push_back(event);
+            }
+        });
+    }
+
+    /// Why this session may write no more.
+    pub fn fenced(&self) -> Option<String> {
+        self.lock().fenced.clone()
+    }
+
+    fn add(&self, change: impl FnOnce(&mut Pending)) {
+        change(&mut self.lock());
+        self.more.notify_one();
+    }
+
+    fn next(&self) -> Option<Next> {
+        let mut pending = self.lock();
+        if let Some(status) = pending.node.take() {
+            return Some(Next::Node(status));
+        }
+        if let Some(uid) = pending.order.pop_front() {
+            return pending.pods.remove(&uid).map(Next::Pod);
+        }
+        pending.events.pop_front().map(Next::Event)
+    }
+
+    /// Puts back what could not be written, unless something newer has come.
+    fn put_back(&self, next: Next) {
+        let mut pending = self.lock();
+        match next {
+            Next::Node(status) => {
+                pending.node.get_or_insert(status);
+            }
+            Next::Pod(report) => {
+                let uid = match &report {
+                    PodReport::Status(status) => status.uid.clone(),
+                    PodReport::Gone(gone) => gone.uid.clone(),
+                };
+                if !pending.pods.contains_key(&uid) {
+                    pending.order.push_back(uid.clone());
+                    pending.pods.insert(uid, report);
+                }
+            }
+            Next::Event(event) => pending.events.push_front(event),
+        }
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, Pending> {
+        // A panic while it was held left whole reports: as good as before.
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The worker that writes a session's reports, until it is aborted or fenced.
+pub(in crate::agents) fn worker(
+    writer: Writer,
+    outbound: mpsc::Sender<ServerMessage>,
+) -> (Reports, impl Future<Output = ()>) {
+    let reports = Reports {
+        writer: writer.clone(),
+        pending: Arc::default(),
+        more: Arc::new(Notify::new()),
+    };
+    let taken = reports.clone();
+    let work = async move {
+        loop {
+            let Some(next) = taken.next() else {
+                taken.more.notified().await;
+                continue;
+            };
+            let result = match &next {
+                Next::Node(status) => writer.write_node_status(status).await,
+                Next::Pod(PodReport::Status(status)) => {
+                    writer.write_pod_status(status, &outbound).await
+                }
+                Next::Pod(PodReport::Gone(gone)) => writer.write_pod_gone(gone).await,
+                Next::Event(event) => writer.write_pod_event(event).await,
+            };
+            match result {
+                Ok(()) => {}
+                Err(ReportError::Fenced(reason)) => {
+                    taken.lock().fenced = Some(reason);
+                    return;
+                }
+                Err(ReportError::Invalid(reason)) => {
+                    tracing::warn!(node = writer.node, reason, "rejected an agent's report");
+                    if let Next::Pod(PodReport::Status(status)) = next {
+                        let rejected = PodStatusRejected {
+                            namespace: status.namespace,
+                            name: status.name,
+                            uid: status.uid,
+                            reason,
+                        };
+                        let _ = outbound.try_send(message(Kind::PodStatusRejected(rejected)));
+                    }
+                }
+                Err(ReportError::Later(reason)) => {
+                    tracing::debug!(node = writer.node, reason, "a report waits");
+                    taken.put_back(next);
+                    sleep(RETRY).await;
+                }
+            }
+        }
+    };
+    (reports, work)
+}
