@@ -16,6 +16,7 @@ use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode, Worker};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::callers::Callers;
 use crate::codec::{self, FlatVote};
 use crate::identity::removed;
 use crate::machine::Applier;
@@ -40,6 +41,7 @@ pub(crate) struct Incoming {
     pub(crate) wires: Arc<Wires>,
     pub(crate) reads: ReadIndex,
     pub(crate) handlers: Handlers,
+    pub(crate) callers: Arc<Callers>,
     /// Writes of snapshot files.
     pub(crate) files: Box<dyn Worker>,
 }
@@ -99,48 +101,54 @@ impl Handler for Incoming {
             APPEND => {
                 let (message, entries) =
                     codec::decode_with_entries::<Message<Append>>(&body).map_err(invalid)?;
-                let append = self.checked(message)?.1;
-                self.append(append, entries, body.len()).await
+                if let Some(answer) = self.depose(from, &message) {
+                    return Ok(answer);
+                }
+                let append = self.checked(from, message)?.1;
+                self.append(from, append, entries, body.len()).await
             }
             VOTE | PRE_VOTE => {
-                let (from, ask) = self.open_from(&body)?;
-                self.not_removed(from, &ask)?;
-                self.vote(from, ask, method == PRE_VOTE).await
+                let message: Message<AskVote> = codec::decode(&body).map_err(invalid)?;
+                if self.is_own_cluster(&message) {
+                    self.not_removed(message.from.id, &message.body)?;
+                }
+                let (candidate, ask) = self.checked(from, message)?;
+                self.vote(candidate, ask, method == PRE_VOTE).await
             }
             TRANSFER => {
-                let transfer = self.open(&body)?;
+                let transfer = self.open(from, &body)?;
                 self.transfer(transfer).await
             }
             MAY_LEAD => {
-                let (): () = self.open(&body)?;
+                let (): () = self.open(from, &body)?;
                 Ok(self.seal(!self.wires.aside.stands()))
             }
             READ => {
-                let (): () = self.open(&body)?;
+                let (): () = self.open(from, &body)?;
                 let index = self.reads.as_leader().await.map_err(unavailable)?;
                 self.read_by(from);
                 Ok(self.seal(index))
             }
             READ_BY => {
-                let (member, vote) = self.open_from::<FlatVote>(&body)?;
+                let (member, vote) = self.open_from::<FlatVote>(from, &body)?;
                 let index = self.reads.asked_by(member, vote.into()).await;
                 let index = index.map_err(unavailable)?;
                 self.read_by(from);
                 Ok(self.seal(index))
             }
             SNAPSHOT_BEGIN => {
-                let begin = self.open(&body)?;
+                let begin = self.open(from, &body)?;
                 self.snapshot_begin(begin).await
             }
             SNAPSHOT_CHUNK => {
-                let chunk = self.open(&body)?;
+                let chunk = self.open(from, &body)?;
                 self.snapshot_chunk(chunk).await
             }
             SNAPSHOT_END => {
-                let end = self.open(&body)?;
+                let end = self.open(from, &body)?;
                 self.snapshot_end(end).await
             }
-            _ => self.upper(method)?.call(from, method, body).await,
+            _ => self.upper(from, method)?.call(from, method, body).await,
         }
     }
 
@@ -150,7 +158,7 @@ impl Handler for Incoming {
         method: &str,
         body: Bytes,
     ) -> Result<ByteStream, Refusal> {
-        self.upper(method)?.stream(from, method, body).await
+        self.upper(from, method)?.stream(from, method, body).await
     }
 
     async fn duplex(
@@ -159,22 +167,51 @@ impl Handler for Incoming {
         method: &str,
         incoming: ByteStream,
     ) -> Result<ByteStream, Refusal> {
-        self.upper(method)?.duplex(from, method, incoming).await
+        self.upper(from, method)?
+            .duplex(from, method, incoming)
+            .await
     }
 }
 
 impl Incoming {
     /// Reads a message, if it is from the server it was.
-    fn open<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, Refusal> {
-        self.open_from(body).map(|(_, message)| message)
+    fn open<T: DeserializeOwned>(&self, from: &PeerIdentity, body: &[u8]) -> Result<T, Refusal> {
+        self.open_from(from, body).map(|(_, message)| message)
     }
 
     /// The same, with who sent it.
-    fn open_from<T: DeserializeOwned>(&self, body: &[u8]) -> Result<(NodeId, T), Refusal> {
-        self.checked(codec::decode(body).map_err(invalid)?)
+    fn open_from<T: DeserializeOwned>(
+        &self,
+        from: &PeerIdentity,
+        body: &[u8],
+    ) -> Result<(NodeId, T), Refusal> {
+        self.checked(from, codec::decode(body).map_err(invalid)?)
     }
 
-    fn checked<T>(&self, message: Message<T>) -> Result<(NodeId, T), Refusal> {
+    fn is_own_cluster<T>(&self, message: &Message<T>) -> bool {
+        message.from.cluster == self.wires.acquaintances.me().cluster
+    }
+
+    /// Tells a leader that was removed while it was cut off of the newer term. It steps down, and learns of its removal when it
+    /// asks for votes.
+    fn depose(&self, from: &PeerIdentity, message: &Message<Append>) -> Option<Bytes> {
+        use openraft::async_runtime::watch::WatchReceiver;
+        self.callers.check_raft(from).err()?;
+        let mine = self.raft.metrics().borrow_watched().vote;
+        (self.is_own_cluster(message) && mine > Vote::from(message.body.vote)).then(|| {
+            self.seal(Appended {
+                wall_ms: self.wires.time.wall_ms(),
+                outcome: AppendOutcome::HigherVote((&mine).into()),
+            })
+        })
+    }
+
+    /// Every message of Raft's own passes here.
+    fn checked<T>(&self, from: &PeerIdentity, message: Message<T>) -> Result<(NodeId, T), Refusal> {
+        // A server of another cluster is refused below, with a reason that it acts on.
+        if self.is_own_cluster(&message) {
+            self.callers.check_raft(from)?;
+        }
         self.wires
             .acquaintances
             .check(&message.from)
@@ -219,7 +256,9 @@ impl Incoming {
         }
     }
 
-    fn upper(&self, method: &str) -> Result<Arc<dyn Handler>, Refusal> {
+    /// Every call of the layers above passes here.
+    fn upper(&self, from: &PeerIdentity, method: &str) -> Result<Arc<dyn Handler>, Refusal> {
+        self.callers.check(from, method)?;
         let handlers = self.handlers.read().unwrap_or_else(PoisonError::into_inner);
         handlers
             .get(method)
@@ -229,6 +268,7 @@ impl Incoming {
 
     async fn append(
         &self,
+        leader: &PeerIdentity,
         append: Append,
         entries: Vec<Entry>,
         bytes: usize,
@@ -261,6 +301,7 @@ impl Incoming {
         };
         // An old leader leads no more, and his clock is not the log's.
         if !matches!(outcome, AppendOutcome::HigherVote(_)) {
+            self.callers.heard_leader(leader);
             self.wires.doubt.heard_leader();
             self.wires.aside.heard_leader();
             if let Some(clock_ms) = append.clock_ms {

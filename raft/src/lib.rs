@@ -14,6 +14,7 @@ extern crate self as raft;
 
 mod append;
 mod aside;
+mod callers;
 mod check_quorum;
 mod clock;
 mod codec;

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::append::Limits;
+use crate::callers::Callers;
 use crate::commits::Proposer;
 use crate::durations::Counted;
 use crate::incoming::{Door, Handlers, Raft};
@@ -61,6 +62,7 @@ pub(crate) struct Inner {
     pub(crate) wires: Arc<Wires>,
     reads: ReadIndex,
     handlers: Handlers,
+    callers: Arc<Callers>,
     network: Arc<dyn Network>,
     strand: Strand,
     door: Arc<Door>,
@@ -242,6 +244,11 @@ impl Node {
             .write()
             .unwrap_or_else(PoisonError::into_inner);
         handlers.insert(method.to_owned(), handler);
+    }
+
+    /// Lets servers that are not members call this method. All other methods refuse them.
+    pub fn open_to_non_members(&self, method: &str) {
+        self.inner.callers.open(method);
     }
 
     /// Calls another server.

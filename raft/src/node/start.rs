@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use super::{Inner, LOG, Node, removal};
 use crate::append::Limits;
 use crate::aside::Aside;
+use crate::callers::Callers;
 use crate::check_quorum;
 use crate::doubt::Doubt;
 use crate::election::{TieBreak, stand_at_start};
@@ -196,7 +197,9 @@ impl Node {
         let applied = machine.applied();
         let reads = ReadIndex::new(config.id, raft.clone(), log.clone(), wires.clone(), applied);
         let handlers = Handlers::default();
+        let callers = Arc::new(Callers::new(raft.clone()));
         let door = Door::to(Incoming {
+            callers: callers.clone(),
             raft: raft.clone(),
             wires: wires.clone(),
             reads: reads.clone(),
@@ -217,6 +220,7 @@ impl Node {
             wires,
             reads,
             handlers,
+            callers,
             network: seams.network,
             strand: seams.strand,
             door,

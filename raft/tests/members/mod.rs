@@ -207,3 +207,81 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
         );
     }
 }
+
+/// The removed server's certificate is used by a program that claims a new id and an enormous term.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_server_cannot_disturb_raft() {
+    let (mut cluster, leader) = with_a_learner().await;
+    cluster.node(leader).remove_member(4).await.unwrap();
+    cluster.kill(4);
+    let position = cluster.append(payload(2)).await;
+    cluster.applied(position.index).await;
+    let term = cluster.node(leader).status().term;
+
+    // Messages as a server sends them: a version byte, then the sender (cluster, id, disk) and the body.
+    let (sender, vote) = (("test", 99u64, 7u64), (1_000u64, 99u64, true));
+    let none = None::<()>;
+    let (known_disks, entries) = (Vec::<()>::new(), 0u64);
+    let append = (none, known_disks, vote, none, none, entries);
+    let messages = [
+        ("raft.append", message((sender, append))),
+        ("raft.vote", message((sender, (vote, none, true)))),
+        ("raft.transfer", message((sender, (vote, 99u64, none)))),
+        ("raft.read", message((sender, ()))),
+    ];
+    let network = cluster.hub.plug(&peer(4).name);
+    for id in 1..=3 {
+        for (method, message) in &messages {
+            let wait = Duration::from_secs(5);
+            let answer = network.call(&peer(id), method, message.clone(), wait).await;
+            let Err(NetworkError::Refused { message, .. }) = answer else {
+                panic!("server {id} answered {method}: {answer:?}");
+            };
+            assert_eq!(message, "server-4 is not a member of this cluster");
+        }
+        assert_eq!(cluster.node(id).status().term, term);
+        assert!(!cluster.node(id).knows_disk(99));
+    }
+}
+
+fn message(value: impl serde::Serialize) -> Bytes {
+    let encoded = bincode::serde::encode_to_vec(value, bincode::config::standard());
+    [vec![1], encoded.unwrap()].concat().into()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_that_was_down_follows_a_leader_that_joined_meanwhile() {
+    let mut cluster = Cluster::start(3, calm).await;
+    let first = cluster.append(payload(0)).await;
+    cluster.applied(first.index).await;
+    let leader = cluster.leader().await;
+    let away = 1 + leader % 3;
+    cluster.kill(away);
+    cluster.run(4, None).await.unwrap();
+    let node = cluster.node(leader);
+    node.add_learner(&peer(4)).await.unwrap();
+    eventually(async || node.promote_member(4).await.ok()).await;
+    node.transfer_leadership(Some(4)).await.unwrap();
+    cluster.run(away, None).await.unwrap();
+    let last = cluster.append(payload(1)).await;
+    cluster.applied(last.index).await;
+    assert_eq!(cluster.node(away).status().failed, None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_was_removed_while_it_was_cut_off_is_told() {
+    let cluster = Cluster::start(3, calm).await;
+    let first = cluster.append(payload(0)).await;
+    cluster.applied(first.index).await;
+    let old = cluster.leader().await;
+    cluster.hub.cut(&peer(old).name, true);
+    eventually(async || {
+        let mut others = cluster.nodes.values().filter(|node| node.id() != old);
+        let leader = others.find(|node| node.status().leads())?;
+        leader.remove_member(old).await.ok()
+    })
+    .await;
+    cluster.hub.cut(&peer(old).name, false);
+    let failed = eventually(async || cluster.node(old).status().failed).await;
+    assert!(raft::is_removal(&failed), "{failed}");
+}
