@@ -2,14 +2,12 @@
 //!
 //! `core` puts raft and the event store together: propose, read, watch, without sockets. `http` is the front door: it authenticates,
 //! authorizes, admits and proposes. `leader` runs the reconcilers while this server leads. `agents` holds the agents' sessions.
-//! `log` is the plain key-value interface. `timetravel` reads the past. `divergence` compares the servers' digests, `room` looks after the disks, `damage` says what is to be done about one that lost something. `members` lets servers come and go. `offline` is for a server that does not run. `server` opens the listener and starts all of it; `spare` lets threads rest that it has no use for.
+//! `log` is the plain key-value interface. `timetravel` reads the past. `divergence` compares the servers' digests, `room` looks after the disks, `damage` says what is to be done about one that lost something. `members` lets servers come and go. `offline` is for a server that does not run. `listener` accepts connections. `server` starts all of it; `spare` lets threads rest that it has no use for.
 
 pub mod agents;
 mod api_endpoints;
 pub mod archive;
 pub mod authority;
-mod calls;
-mod coalesce;
 pub mod config;
 pub mod core;
 mod damage;
@@ -18,11 +16,11 @@ mod found;
 pub mod http;
 pub mod leader;
 mod level;
+mod listener;
 pub mod log;
 mod members;
 pub mod offline;
 mod peers;
-mod read_ahead;
 mod retention;
 mod room;
 pub mod server;

@@ -8,6 +8,7 @@ mod certificates;
 mod join;
 mod keep;
 mod record;
+mod replaced;
 mod stored;
 mod tokens;
 
@@ -29,6 +30,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout_at};
 
 pub(crate) use keep::run as keep;
+pub(crate) use replaced::is_replaced;
 
 /// Members at most: a majority of more is slow, and nobody needs it.
 const VOTERS_MAX: usize = 9;

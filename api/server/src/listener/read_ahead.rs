@@ -32,6 +32,10 @@ impl<T> ReadAhead<T> {
             ahead: Bytes::new(),
         }
     }
+
+    pub fn inner_mut(&mut self) -> &mut T {
+        &mut self.stream
+    }
 }
 
 impl<T: AsyncRead + Unpin> AsyncRead for ReadAhead<T> {

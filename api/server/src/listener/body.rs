@@ -1,0 +1,92 @@
+//! Request bodies bounded in size and time, and response bodies that keep their request in flight.
+
+use super::activity::InFlight;
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+use hyper::body::Incoming;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::time::{Sleep, sleep};
+
+pub(super) struct RequestBody {
+    body: Incoming,
+    bytes_left: usize,
+    timeout: Option<Duration>,
+    /// Started by the first wait, so that a body that is already there needs no timer.
+    timer: Option<Pin<Box<Sleep>>>,
+}
+
+impl RequestBody {
+    pub fn new(body: Incoming, max_bytes: usize, timeout: Option<Duration>) -> Self {
+        Self {
+            body,
+            bytes_left: max_bytes,
+            timeout,
+            timer: None,
+        }
+    }
+}
+
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
+            let Some(timeout) = self.timeout else {
+                return Poll::Pending;
+            };
+            let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(timeout)));
+            ready!(timer.as_mut().poll(context));
+            let error = io::Error::other("the request body did not arrive in time");
+            return Poll::Ready(Some(Err(error)));
+        };
+        if let Some(Ok(frame)) = &frame {
+            let bytes = frame.data_ref().map_or(0, Bytes::len);
+            let Some(left) = self.bytes_left.checked_sub(bytes) else {
+                let error = "the request body is too large for a client without a certificate";
+                return Poll::Ready(Some(Err(io::Error::other(error))));
+            };
+            self.bytes_left = left;
+        }
+        Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+pub(super) struct ResponseBody {
+    pub body: crate::http::Body,
+    pub _in_flight: Option<InFlight>,
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        Pin::new(&mut self.body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,162 @@
+//! Serves HTTP/1 or HTTP/2 on one connection, and closes it when it is silent.
+//!
+//! A request is in flight until its response body ends, so a watch is never idle. An upgrade hands the socket to another task
+//! and ends this one, so no timeout applies to an upgraded connection.
+
+use super::activity::Activity;
+use super::body::ResponseBody;
+use super::calls::{Calls, Connection};
+use super::coalesce::coalesced;
+use super::peer::Peer;
+use super::{Limits, Listener, Socket, route};
+use crate::http::Caller;
+use futures::FutureExt;
+use http::Request;
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use std::convert::Infallible;
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+use tokio_rustls::server::TlsStream;
+use tokio_util::sync::WaitForCancellationFutureOwned;
+
+/// Requests in flight on one HTTP/2 connection (kube-apiserver: 250).
+const STREAMS_MAX: u32 = 1_000;
+/// What a client may send before it is read. Fixed, because an adaptive window costs a ping for nearly every message.
+const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// The same for clients without a certificate, which only probe health and join.
+const ANONYMOUS_STREAMS_MAX: u32 = 32;
+const ANONYMOUS_WINDOW_BYTES: u32 = 64 << 10;
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The other end of a connection.
+pub(super) struct Client {
+    pub caller: Caller,
+    /// Set if the certificate is a server's.
+    pub peer: Option<Peer>,
+}
+
+impl Client {
+    pub fn is_anonymous(&self) -> bool {
+        self.caller.certificate.is_none()
+    }
+}
+
+pub(super) async fn serve(
+    listener: Arc<Listener>,
+    stream: TlsStream<Socket>,
+    client: Client,
+    evicted: WaitForCancellationFutureOwned,
+) {
+    let (limits, address) = (listener.limits, client.caller.address);
+    let (peer, core) = (client.peer.clone(), listener.services.core.clone());
+    // Peers mostly call Raft, whose tasks run on this strand.
+    let strand = peer.as_ref().map(|_| listener.services.strand.clone());
+    let (calls, activity) = (Calls::default(), Activity::new());
+    let builder = builder(calls.clone(), &limits, client.is_anonymous());
+    let (begun, requests) = (calls.clone(), activity.clone());
+    let service = service_fn(move |request: Request<Incoming>| {
+        let path = request.uri().path();
+        let under_way = if route::is_small(path) {
+            begun.small();
+            &listener.services.small
+        } else {
+            &listener.services.computing
+        };
+        let call = (!path.starts_with(seams::PEER_PATH_PREFIX)).then(|| under_way.begin());
+        let in_flight = requests.begin();
+        // An anonymous client gets no long response, and must not stay active by not reading a short one.
+        let may_stream = !client.is_anonymous();
+        let answering = route::route(&listener, &client, request);
+        async move {
+            let _call = call;
+            let response = answering.await;
+            let _in_flight = may_stream.then_some(in_flight);
+            Ok::<_, Infallible>(response.map(|body| ResponseBody { body, _in_flight }))
+        }
+    });
+    let (stream, sending) = coalesced(stream);
+    let http = builder
+        .serve_connection_with_upgrades(TokioIo::new(stream), service)
+        .into_owned();
+    let until_closed = async move {
+        let mut http = pin!(http);
+        let idle = async {
+            let timeout = limits.first_request_timeout;
+            match (activity.has_request_within(timeout).await, &peer) {
+                (false, _) => {}
+                (true, None) => activity.idle_for(limits.idle_timeout).await,
+                // A peer's connection for large messages is idle for hours and must not close under the next one.
+                (true, Some(_)) => pending().await,
+            }
+        };
+        let closing = async {
+            tokio::select! {
+                biased;
+                ended = http.as_mut() => return ended.err(),
+                () = idle => {}
+            }
+            http.as_mut().graceful_shutdown();
+            let still_idle = async {
+                sleep(limits.close_timeout).await;
+                activity.idle_for(limits.close_timeout).await;
+            };
+            tokio::select! {
+                biased;
+                ended = http => ended.err(),
+                () = still_idle => None,
+            }
+        };
+        let identity_changed = async {
+            match &peer {
+                Some(peer) => peer.changed(&core).await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            error = closing => if let Some(error) = error {
+                // A client that goes away is no error.
+                tracing::debug!(remote = %address, %error, "connection ended");
+            },
+            () = evicted => tracing::debug!(remote = %address, "evicted a connection"),
+            () = identity_changed => {}
+        }
+    };
+    let serving = sending.run(Connection::new(until_closed.boxed(), calls));
+    match strand {
+        // A panic has been logged already.
+        Some(strand) => drop(strand.spawn(serving).await),
+        None => serving.await,
+    }
+}
+
+fn builder(calls: Calls, limits: &Limits, is_anonymous: bool) -> auto::Builder<Calls> {
+    let (streams, stream_window, connection_window) = if is_anonymous {
+        let window = ANONYMOUS_WINDOW_BYTES;
+        (ANONYMOUS_STREAMS_MAX, window, window)
+    } else {
+        (STREAMS_MAX, STREAM_WINDOW_BYTES, CONNECTION_WINDOW_BYTES)
+    };
+    let mut builder = auto::Builder::new(calls);
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(limits.header_timeout);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(streams)
+        .initial_stream_window_size(stream_window)
+        .initial_connection_window_size(connection_window)
+        .keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_TIMEOUT);
+    builder
+}

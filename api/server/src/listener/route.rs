@@ -1,0 +1,111 @@
+//! Hands a request to its service. Agents, peers and the plain log have paths of their own; everything else is the API.
+
+use super::Listener;
+use super::body::RequestBody;
+use super::connection::Client;
+use crate::agents::{AgentIdentity, Hub};
+use crate::authority::SERVERS_GROUP;
+use crate::core::{Core, UnderWay};
+use crate::http::{Api, Body};
+use crate::log::{self, Log};
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use seams::{PEER_PATH_PREFIX, PeerService, Strand};
+use std::convert::Infallible;
+use tower::ServiceExt;
+
+const AGENTS_PATH_PREFIX: &str = "/reckon.agent.v1.Agents/";
+/// The largest body without a certificate is a request to join, of a few kilobytes.
+const ANONYMOUS_BODY_BYTES_MAX: usize = 32 << 10;
+
+/// What connections are served with.
+pub(crate) struct Services {
+    pub core: Core,
+    pub api: Api,
+    pub hub: Hub,
+    pub log: Log,
+    pub peers: PeerService,
+    pub strand: Strand,
+    /// Clients' calls in flight, by whether they are small.
+    pub small: UnderWay,
+    pub computing: UnderWay,
+}
+
+/// Whether a call mostly waits for the log and hardly computes.
+pub(super) fn is_small(path: &str) -> bool {
+    path.starts_with(PEER_PATH_PREFIX) || path.starts_with(log::PATH_PREFIX)
+}
+
+/// Boxed by service, because hyper moves a request's future and the API's is large.
+pub(super) fn route(
+    listener: &Listener,
+    client: &Client,
+    mut request: Request<Incoming>,
+) -> BoxFuture<'static, Response<Body>> {
+    let (services, caller) = (&listener.services, &client.caller);
+    let max_bytes = match client.is_anonymous() {
+        true => ANONYMOUS_BODY_BYTES_MAX,
+        false => usize::MAX,
+    };
+    let bounded = |request: Request<Incoming>, is_timed: bool| {
+        let timeout = is_timed.then_some(listener.limits.body_timeout);
+        request.map(|body| RequestBody::new(body, max_bytes, timeout))
+    };
+    let path = request.uri().path();
+    if path.starts_with(PEER_PATH_PREFIX) {
+        // Without an identity the service refuses the call before it reads the body.
+        if let Some(peer) = &client.peer {
+            request.extensions_mut().insert(peer.identity());
+        } else {
+            warn_of_missing_group(listener, client);
+        }
+        return grpc(services.peers.clone().oneshot(request));
+    }
+    if path.starts_with(AGENTS_PATH_PREFIX) {
+        let certificate = caller.certificate.as_deref();
+        if let Some(certificate) = certificate {
+            request.extensions_mut().insert(AgentIdentity {
+                common_name: certificate.common_name.clone(),
+                organizations: certificate.organizations.clone(),
+            });
+        }
+        // An agent's session is one endless request body.
+        let request = bounded(request, !certificate.is_some_and(super::is_agent));
+        return grpc(services.hub.service().oneshot(request));
+    }
+    if path.starts_with(log::PATH_PREFIX) {
+        request.extensions_mut().insert(caller.clone());
+        return grpc(services.log.service().oneshot(bounded(request, true)));
+    }
+    let (api, caller) = (services.api.clone(), caller.clone());
+    let request = bounded(request, false);
+    Box::pin(async move { api.handle(request, caller).await })
+}
+
+fn grpc(
+    answer: impl Future<Output = Result<Response<tonic::body::Body>, Infallible>> + Send + 'static,
+) -> BoxFuture<'static, Response<Body>> {
+    Box::pin(async {
+        let Ok(response) = answer.await;
+        response.map(|body| body.map_err(std::io::Error::other).boxed_unsync())
+    })
+}
+
+fn warn_of_missing_group(listener: &Listener, client: &Client) {
+    let address = client.caller.address;
+    if let Some(certificate) = &client.caller.certificate
+        && let Some(suppressed) = listener
+            .warnings
+            .admit(address.ip(), certificate.common_name.clone())
+    {
+        tracing::warn!(
+            remote = %address,
+            common_name = ?certificate.common_name,
+            organizations = ?certificate.organizations,
+            suppressed,
+            "rejected peer: its certificate lacks O={SERVERS_GROUP}"
+        );
+    }
+}
