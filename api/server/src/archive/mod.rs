@@ -9,6 +9,7 @@
 //! What is in the files is `eventstore_disk::backup`'s.
 
 mod chains;
+mod cloud;
 mod contents;
 mod flaws;
 mod keep;
@@ -180,13 +181,13 @@ impl Archive {
                     .with_retry(retry)
                     .build()
                     .map_err(failed)?;
+                // This encodes the URL's path a second time. Existing archives lie under such prefixes.
                 (Arc::new(store), Path::from(parsed.path()))
             }
             "gs" | "az" => {
-                let environment =
-                    std::env::vars().map(|(key, value)| (key.to_ascii_lowercase(), value));
+                let settings = cloud::settings(parsed.scheme(), std::env::vars_os());
                 let (store, prefix) =
-                    object_store::parse_url_opts(&parsed, environment).map_err(failed)?;
+                    object_store::parse_url_opts(&parsed, settings).map_err(failed)?;
                 (Arc::from(store), prefix)
             }
             other => return Err(no_url(format!("{other} is not known"))),
