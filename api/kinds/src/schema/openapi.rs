@@ -185,6 +185,7 @@ fn paths(kinds: &[&Kind], format: Format) -> Value {
         }
         insert(
             &mut paths,
+            format,
             collection.clone(),
             operations,
             kind.namespaced,
@@ -194,6 +195,7 @@ fn paths(kinds: &[&Kind], format: Format) -> Value {
             let list = own.operation("list", list, &LIST_PARAMETERS, format);
             insert(
                 &mut paths,
+                format,
                 all,
                 Map::from_iter([("get".to_owned(), list)]),
                 false,
@@ -215,7 +217,14 @@ fn paths(kinds: &[&Kind], format: Format) -> Value {
             }
         }
         let item = format!("{collection}/{{name}}");
-        insert(&mut paths, item.clone(), operations, kind.namespaced, true);
+        insert(
+            &mut paths,
+            format,
+            item.clone(),
+            operations,
+            kind.namespaced,
+            true,
+        );
         for subresource in kind.subresources {
             let (schema, methods) = body_of(kind, *subresource);
             let target = Target {
@@ -237,6 +246,7 @@ fn paths(kinds: &[&Kind], format: Format) -> Value {
             let operations = methods.iter().map(operation).collect();
             insert(
                 &mut paths,
+                format,
                 format!("{item}/{}", subresource.name()),
                 operations,
                 kind.namespaced,
@@ -249,6 +259,7 @@ fn paths(kinds: &[&Kind], format: Format) -> Value {
 
 fn insert(
     paths: &mut Map<String, Value>,
+    format: Format,
     path: String,
     mut operations: Map<String, Value>,
     namespaced: bool,
@@ -260,7 +271,10 @@ fn insert(
     let in_path = [("name", named), ("namespace", namespaced)]
         .into_iter()
         .filter(|(_, there)| *there);
-    let in_path = in_path.map(|(name, _)| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}));
+    let in_path = in_path.map(|(name, _)| match format {
+        V2 => json!({"name": name, "in": "path", "required": true, "type": "string"}),
+        V3 => json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}),
+    });
     operations.insert("parameters".into(), in_path.collect());
     paths.insert(path, Value::Object(operations));
 }

@@ -170,7 +170,7 @@ impl Call {
             return virtual_kinds::serve(self, kind, &path).await;
         }
         let Some(kind) = resources::by_plural(&path.group, &path.version, &path.resource) else {
-            return discovery::unknown(&path);
+            return discovery::unknown(self, &path);
         };
         if path.too_long
             || (!kind.namespaced && !path.namespace.is_empty() && path.resource != "namespaces")

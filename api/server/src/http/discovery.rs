@@ -2,6 +2,7 @@
 
 use super::call::Call;
 use super::negotiate::Accept;
+use super::openapi_protobuf;
 use super::request_info::ResourcePath;
 use super::respond::Reply;
 use crate::found;
@@ -10,7 +11,7 @@ use kinds::discovery::{self, version};
 use kinds::error::StatusError;
 use kinds::resources::{self, KINDS};
 use kinds::schema::openapi;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,6 +19,8 @@ use tokio::time::Instant;
 /// Rendered once: they are the same for the same table of kinds.
 static OPENAPI_INDEX: LazyLock<Bytes> = LazyLock::new(|| openapi::index(KINDS).to_string().into());
 static OPENAPI_V2: LazyLock<Bytes> = LazyLock::new(|| openapi::swagger(KINDS).to_string().into());
+static OPENAPI_V2_PROTOBUF: LazyLock<Bytes> =
+    LazyLock::new(|| openapi_protobuf::document(&openapi::swagger(KINDS)).into());
 
 /// Less than those who probe wait for an answer.
 const READY_WAIT: Duration = Duration::from_secs(2);
@@ -58,6 +61,10 @@ pub(crate) async fn serve(call: &Call) -> Result<Reply, StatusError> {
         ["openapi", "v3", rest @ ..] => {
             found(call, openapi::document_by_name(KINDS, &rest.join("/")))
         }
+        ["openapi", "v2"] if openapi_protobuf::is_preferred(&call.accept_header()) => {
+            let document = OPENAPI_V2_PROTOBUF.clone();
+            Ok(Reply::new(200, openapi_protobuf::CONTENT_TYPE, document))
+        }
         ["openapi", "v2"] => Ok(Reply::new(200, "application/json", OPENAPI_V2.clone())),
         ["version"] => document(
             call,
@@ -74,7 +81,17 @@ pub(crate) async fn serve(call: &Call) -> Result<Reply, StatusError> {
 }
 
 /// A resource's path that the table of kinds does not know.
-pub(crate) fn unknown(path: &ResourcePath) -> Result<Reply, StatusError> {
+pub(crate) fn unknown(call: &Call, path: &ResourcePath) -> Result<Reply, StatusError> {
+    // kubectl lists these before it reports an unknown kind, and reports only its failure if it cannot.
+    let is_crds = (&*path.group, &*path.version, &*path.resource)
+        == ("apiextensions.k8s.io", "v1", "customresourcedefinitions");
+    if is_crds && call.info.verb == "list" && path.namespace.is_empty() {
+        let empty = json!({
+            "kind": "CustomResourceDefinitionList", "apiVersion": "apiextensions.k8s.io/v1",
+            "metadata": {"resourceVersion": call.core().view().revision.to_string()}, "items": [],
+        });
+        return document(call, &empty);
+    }
     let group_known = path.group.is_empty() || discovery::group(&path.group).is_some();
     if group_known && (resources::is_served(&path.group, &path.version) || !path.group.is_empty()) {
         return Err(StatusError::no_such_path());

@@ -20,6 +20,7 @@ mod log;
 mod managed;
 mod metrics;
 mod negotiate;
+mod openapi_protobuf;
 mod options;
 mod patch;
 mod pretty;
