@@ -30,7 +30,7 @@ mod tls;
 
 pub use config::Config;
 pub use core::Tamper;
-pub use server::run;
+pub use server::{STACK_BYTES, run};
 
 /// Of every process that a server runs in, simulated ones too.
 #[global_allocator]

@@ -27,6 +27,8 @@ use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
+/// The stack of a thread that serves requests. Parsers recurse up to their depth limits, and an overflow aborts the process.
+pub const STACK_BYTES: usize = 8 << 20;
 /// How often the log tells of a certificate that ends soon.
 const CERTIFICATE_TOLD_EVERY: Duration = Duration::from_secs(86_400);
 /// How long a stop waits for leadership to move and the fold to be flushed.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
+use eventstore::json::MAX_DEPTH;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
@@ -298,7 +299,7 @@ impl Server {
 
     pub async fn get(&self, path: &str) -> Result<Value, Failure> {
         let body = self.bytes(path).await?;
-        serde_json::from_slice(&body).map_err(|error| self.unreadable(error))
+        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.unreadable(error))
     }
 
     /// Status 200 and any body.
@@ -314,7 +315,7 @@ impl Server {
         };
         let answer = self.exchange(method, path, body).await?;
         let body = self.read(answer).await?;
-        serde_json::from_slice(&body).map_err(|error| self.unreadable(error))
+        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.unreadable(error))
     }
 
     /// An answer of 2xx, its body unread. Its end is not waited for within any limit.

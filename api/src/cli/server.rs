@@ -157,6 +157,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
     let _ = nix::sys::prctl::set_thp_disable(true);
     super::log_to_stderr();
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .thread_stack_size(server::STACK_BYTES)
         .enable_all()
         .build()
         .context("cannot start the async runtime")?;

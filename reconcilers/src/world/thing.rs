@@ -111,7 +111,10 @@ impl Kind {
     }
 
     fn of<T: Read>(object: &Object, wrap: impl FnOnce(T) -> Self) -> Self {
-        match serde_json::from_slice(&object.bytes) {
+        // The managedFields of a template may be deeper than serde_json reads.
+        let read = serde_json::from_slice(&object.bytes)
+            .or_else(|_| serde_json::from_slice(&object.shallow_bytes()));
+        match read {
             Ok(raw) => wrap(T::of(raw)),
             Err(error) => Self::Unreadable(error.to_string()),
         }

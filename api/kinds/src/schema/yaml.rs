@@ -6,8 +6,10 @@
 
 use super::json;
 use crate::error::go_quote;
-use serde_json::Value;
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::{Map, Value};
 use serde_saphyr::{DuplicateKeyPolicy, Options};
+use std::fmt;
 
 /// The value, and what strict validation has against it. The error is that of the conversion to JSON.
 pub fn parse(text: &[u8]) -> Result<(Value, Vec<String>), String> {
@@ -30,9 +32,73 @@ pub fn parse(text: &[u8]) -> Result<(Value, Vec<String>), String> {
 fn first(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Value, String> {
     let options: Options =
         serde_saphyr::options! { duplicate_keys: duplicate_keys, legacy_octal_numbers: true };
-    let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(text, options)
+    let documents: Vec<Literal> = serde_saphyr::from_multiple_with_options(text, options)
         .map_err(|error| one_line(&error))?;
-    Ok(documents.into_iter().next().unwrap_or_default())
+    let first = documents.into_iter().next();
+    Ok(first.map_or(Value::Null, |document| document.0))
+}
+
+/// A value as it was written. `Value`'s own reader would parse the string under serde_json's raw-value key, to any depth.
+struct Literal(Value);
+
+impl<'de> Deserialize<'de> for Literal {
+    fn deserialize<D: Deserializer<'de>>(parser: D) -> Result<Self, D::Error> {
+        parser.deserialize_any(LiteralVisitor).map(Self)
+    }
+}
+
+struct LiteralVisitor;
+
+impl<'de> Visitor<'de> for LiteralVisitor {
+    type Value = Value;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("any valid JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_none<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
+        let mut items = Vec::new();
+        while let Some(Literal(item)) = access.next_element()? {
+            items.push(item);
+        }
+        Ok(Value::Array(items))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
+        let mut map = Map::new();
+        while let Some((key, Literal(value))) = access.next_entry::<String, _>()? {
+            map.insert(key, value);
+        }
+        Ok(Value::Object(map))
+    }
 }
 
 fn convert_error(text: &str) -> String {

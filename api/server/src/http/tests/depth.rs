@@ -102,6 +102,21 @@ async fn deep_objects_are_listed_updated_and_held_by_their_finalizers() {
         assert!(entries.contains(&deep_managed_fields(depth)[0]), "{depth}");
         check_life_cycle(&server, &name).await;
     }
+    let mut deployment = json!({"metadata": {"name": "deep"}, "spec": {
+        "selector": {"matchLabels": {"app": "deep"}},
+        "template": {"metadata": {"labels": {"app": "deep"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}},
+    }});
+    deployment["spec"]["template"]["metadata"]["managedFields"] = deep_managed_fields(200);
+    let deployments = "/apis/apps/v1/namespaces/default/deployments";
+    assert_eq!(server.json("POST", deployments, deployment).await.0, 201);
+    let has_pod = async {
+        while server.get("/api/v1/pods").await.1["items"] == json!([]) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let has_pod = tokio::time::timeout(Duration::from_secs(20), has_pod);
+    has_pod.await.expect("the deep Deployment got no pod");
+
     let beyond = r#"{"f:a":"#.repeat(3_000) + "{}" + &"}".repeat(3_000);
     let reserved = json!({RESERVED_KEY: "not JSON"}).to_string();
     for (name, fields) in [("beyond", beyond), ("reserved", reserved)] {
@@ -141,8 +156,17 @@ fn protobuf_map(fields_v1: &str) -> Vec<u8> {
     [b"k8s\0".to_vec(), envelope.concat()].concat()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn what_could_not_be_read_back_is_refused() {
+#[test]
+fn what_could_not_be_read_back_is_refused() {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .thread_stack_size(crate::STACK_BYTES)
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime.block_on(runtime.spawn(check_refusals())).unwrap();
+}
+
+async fn check_refusals() {
     let server = server().await;
     assert_eq!(server.json("POST", MAPS, deep_map("c", 6)).await.0, 201);
     let (one, dry) = (&*format!("{MAPS}/c"), &*format!("{MAPS}?dryRun=All"));
@@ -237,6 +261,10 @@ async fn json_inside_strings_is_not_expanded() {
 
     let patch = format!(r#"[{{"op":"add","path":"/unknown","value":{bomb}}}]"#);
     assert_eq!(server.send("PATCH", &path, JSON_PATCH, patch).await.0, 200);
+
+    let yaml = format!("metadata: {{name: yaml}}\nunknown: {bomb}\n");
+    let created = server.send("POST", MAPS, "application/yaml", yaml).await;
+    assert_eq!(created.0, 201, "{}", created.1["message"]);
 
     let secret = json!({
         "metadata": {"name": "s"}, "type": "kubernetes.io/dockerconfigjson",
