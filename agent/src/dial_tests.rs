@@ -164,3 +164,14 @@ async fn sessions_over_mutual_tls() {
         "{nobody:?}"
     );
 }
+
+#[test]
+fn learned_servers_follow_the_configured_ones() {
+    let authority = Authority::new();
+    let dialer = TonicDialer::new(&credentials(&authority, &authority));
+    let urls = |names: &str| names.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    dialer.set_learned_servers(urls("a b c"));
+    assert_eq!(dialer.servers(&urls("b")), urls("b a c"));
+    dialer.set_learned_servers(urls("d"));
+    assert_eq!(dialer.servers(&urls("b")), urls("b d"));
+}

@@ -390,3 +390,54 @@ impl Network for SimPlug {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seams::{Refusal, RefusalCode};
+
+    struct Echo;
+
+    #[async_trait]
+    impl Handler for Echo {
+        async fn call(&self, _: &PeerIdentity, method: &str, _: Bytes) -> Result<Bytes, Refusal> {
+            Err(Refusal::new(RefusalCode::UnknownMethod, method))
+        }
+
+        async fn stream(
+            &self,
+            _: &PeerIdentity,
+            method: &str,
+            _: Bytes,
+        ) -> Result<ByteStream, Refusal> {
+            Err(Refusal::new(RefusalCode::UnknownMethod, method))
+        }
+
+        async fn duplex(
+            &self,
+            _: &PeerIdentity,
+            _: &str,
+            incoming: ByteStream,
+        ) -> Result<ByteStream, Refusal> {
+            Ok(incoming)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn duplex_stream_carries_both_directions_until_a_cut() {
+        let net = SimNet::new(Chance::new(1, 1));
+        net.plug("b").serve(Arc::new(Echo));
+        let peer = Peer {
+            id: 2,
+            name: "b".into(),
+            address: "b:6443".into(),
+        };
+        let outgoing = futures::stream::repeat(Bytes::from("chunk")).boxed();
+        let plug = net.plug("a");
+        let opening = plug.duplex(&peer, "echo", outgoing, Duration::from_secs(1));
+        let mut chunks = opening.await.unwrap();
+        assert_eq!(chunks.next().await, Some(Ok(Bytes::from("chunk"))));
+        net.cut(&["a".into()], &["b".into()]);
+        assert!(chunks.next().await.unwrap().is_err());
+    }
+}
