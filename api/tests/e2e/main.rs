@@ -22,6 +22,7 @@ mod hosts;
 mod image;
 mod install;
 mod kill_loop;
+mod kubectl_input;
 mod kubectl_verbs;
 mod lagging;
 mod logs;

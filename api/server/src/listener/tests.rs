@@ -1,6 +1,7 @@
 //! A real server on a loopback port, with small limits and short timeouts.
 
 mod fixture;
+mod upgrade;
 
 use super::Limits;
 use fixture::{ADMIN, Server, Who, is_closed_within, limits};
@@ -130,6 +131,41 @@ async fn anonymous_clients_cannot_use_up_the_slots_of_others() {
     let (code, refusal) = server.post(None, "/reckon/v1/join", large).await;
     let message = refusal["message"].as_str().unwrap();
     assert!(code == 400 && message.contains("too large"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_handshakes_and_unfit_peers_are_logged_once() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let writer = std::sync::Arc::new(log.reopen().unwrap());
+    let subscriber = tracing_subscriber::fmt().with_ansi(false);
+    subscriber.with_writer(writer).init();
+    let server = Server::start(limits()).await;
+    let mut remotes = Vec::new();
+    for _ in 0..3 {
+        let mut plain = TcpStream::connect(server.address).await.unwrap();
+        remotes.push(format!("remote={} ", plain.local_addr().unwrap()));
+        plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+        assert!(is_closed_within(&mut plain, PATIENCE).await);
+        let path = "/reckon.peer.v1.Peer/level";
+        server
+            .post(Some(("stranger", "dev")), path, json!({}))
+            .await;
+    }
+    let log = std::fs::read_to_string(log.path()).unwrap();
+    let lines =
+        |text: &str| -> Vec<&str> { log.lines().filter(|line| line.contains(text)).collect() };
+    let first = lines(&remotes[0]);
+    let expected = format!(
+        "failed TLS handshake {}error=received corrupt message",
+        remotes[0]
+    );
+    assert!(first.len() == 1 && first[0].contains(&expected), "{log}");
+    assert!(lines(&remotes[1]).is_empty() && lines(&remotes[2]).is_empty());
+    let peers = lines(r#"common_name="stranger" organizations=["dev"]"#);
+    assert!(
+        peers.len() == 1 && peers[0].contains("lacks O=system:reckon:servers"),
+        "{log}"
+    );
 }
 
 async fn call(from: &TonicNetwork, to: &Peer, method: &'static str) -> Result<(), RefusalCode> {

@@ -23,6 +23,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
 /// A certificate's common name and organization; None for no certificate.
 pub type Who = Option<(&'static str, &'static str)>;
@@ -128,6 +129,16 @@ impl Server {
             .unwrap();
         let closed = tokio::spawn(async { drop(connection.await) });
         Client { sender, closed }
+    }
+
+    pub async fn channel(&self, name: &str, organization: &str) -> Channel {
+        let (certificate, key) = issue(&self.authority, name, organization);
+        let tls = ClientTlsConfig::new()
+            .ca_certificate(Certificate::from_pem(self.authority.pem()))
+            .identity(Identity::from_pem(certificate.pem(), key.serialize_pem()))
+            .domain_name("server-1");
+        let endpoint = Endpoint::from_shared(format!("https://{}", self.address)).unwrap();
+        endpoint.tls_config(tls).unwrap().connect().await.unwrap()
     }
 
     pub async fn post(&self, who: Who, path: &str, body: Value) -> (u16, Value) {
