@@ -1,4 +1,4 @@
-//! Dependencies between our crates point one way (README, code map): `cargo metadata` is read, and each crate may name only these.
+//! Dependencies between our crates point one way (docs/architecture.md): `cargo metadata` is read, and each crate may name only these.
 
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
