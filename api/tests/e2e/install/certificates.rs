@@ -8,7 +8,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair,
 };
-use server::authority::{SERVED_NAMES, SERVERS_GROUP, SIMULATED_NODES_GROUP};
+use server::authority::{NODES_GROUP, SERVED_NAMES, SERVERS_GROUP};
 
 use super::host::{Daemon, Site};
 use crate::cluster::{run, said_by};
@@ -38,7 +38,13 @@ fn issue(site: &Site, authority: &Authority, name: &str, group: &str, edit: Edit
     let names: Vec<String> = own.chain(SERVED_NAMES).map(str::to_owned).collect();
     let mut params = CertificateParams::new(names).unwrap();
     params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, name);
+    let common_name = match group {
+        NODES_GROUP => format!("system:node:{name}"),
+        _ => name.to_owned(),
+    };
+    params
+        .distinguished_name
+        .push(DnType::CommonName, common_name);
     params
         .distinguished_name
         .push(DnType::OrganizationName, group);
@@ -113,39 +119,57 @@ fn a_clients_certificate_is_named_by_itself_and_by_the_server() {
     let first = server(&site, &own, 1, |_| ());
     let _second = server(&site, &own, 2, |_| ());
     let other = authority("other-ca");
-    // The name, the signer, what else is wrong, and the cause on both sides.
-    let rows: [(&str, &Authority, Edit, &str); 3] = [
-        ("a", &own, expired, "expired on"),
-        ("b", &own, only_for_serving, "lacks clientAuth"),
-        ("c", &other, |_| (), "another authority (CN=other-ca)"),
+    // The name, the signer, what else is wrong, the cause on both sides, and the TLS alert.
+    let rows: [(&str, &Authority, Edit, &str, &str); 3] = [
+        ("a", &own, expired, "expired on", "CertificateExpired"),
+        (
+            "b",
+            &own,
+            only_for_serving,
+            "lacks clientAuth",
+            "UnsupportedCertificate",
+        ),
+        (
+            "c",
+            &other,
+            |_| (),
+            "another authority (CN=other-ca)",
+            "UnknownCA",
+        ),
     ];
     let agent = |name: &str, flags: &str| {
-        site.start(name, &format!("agent --server {} {flags}", site.url(1)))
+        site.start(
+            name,
+            &format!(
+                "agent --name {name} --data-dir {name} --server {} {flags}",
+                site.url(1)
+            ),
+        )
     };
-    for (name, signer, edit, cause) in rows {
-        let files = issue(&site, signer, name, SIMULATED_NODES_GROUP, edit);
-        let agent = agent(name, &format!("--simulated 1 {files}"));
+    for (name, signer, edit, cause, alert) in rows {
+        let files = issue(&site, signer, name, NODES_GROUP, edit);
+        let agent = agent(name, &files);
         agent.wait_for_line(&[OWN, cause]);
-        agent.wait_for_line(&["WARN", "failed to connect to server"]);
-        first.wait_for_line(&[REJECTED, &format!("CN={name}"), cause]);
+        agent.wait_for_line(&["WARN", "failed to connect to server", alert]);
+        first.wait_for_line(&[REJECTED, &format!("CN=system:node:{name}"), cause]);
     }
-    let files = issue(&site, &own, "d", "ops", |_| ());
-    let node = agent("d", &format!("--name worker --data-dir worker {files}"));
+    let files = issue(&site, &own, "worker", "ops", |_| ());
+    let node = agent("worker", &files);
     node.wait_for_line(&[OWN, "must be CN=system:node:worker"]);
     node.wait_for_line(&[OWN, "lacks the organisation O=system:nodes"]);
     first.wait_for_line(&["certificate", "worker"]);
 
     // Reckon cannot load an X.509 v1 certificate, but curl can send one.
-    let files = issue(&site, &own, "old", SIMULATED_NODES_GROUP, |_| ());
+    let files = issue(&site, &own, "old", NODES_GROUP, |_| ());
     fs::write(site.path("old.crt"), as_version_1(&site.read("old.crt"))).unwrap();
-    agent("old", &format!("--simulated 1 {files}")).wait_for_line(&[OWN, "X.509 v1"]);
+    agent("old", &files).wait_for_line(&[OWN, "X.509 v1"]);
     let line = format!(
         "-sS --noproxy * --cacert ca.crt --cert old.crt --key old.key {}/version",
         site.url(1)
     );
     let curl = run(&mut site.command(Path::new("curl"), &line), "");
     assert!(!curl.status.success(), "{}", said_by(&curl));
-    first.wait_for_line(&[REJECTED, "CN=old", "X.509 v1"]);
+    first.wait_for_line(&[REJECTED, "CN=system:node:old", "X.509 v1"]);
 
     let fits = "--ca ca.crt --cert server-1.crt --key server-1.key";
     let line = format!("server --name server-1 --data-dir x --initial-cluster server-1=a:1 {fits}");
