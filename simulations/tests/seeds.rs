@@ -81,14 +81,15 @@ fn hold(seeds: std::ops::Range<u64>) -> FaultCounts {
         reports.iter().map(|report| report.writes).sum::<u64>(),
     );
     // Of what `println` says `cargo test` shows nothing where a test passes.
+    let mut output = stderr();
     writeln!(
-        stderr(),
+        output,
         "{} seeds, {hours:.1} virtual hours, {writes} writes",
         reports.len()
     )
     .unwrap();
     for (kind, count) in total.rows() {
-        writeln!(stderr(), "{count} {kind}").unwrap();
+        writeln!(output, "{count} {kind}").unwrap();
     }
     total
 }

@@ -149,12 +149,14 @@ pub struct Node {
     pub simulated: bool,
 }
 
+type NamedSlices = Arc<[(String, Arc<EndpointSlice>)]>;
+
 #[derive(Debug, Clone, Default)]
 pub struct Cluster {
     pub services: OrdMap<ObjectName, Arc<Service>>,
     pub nodes: OrdMap<String, Arc<Node>>,
     /// By the name of the Service, which need not exist.
-    slices: OrdMap<ObjectName, Arc<[(String, Arc<EndpointSlice>)]>>,
+    slices: OrdMap<ObjectName, NamedSlices>,
     /// The Service of each slice, because a deletion names only the slice.
     slice_owners: OrdMap<ObjectName, String>,
 }

@@ -68,10 +68,10 @@ impl Reconciler for LoadBalancers {
                     wakes.wake(all_services());
                 }
             }
-            resource::NODES => {
-                if before.as_deref().map(nodes::inputs) != after.as_deref().map(nodes::inputs) {
-                    wakes.wake(all_services());
-                }
+            resource::NODES
+                if before.as_deref().map(nodes::inputs) != after.as_deref().map(nodes::inputs) =>
+            {
+                wakes.wake(all_services());
             }
             resource::ENDPOINT_SLICES => {
                 for key in touched.versions().filter_map(|slice| service_of(slice)) {
