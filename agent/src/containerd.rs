@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use thiserror::Error;
@@ -244,17 +245,22 @@ impl Containerd {
             .append(true)
             .open(&path)
             .map_err(io)?;
+        let output = log.try_clone().map_err(io)?;
+        // The agent runs without transparent huge pages. containerd and every container would inherit that.
+        let huge_pages_off = prctl::get_thp_disable().unwrap_or(false);
+        let _ = prctl::set_thp_disable(false);
         // setsid: neither a Ctrl-C at the agent's terminal nor the agent's end may reach it.
-        let mut child = std::process::Command::new("setsid")
+        let spawned = std::process::Command::new("setsid")
             .arg(&self.installed.containerd)
             .arg("--config")
             .arg(self.dir.join("config.toml"))
             .stdin(Stdio::null())
-            .stdout(log.try_clone().map_err(io)?)
+            .stdout(output)
             .stderr(log)
             .current_dir("/")
-            .spawn()
-            .map_err(io)?;
+            .spawn();
+        let _ = prctl::set_thp_disable(huge_pages_off);
+        let mut child = spawned.map_err(io)?;
         let pid = child.id() as i32;
         let started = start_time(pid).unwrap_or_default();
         // Its end is to be noticed, not to leave a zombie that looks alive.

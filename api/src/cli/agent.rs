@@ -100,6 +100,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
     if args.follow_parent.is_some_and(|pid| !parent::follow(pid)) {
         bail!("the process that started this agent is gone");
     }
+    // Transparent huge pages nearly double the resident memory of an agent with 100 pods.
+    let _ = nix::sys::prctl::set_thp_disable(true);
     super::log_to_stderr();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

@@ -118,3 +118,21 @@ fn an_existing_cni_configuration_gets_services_and_dns() {
     let links = node.run(&["ip", "-brief", "link"]);
     assert!(!links.contains("reckon"), "{links}");
 }
+
+#[test]
+fn the_agent_runs_without_huge_pages_and_its_pods_with_them() {
+    let cluster = Networked::new(&["server-1", "node-1"]);
+    cluster.start_server("server-1", reckon());
+    cluster.start_agent("node-1", reckon(), &[]);
+    cluster.wait_for_node("node-1");
+    let a = cluster.run_pod(&pod("a", "node-1"));
+    let setting = |status: String| {
+        let line = status.lines().find(|line| line.starts_with("THP_enabled:"));
+        line.unwrap().split_whitespace().last().unwrap().to_string()
+    };
+    let of = |pid: &str| setting(std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap());
+    let agent = std::fs::read_to_string(cluster.hosts.host("node-1").path("reckon.pid")).unwrap();
+    assert_eq!(of(agent.trim()), "0");
+    let status = cluster.get("node-1", &format!("{a}:8080/cgi-bin/cat?/proc/1/status"));
+    assert_eq!(setting(status), of("self"));
+}
