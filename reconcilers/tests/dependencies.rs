@@ -24,8 +24,8 @@ const FORBIDDEN: [&str; 14] = [
     "tracing",
 ];
 
-/// Of our own crates, the one that is pure as well.
-const OURS: [&str; 2] = ["reckon-reconcilers", "reckon-eventstore"];
+/// Our own packages that are pure.
+const OURS: [&str; 3] = ["reckon-reconcilers", "reckon-eventstore", "reckon-types"];
 
 #[test]
 fn depends_on_nothing_that_can_do_io() {

@@ -1,0 +1,1 @@
+//! The Kubernetes API: routing, authentication, authorization, handlers and the write path.

@@ -1,0 +1,1 @@
+//! Reads of the past, restore, and the archive.

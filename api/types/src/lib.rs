@@ -1,0 +1,1 @@
+//! Kubernetes types and rules shared by the API, the controllers and the agent.

@@ -1,0 +1,1 @@
+//! The data directory, the write-ahead log and RocksDB.
