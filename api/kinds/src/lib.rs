@@ -12,6 +12,7 @@ pub mod kind;
 pub mod patch;
 pub mod quantity;
 pub mod resources;
+pub mod restore;
 pub mod schema;
 pub mod selector;
 pub mod table;

@@ -1,0 +1,60 @@
+//! What a restore does differently for one kind.
+//!
+//! The restore engine knows no kind. It copies the desired state of a past object and asks the kind's [`RestoreHooks`] wherever that is not
+//! enough: fields that were assigned rather than requested, objects that must not run again, objects that others depend on.
+
+use serde_json::Value;
+use std::fmt::Debug;
+
+/// When the objects of a kind are restored, relative to other kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RestoreOrder {
+    /// Other objects cannot be created until these exist.
+    First,
+    Normal,
+}
+
+/// A kind's part in a restore. All methods are pure, and the defaults suit a kind whose objects hold only what their author wrote.
+pub trait RestoreHooks: Debug + Send + Sync {
+    fn order(&self) -> RestoreOrder {
+        RestoreOrder::Normal
+    }
+
+    /// Copies into `restored` the fields of the live object `current` that the cluster assigned and that a restore must not roll back.
+    /// `restored` is `current` with the desired state of the past version.
+    fn keep_assigned(&self, _current: &Value, _restored: &mut Value) {}
+
+    /// Removes the fields that tie an object to its earlier life, before it is created again. The caller removes `status`.
+    fn prepare_recreate(&self, _object: &mut Value) {}
+
+    /// Removes the claims (see [`crate::kind::Claim`]) from an object that is created again, so that new ones are allocated. Called when
+    /// another object holds one of them.
+    fn clear_claims(&self, _object: &mut Value) {}
+
+    /// True if the object had run to completion. It is not created again, because it would repeat its work.
+    fn has_completed(&self, _object: &Value) -> bool {
+        false
+    }
+
+    /// True if every cluster has the object of this name. A restore never deletes it.
+    fn is_permanent(&self, _name: &str) -> bool {
+        false
+    }
+
+    /// True if a restore may change the immutable fields of a different object (another uid) that has taken the name.
+    fn may_overwrite_replacement(&self) -> bool {
+        false
+    }
+
+    /// True if an object stands for processes on a node. In a new cluster such an object gets a new uid, because the old processes may
+    /// still run, and one that has a controller is left to that controller.
+    fn runs_on_node(&self) -> bool {
+        false
+    }
+}
+
+/// The hooks of a kind that needs no special treatment.
+#[derive(Clone, Copy, Debug)]
+pub struct DefaultRestore;
+
+impl RestoreHooks for DefaultRestore {}
