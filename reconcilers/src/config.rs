@@ -1,19 +1,19 @@
 //! What the reconcilers are told from outside, and which reconcilers there are.
 
-use crate::Reconciler;
-use crate::deployment::Deployments;
-use crate::endpoint_slice::EndpointSlices;
-use crate::event_retention::EventRetention;
-use crate::garbage::Garbage;
-use crate::load_balancer::LoadBalancers;
-use crate::namespace::Namespaces;
-use crate::node_health::NodeHealth;
-use crate::node_ipam::NodeIpam;
-use crate::pod_garbage::PodGarbage;
-use crate::replica_set::{Admission, ReplicaSets};
+use crate::controllers::deployment::Deployments;
+use crate::controllers::endpoint_slice::EndpointSlices;
+use crate::controllers::event_retention::EventRetention;
+use crate::controllers::garbage_collector::{GarbageCollector, ServedKind};
+use crate::controllers::load_balancer::LoadBalancers;
+use crate::controllers::namespace::Namespaces;
+use crate::controllers::node_health::NodeHealth;
+use crate::controllers::node_ipam::NodeIpam;
+use crate::controllers::pod_gc::PodGc;
+use crate::controllers::replica_set::{Admission, ReplicaSets};
+use crate::controllers::service_account::ServiceAccounts;
+use crate::controllers::taint_eviction::TaintEviction;
+use crate::runtime::Reconciler;
 use crate::scheduler::Scheduler;
-use crate::service_account::ServiceAccounts;
-use crate::taint_eviction::TaintEviction;
 use ipnet::Ipv4Net;
 
 /// Later an object, so that it has history too.
@@ -42,14 +42,6 @@ pub struct Config {
     pub server_port: Option<u16>,
 }
 
-/// A kind as owner references name it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServedKind {
-    pub api_version: String,
-    pub kind: String,
-    pub namespaced: bool,
-}
-
 impl Default for Config {
     fn default() -> Self {
         Self {
@@ -67,7 +59,7 @@ impl Default for Config {
     }
 }
 
-/// Every reconciler, in the order that `Due` numbers them by.
+/// Every reconciler, in the order that `WorkQueue` numbers them by.
 pub fn all(config: &Config) -> Vec<Box<dyn Reconciler>> {
     let admission = Admission {
         not_ready_toleration_s: config.default_not_ready_toleration_s,
@@ -90,10 +82,10 @@ pub fn all(config: &Config) -> Vec<Box<dyn Reconciler>> {
         Box::new(ServiceAccounts {
             root_ca_pem: config.root_ca_pem.clone(),
         }),
-        Box::new(Garbage {
+        Box::new(GarbageCollector {
             kinds: config.kinds.clone(),
         }),
-        Box::new(PodGarbage),
+        Box::new(PodGc),
         Box::new(EventRetention {
             ttl_ms: config.event_ttl_ms,
         }),

@@ -1,42 +1,53 @@
-//! The scheduler and the controllers, pure.
+//! The scheduler and the controllers, as pure functions.
 //!
-//! `world` is the one projection they share; `reconciler` is what each of them is; `due` says which keys have to be decided;
-//! `round` decides them. The shell (the server's leader loop) folds events, runs a round, proposes what it says, waits until that is
-//! applied, and folds again. Nothing here reads a clock, a file, a socket or a random number: Cargo.toml, clippy.toml and a test hold that.
+//! `world` is the cache of all objects that they share, and `runtime` holds the `Reconciler` trait, the work queue and the round.
+//! The server's controller loop folds events, runs a round, proposes its result, waits until that is applied, and folds again.
+//! Nothing here reads a clock, a file, a socket or a random number: Cargo.toml, clippy.toml and a test enforce that.
 
-mod change;
-mod claim;
-mod conditions;
 mod config;
-mod deployment;
-mod due;
-mod endpoint_slice;
-mod event_retention;
-mod events;
-mod garbage;
-mod load_balancer;
-mod namespace;
-mod node_health;
-mod node_ipam;
-mod pod_garbage;
-mod reconciler;
-mod replica_set;
-mod round;
+mod controllers;
+mod runtime;
 mod scheduler;
-mod service_account;
-mod taint_eviction;
-mod template;
 mod world;
 
-pub use change::MOST_GRACE_S;
-pub use config::{Config, ServedKind, all};
-pub use due::Due;
-pub use reconciler::{Decision, Draft, Reconciler, RoundState, Waiting, Wakes};
-pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
-pub use world::{
-    CidrHolder, Deployment, EndpointSlice, EventView, HostPort, IntOrPercent, Kind, Meta,
-    Namespace, Node, NodeReadiness, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodCidrs,
-    PodPhase, PodTerm, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector,
-    Service, ServicePort, Spread, Strategy, Taint, TargetPort, Thing, Toleration, Topology,
-    Touched, World,
+pub use config::{Config, all};
+pub use controllers::garbage_collector::ServedKind;
+pub use runtime::change::MAX_GRACE_S;
+pub use runtime::{
+    Decided, Decision, Draft, LOGIC, Limits, Reconciler, RoundOutcome, RoundState, Waiting,
+    WorkKeys, WorkQueue, run_round,
 };
+pub use world::{
+    CachedObject, CidrHolder, Delta, Deployment, EndpointSlice, EventView, HostPort, IntOrPercent,
+    Meta, Namespace, Node, NodeReadiness, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodCidrs,
+    PodPhase, PodTerm, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector,
+    Service, ServicePort, Spread, Strategy, Taint, TargetPort, Toleration, Topology, TypedView,
+    World,
+};
+
+// Former names that api/server still uses.
+pub use runtime::WorkQueue as Due;
+pub use runtime::change::MAX_GRACE_S as MOST_GRACE_S;
+
+impl World {
+    pub fn thing(&self, key: &eventstore::Key) -> Option<&std::sync::Arc<CachedObject>> {
+        self.get(key)
+    }
+}
+
+impl WorkQueue {
+    pub fn everything(&mut self, reconcilers: &[Box<dyn Reconciler>], world: &World) {
+        self.enqueue_all(reconcilers, world);
+    }
+
+    pub fn again(
+        &mut self,
+        reconcilers: &[Box<dyn Reconciler>],
+        name: &str,
+        key: &eventstore::Key,
+        woken_by: u64,
+        at: eventstore::Time,
+    ) {
+        self.requeue(reconcilers, name, key, woken_by, at);
+    }
+}

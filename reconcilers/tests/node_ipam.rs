@@ -45,7 +45,13 @@ fn thousands_of_nodes_are_served_in_one_round_and_one_more_wakes_no_other() {
     let last = add_node(&mut bed, "last");
     for _ in 0..2 {
         let limits = Limits::default();
-        let outcome = run_round(&bed.reconcilers, &bed.world, &mut bed.due, bed.now, limits);
+        let outcome = run_round(
+            &bed.reconcilers,
+            &bed.world,
+            &mut bed.queue,
+            bed.now,
+            limits,
+        );
         assert!(outcome.decided.iter().all(|(_, key)| *key == last));
         for decided in outcome.drafts {
             bed.accept(decided.reconciler, 0, decided.draft).unwrap();
@@ -59,7 +65,13 @@ fn a_write_that_races_the_allocation_is_kept_and_no_range_is_given_twice() {
     let mut bed = bed("10.44.0.0/14");
     let keys = ["labelled", "own-cidr", "quiet"].map(|name| add_node(&mut bed, name));
     let limits = Limits::default();
-    let outcome = run_round(&bed.reconcilers, &bed.world, &mut bed.due, bed.now, limits);
+    let outcome = run_round(
+        &bed.reconcilers,
+        &bed.world,
+        &mut bed.queue,
+        bed.now,
+        limits,
+    );
     bed.patch(&keys[0], &json!({"metadata": {"labels": {"a": "b"}}}));
     bed.patch(&keys[1], &json!({"spec": {"podCIDR": "10.200.0.0/24"}}));
     let mut accepted = Vec::new();
@@ -67,7 +79,7 @@ fn a_write_that_races_the_allocation_is_kept_and_no_range_is_given_twice() {
         let result = bed.accept(decided.reconciler, 0, decided.draft);
         if result.is_err() {
             let (name, key) = (decided.reconciler, &decided.key);
-            bed.due.again(&bed.reconcilers, name, key, 0, bed.now);
+            bed.queue.requeue(&bed.reconcilers, name, key, 0, bed.now);
         }
         accepted.push(result.is_ok());
     }

@@ -93,7 +93,7 @@ fn gives_way_to_a_bind_that_came_between() {
     let outcome = reconcilers::run_round(
         &bed.reconcilers,
         &world,
-        &mut bed.due,
+        &mut bed.queue,
         bed.now,
         reconcilers::Limits::default(),
     );
@@ -121,7 +121,7 @@ fn gives_way_to_a_bind_that_came_between() {
         .collect();
     assert_eq!(refused.len(), 1, "{refused:?}");
     assert!(refused[0].contains("~binds/n1"), "{refused:?}");
-    bed.due.everything(&bed.reconcilers, &bed.world);
+    bed.queue.enqueue_all(&bed.reconcilers, &bed.world);
     bed.settle();
     assert!(bed.get(&Key::new("pods", "default", "ours")).unwrap()["spec"]["nodeName"].is_null());
 }
@@ -140,10 +140,10 @@ fn decides_alike_from_the_same_world() {
     bed.round();
     let decide = || {
         let world = reconcilers::World::from_view(bed.state.view());
-        let mut due = reconcilers::Due::default();
-        due.everything(&bed.reconcilers, &world);
+        let mut queue = reconcilers::WorkQueue::default();
+        queue.enqueue_all(&bed.reconcilers, &world);
         let limits = reconcilers::Limits::default();
-        let outcome = reconcilers::run_round(&bed.reconcilers, &world, &mut due, bed.now, limits);
+        let outcome = reconcilers::run_round(&bed.reconcilers, &world, &mut queue, bed.now, limits);
         outcome
             .drafts
             .into_iter()

@@ -8,7 +8,7 @@ mod testbed;
 
 use eventstore::{Key, Time};
 use reconcilers::{
-    Decision, Due, Limits, Reconciler, RoundState, Touched, Wakes, World, run_round,
+    Decision, Delta, Limits, Reconciler, RoundState, WorkKeys, WorkQueue, World, run_round,
 };
 use serde_json::json;
 use testbed::{Bed, deployment, node, pod};
@@ -61,11 +61,11 @@ impl Reconciler for Panics {
         "panics"
     }
 
-    fn wakes(&self, _: &Touched, _: &World, _: &mut Wakes) {}
+    fn enqueue_for(&self, _: &Delta, _: &World, _: &mut WorkKeys) {}
 
-    fn keys(&self, world: &World, wakes: &mut Wakes) {
-        let things = world.list("pods", None).chain(world.list("events", None));
-        things.for_each(|thing| wakes.wake(thing.object.key.clone()));
+    fn keys(&self, world: &World, out: &mut WorkKeys) {
+        let objects = world.list("pods", None).chain(world.list("events", None));
+        objects.for_each(|cached| out.push(cached.object.key.clone()));
     }
 
     fn decide(&self, _: &World, _: &Key, _: &mut RoundState, _: Time) -> Decision {
@@ -83,12 +83,12 @@ fn a_panic_is_told_by_one_event() {
     let reconcilers: [Box<dyn Reconciler>; 1] = [Box::new(Panics)];
     // decisions that panic, and what they propose: the second time there is the Event too
     for expected in [(1, 1), (2, 0)] {
-        let mut due = Due::default();
-        due.everything(&reconcilers, &bed.world);
+        let mut queue = WorkQueue::default();
+        queue.enqueue_all(&reconcilers, &bed.world);
         let outcome = run_round(
             &reconcilers,
             &bed.world,
-            &mut due,
+            &mut queue,
             bed.now,
             Limits::default(),
         );

@@ -6,9 +6,9 @@
 use super::filter::{self, Filtered};
 use super::neighbours::Neighbours;
 use super::score;
-use crate::World;
 use crate::world::{
-    Kind, Node, NodeTerm, NodeUse, Pod, PreferredTerm, Thing, Toleration, resource, weight_of,
+    CachedObject, Node, NodeTerm, NodeUse, Pod, PreferredTerm, Toleration, TypedView, World,
+    resource, weight_of,
 };
 use eventstore::Text;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub struct Candidates {
 pub struct Candidate {
     pub name: Text,
     pub revision: u64,
-    pub thing: Arc<Thing>,
+    pub cached: Arc<CachedObject>,
     /// cpu, memory, pods: offered and asked for. Kept apart from the rest, for every pod is compared with them.
     pub offered: [i64; 3],
     pub asked: [i64; 3],
@@ -60,9 +60,9 @@ impl Candidates {
     pub fn read(world: &World) -> Self {
         let nodes = world
             .list(resource::NODES, None)
-            .filter_map(|thing| match &thing.kind {
-                Kind::Node(node) if thing.object.living() => {
-                    Some(Candidate::read(world, thing, node))
+            .filter_map(|cached| match &cached.view {
+                TypedView::Node(node) if cached.object.living() => {
+                    Some(Candidate::read(world, cached, node))
                 }
                 _ => None,
             });
@@ -76,11 +76,11 @@ impl Candidates {
     pub fn choose(
         &mut self,
         world: &World,
-        thing: &Arc<Thing>,
+        cached: &Arc<CachedObject>,
         pod: &Pod,
     ) -> Result<(usize, usize), BTreeMap<String, usize>> {
-        let of_template = self.of_template(thing, pod);
-        let by_neighbours = self.neighbours.filter(world, thing, pod);
+        let of_template = self.of_template(cached, pod);
+        let by_neighbours = self.neighbours.filter(world, cached, pod);
         let asked = FAST.map(|name| pod.requests.get(name));
         let others = pod
             .requests
@@ -97,7 +97,7 @@ impl Candidates {
                         filter::explain(candidate, pod, &mut reasons);
                     } else if let Some(reason) = by_neighbours
                         .as_ref()
-                        .and_then(|filter| filter(&candidate.thing))
+                        .and_then(|filter| filter(&candidate.cached))
                     {
                         *reasons.entry(reason.to_owned()).or_insert(0) += 1;
                     } else {
@@ -106,29 +106,29 @@ impl Candidates {
                 }
             }
         }
-        score::best(&self.nodes, &fitting, thing, pod)
+        score::best(&self.nodes, &fitting, cached, pod)
             .map(|best| (best, fitting.len()))
             .ok_or(reasons)
     }
 
     /// Counts a pod that this round binds.
-    pub fn place(&mut self, index: usize, thing: &Arc<Thing>, pod: &Pod) {
+    pub fn place(&mut self, index: usize, cached: &Arc<CachedObject>, pod: &Pod) {
         let candidate = &mut self.nodes[index];
-        self.neighbours.place(thing, &candidate.thing);
-        candidate.used.add(thing, pod);
+        self.neighbours.place(cached, &candidate.cached);
+        candidate.used.add(cached, pod);
         for (asked, name) in candidate.asked.iter_mut().zip(FAST) {
             *asked = asked.saturating_add(pod.requests.get(name));
         }
     }
 
-    fn of_template(&mut self, thing: &Thing, pod: &Pod) -> Arc<Vec<Filtered>> {
+    fn of_template(&mut self, cached: &CachedObject, pod: &Pod) -> Arc<Vec<Filtered>> {
         let template = Template {
             node_selector: pod.node_selector.clone(),
             required: pod.required_terms.clone(),
             preferred: pod.preferred_terms.clone(),
             tolerations: pod.tolerations.clone(),
         };
-        let owner = thing.meta.controller_uid();
+        let owner = cached.meta.controller_uid();
         if let Some(known) = owner
             .and_then(|owner| self.asked.get(&owner))
             .filter(|known| known.template == template)
@@ -155,14 +155,14 @@ impl Candidates {
 }
 
 impl Candidate {
-    fn read(world: &World, thing: &Arc<Thing>, node: &Node) -> Self {
-        let name = thing.object.key.name.clone();
+    fn read(world: &World, cached: &Arc<CachedObject>, node: &Node) -> Self {
+        let name = cached.object.key.name.clone();
         let used = world.node_use(&name).cloned().unwrap_or_default();
         Self {
             offered: FAST.map(|resource| node.allocatable.get(resource)),
             asked: FAST.map(|resource| used.requested.get(resource)),
-            revision: thing.object.revision(),
-            thing: thing.clone(),
+            revision: cached.object.revision(),
+            cached: cached.clone(),
             seed: seed(name.as_bytes()),
             used,
             name,
@@ -170,8 +170,8 @@ impl Candidate {
     }
 
     pub fn node(&self) -> &Node {
-        match &self.thing.kind {
-            Kind::Node(node) => node,
+        match &self.cached.view {
+            TypedView::Node(node) => node,
             _ => unreachable!("a candidate is made of a node"),
         }
     }
@@ -187,7 +187,7 @@ impl Candidate {
     }
 
     /// For a pod: a number that orders nodes of equal score, another for each pod.
-    pub fn tie_break(&self, pod: &Thing) -> u64 {
+    pub fn tie_break(&self, pod: &CachedObject) -> u64 {
         mix(self.seed
             ^ pod.object.stamps.uid.as_u64_pair().0.rotate_left(32)
             ^ pod.object.stamps.uid.as_u64_pair().1)

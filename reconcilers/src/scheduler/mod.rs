@@ -14,18 +14,17 @@ mod filter;
 mod neighbours;
 mod score;
 
-use crate::change::{absent, expect, put, unchanged};
-use crate::conditions::{self, Condition};
-use crate::events::{Severity, Tale, tell};
-use crate::world::{Kind, Pod, Thing, resource};
-use crate::{Decision, Draft, Reconciler, RoundState, Touched, Waiting, Wakes, World};
+use crate::runtime::change::{absent, expect, put, unchanged};
+use crate::runtime::conditions::{self, Condition};
+use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::world::{CachedObject, Delta, Pod, TypedView, World, resource};
 use candidates::{Candidate, Candidates};
 use eventstore::{Expected, Intent, Key, Time};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub use candidates::Candidates as Placed;
 pub use filter::first_toleration;
 
 /// Pods that name another scheduler are not ours.
@@ -49,16 +48,16 @@ impl Reconciler for Scheduler {
         NAME
     }
 
-    fn wakes(&self, touched: &Touched, _: &World, wakes: &mut Wakes) {
-        let Touched::Object {
+    fn enqueue_for(&self, delta: &Delta, _: &World, out: &mut WorkKeys) {
+        let Delta::Object {
             key, before, after, ..
-        } = touched
+        } = delta
         else {
             return;
         };
         if &*key.resource == resource::NODES {
             if !same_node(before.as_ref(), after.as_ref()) {
-                wakes.wake(all_pending());
+                out.push(all_pending());
             }
             return;
         }
@@ -67,52 +66,50 @@ impl Reconciler for Scheduler {
             .zip(after.as_ref())
             .is_some_and(|(before, after)| before.meta.labels != after.meta.labels);
         // Affinity terms select namespaces by label, and compare with the labels of their own pod.
-        let anti_affine = touched
-            .pods()
-            .any(|(_, pod)| !pod.anti_affinity().is_empty());
+        let anti_affine = delta.pods().any(|(_, pod)| !pod.anti_affinity().is_empty());
         if relabelled && (anti_affine || &*key.resource == resource::NAMESPACES) {
-            wakes.wake(all_pending());
+            out.push(all_pending());
         }
         if &*key.resource != resource::PODS {
             return;
         }
         if after.as_ref().is_some_and(|after| pending(after)) {
-            wakes.wake(key.clone());
+            out.push(key.clone());
         }
         if leaves_room(before.as_ref(), after.as_ref()) {
-            wakes.wake(all_pending());
+            out.push(all_pending());
         } else if relabelled || placement(before.as_ref()) != placement(after.as_ref()) {
-            wakes.wake(all_constrained());
+            out.push(all_constrained());
         }
     }
 
-    fn keys(&self, _: &World, wakes: &mut Wakes) {
-        wakes.wake(all_pending());
+    fn keys(&self, _: &World, out: &mut WorkKeys) {
+        out.push(all_pending());
     }
 
-    fn stands_for(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
+    fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
         let all = *key == all_pending();
         (all || *key == all_constrained()).then(|| {
             world
                 .unbound()
-                .filter(|(thing, pod)| pending(thing) && (all || pod.topology.is_some()))
-                .map(|(thing, _)| thing.object.key.clone())
+                .filter(|(cached, pod)| pending(cached) && (all || pod.topology.is_some()))
+                .map(|(cached, _)| cached.object.key.clone())
                 .collect()
         })
     }
 
     /// Higher priority first, then the older one.
     fn order(&self, world: &World, key: &Key) -> (i64, i64) {
-        world.pod(key).map_or((0, 0), |(thing, pod)| {
-            (-pod.priority, thing.object.stamps.created.ms())
+        world.pod(key).map_or((0, 0), |(cached, pod)| {
+            (-pod.priority, cached.object.stamps.created.ms())
         })
     }
 
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
-        let Some((thing, pod)) = world.pod(key) else {
+        let Some((cached, pod)) = world.pod(key) else {
             return Decision::nothing();
         };
-        if !pending(thing) {
+        if !pending(cached) {
             return Decision::nothing();
         }
         if !pod.gates.is_empty() {
@@ -120,40 +117,43 @@ impl Reconciler for Scheduler {
                 gates: pod.gates.iter().map(ToString::to_string).collect(),
             });
         }
-        let placed = round.placed.get_or_insert_with(|| Candidates::read(world));
-        match placed.choose(world, thing, pod) {
+        let placed = round.get_or_insert_with(|| Candidates::read(world));
+        match placed.choose(world, cached, pod) {
             Ok((index, fitting)) => {
                 let node = &placed.nodes[index];
                 let draft = bind(
                     world,
-                    thing,
+                    cached,
                     node,
                     node.why(pod, fitting, placed.nodes.len()),
                     now,
                 );
-                placed.place(index, thing, pod);
+                placed.place(index, cached, pod);
                 Decision::propose(draft)
             }
-            Err(reasons) => unschedulable(world, thing, pod, placed.nodes.len(), reasons, now),
+            Err(reasons) => unschedulable(world, cached, pod, placed.nodes.len(), reasons, now),
         }
     }
 }
 
 /// Whether it is this scheduler's to place: unbound, living, not finished.
-fn pending(thing: &Thing) -> bool {
-    match &thing.kind {
-        Kind::Pod(pod) => pod.node.is_none() && pod.active(thing) && &*pod.scheduler == NAME,
+fn pending(cached: &CachedObject) -> bool {
+    match &cached.view {
+        TypedView::Pod(pod) => pod.node.is_none() && pod.active(cached) && &*pod.scheduler == NAME,
         _ => false,
     }
 }
 
 /// Whether a node's change could not make a difference to any pod: its status is reported far more often than it changes.
-fn same_node(before: Option<&Arc<Thing>>, after: Option<&Arc<Thing>>) -> bool {
+fn same_node(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObject>>) -> bool {
     match (
-        before.map(|thing| (&thing.kind, &thing.meta.labels)),
-        after.map(|thing| (&thing.kind, &thing.meta.labels)),
+        before.map(|cached| (&cached.view, &cached.meta.labels)),
+        after.map(|cached| (&cached.view, &cached.meta.labels)),
     ) {
-        (Some((Kind::Node(before), labels_before)), Some((Kind::Node(after), labels))) => {
+        (
+            Some((TypedView::Node(before), labels_before)),
+            Some((TypedView::Node(after), labels)),
+        ) => {
             before.allocatable == after.allocatable
                 && before.unschedulable == after.unschedulable
                 && before.taints == after.taints
@@ -164,9 +164,9 @@ fn same_node(before: Option<&Arc<Thing>>, after: Option<&Arc<Thing>>) -> bool {
 }
 
 /// A bound pod went, finished, or asks for less than it did.
-fn leaves_room(before: Option<&Arc<Thing>>, after: Option<&Arc<Thing>>) -> bool {
-    let taken = |thing: Option<&Arc<Thing>>| match thing.map(|thing| &thing.kind) {
-        Some(Kind::Pod(pod)) if pod.node.is_some() && !pod.finished() => {
+fn leaves_room(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObject>>) -> bool {
+    let taken = |cached: Option<&Arc<CachedObject>>| match cached.map(|cached| &cached.view) {
+        Some(TypedView::Pod(pod)) if pod.node.is_some() && !pod.finished() => {
             Some((pod.requests.clone(), pod.host_ports.clone()))
         }
         _ => None,
@@ -178,13 +178,13 @@ fn leaves_room(before: Option<&Arc<Thing>>, after: Option<&Arc<Thing>>) -> bool 
 }
 
 /// The node of a bound pod, and whether it is living: what other pods' constraints count.
-fn placement(thing: Option<&Arc<Thing>>) -> Option<(&str, bool)> {
-    let thing = thing?;
-    Some((thing.pod()?.node.as_deref()?, thing.object.living()))
+fn placement(cached: Option<&Arc<CachedObject>>) -> Option<(&str, bool)> {
+    let cached = cached?;
+    Some((cached.pod()?.node.as_deref()?, cached.object.living()))
 }
 
-fn bind(world: &World, thing: &Thing, node: &Candidate, why: String, now: Time) -> Draft {
-    let mut object = thing.object.to_value();
+fn bind(world: &World, cached: &CachedObject, node: &Candidate, why: String, now: Time) -> Draft {
+    let mut object = cached.object.to_value();
     object["spec"]["nodeName"] = json!(&*node.name);
     let bound = Condition::new("PodScheduled", "True", "", "");
     conditions::set(
@@ -198,7 +198,7 @@ fn bind(world: &World, thing: &Thing, node: &Candidate, why: String, now: Time) 
         || absent(&binds),
         |revision| expect(binds.clone(), Expected::Revision(revision)),
     );
-    let key = &thing.object.key;
+    let key = &cached.object.key;
     let message = format!(
         "Successfully assigned {}/{} to {}",
         key.namespace, key.name, node.name
@@ -210,14 +210,14 @@ fn bind(world: &World, thing: &Thing, node: &Candidate, why: String, now: Time) 
         message,
     };
     let mut changes = vec![put(key, &object)];
-    changes.extend(tell(world, thing, &tale, now));
+    changes.extend(record_event(world, cached, &tale, now));
     Draft {
         intent: Intent::Bind {
             node: node.name.clone(),
             reason: why.into(),
         },
         expectations: vec![
-            unchanged(thing),
+            unchanged(cached),
             expect(
                 Key::new(resource::NODES, "", node.name.clone()),
                 Expected::Revision(node.revision),
@@ -230,7 +230,7 @@ fn bind(world: &World, thing: &Thing, node: &Candidate, why: String, now: Time) 
 
 fn unschedulable(
     world: &World,
-    thing: &Thing,
+    cached: &CachedObject,
     pod: &Pod,
     nodes: usize,
     reasons: BTreeMap<String, usize>,
@@ -256,10 +256,10 @@ fn unschedulable(
     if said == Some(("False", "Unschedulable", message.as_str())) {
         return Decision::wait(waiting);
     }
-    let mut object = thing.object.to_value();
+    let mut object = cached.object.to_value();
     let mut more = json!({ "lastProbeTime": Value::Null });
-    if thing.meta.generation > 0 {
-        more["observedGeneration"] = json!(thing.meta.generation);
+    if cached.meta.generation > 0 {
+        more["observedGeneration"] = json!(cached.meta.generation);
     }
     let condition = Condition::new("PodScheduled", "False", "Unschedulable", message.clone());
     conditions::set(&mut object["status"], &condition, &more, now);
@@ -269,11 +269,11 @@ fn unschedulable(
         reason: "FailedScheduling",
         message,
     };
-    let mut changes = vec![put(&thing.object.key, &object)];
-    changes.extend(tell(world, thing, &tale, now));
+    let mut changes = vec![put(&cached.object.key, &object)];
+    changes.extend(record_event(world, cached, &tale, now));
     Decision::propose(Draft {
         intent: Intent::Status,
-        expectations: vec![unchanged(thing)],
+        expectations: vec![unchanged(cached)],
         changes,
     })
     .waiting(waiting)

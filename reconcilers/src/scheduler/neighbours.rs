@@ -3,8 +3,7 @@
 //! The placed pods are read once for all pods of an owner that look alike; what the round binds afterwards is added to that.
 
 use super::filter::{PodAffinity, TopologySpread};
-use crate::World;
-use crate::world::{Pod, PodTerm, Thing, resource};
+use crate::world::{CachedObject, Pod, PodTerm, World, resource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -12,7 +11,7 @@ use uuid::Uuid;
 #[derive(Debug, Default)]
 pub struct Neighbours {
     /// (pod, node) of this round's binds.
-    placed: Vec<(Arc<Thing>, Arc<Thing>)>,
+    placed: Vec<(Arc<CachedObject>, Arc<CachedObject>)>,
     /// One of them has required anti-affinity.
     placed_anti_affine: bool,
     /// By owner; pods without one share an entry.
@@ -22,7 +21,7 @@ pub struct Neighbours {
 #[derive(Debug)]
 struct Counted {
     /// The pod that this was counted for.
-    model: Arc<Thing>,
+    model: Arc<CachedObject>,
     /// How many of the round's binds are in it.
     placed: usize,
     affinity: PodAffinity,
@@ -30,7 +29,7 @@ struct Counted {
 }
 
 impl Neighbours {
-    pub fn place(&mut self, pod: &Arc<Thing>, node: &Arc<Thing>) {
+    pub fn place(&mut self, pod: &Arc<CachedObject>, node: &Arc<CachedObject>) {
         self.placed_anti_affine |= pod.pod().is_some_and(|pod| !pod.anti_affinity().is_empty());
         self.placed.push((pod.clone(), node.clone()));
     }
@@ -39,22 +38,22 @@ impl Neighbours {
     pub fn filter<'a>(
         &'a mut self,
         world: &'a World,
-        thing: &'a Arc<Thing>,
+        cached: &'a Arc<CachedObject>,
         pod: &'a Pod,
-    ) -> Option<impl Fn(&Thing) -> Option<&'static str> + 'a> {
+    ) -> Option<impl Fn(&CachedObject) -> Option<&'static str> + 'a> {
         if pod.topology.is_none()
             && !self.placed_anti_affine
             && world.anti_affine().next().is_none()
         {
             return None;
         }
-        let own = (&**thing, pod);
+        let own = (&**cached, pod);
         let counted = self
             .known
-            .entry(thing.meta.controller_uid())
-            .or_insert_with(|| Counted::read(world, thing, pod));
-        if !alike(&counted.model, thing) {
-            *counted = Counted::read(world, thing, pod);
+            .entry(cached.meta.controller_uid())
+            .or_insert_with(|| Counted::read(world, cached, pod));
+        if !alike(&counted.model, cached) {
+            *counted = Counted::read(world, cached, pod);
         }
         for (other, node) in &self.placed[counted.placed..] {
             counted.add(world, own, other, node);
@@ -62,7 +61,7 @@ impl Neighbours {
         counted.placed = self.placed.len();
         let counted = &*counted;
         let limits = counted.spread.limits(own);
-        Some(move |node: &Thing| {
+        Some(move |node: &CachedObject| {
             let skewed = counted.spread.filter(pod, &limits, node);
             skewed.or_else(|| counted.affinity.filter(world, own, node))
         })
@@ -70,7 +69,7 @@ impl Neighbours {
 }
 
 /// Whether two pods are the same in everything that these filters read.
-fn alike(a: &Thing, b: &Thing) -> bool {
+fn alike(a: &CachedObject, b: &CachedObject) -> bool {
     a.object.key.namespace == b.object.key.namespace
         && a.meta.labels == b.meta.labels
         && a.pod().zip(b.pod()).is_some_and(|(a, b)| {
@@ -82,14 +81,14 @@ fn alike(a: &Thing, b: &Thing) -> bool {
 }
 
 impl Counted {
-    fn read(world: &World, thing: &Arc<Thing>, pod: &Pod) -> Self {
+    fn read(world: &World, cached: &Arc<CachedObject>, pod: &Pod) -> Self {
         let mut counted = Self {
-            model: thing.clone(),
+            model: cached.clone(),
             placed: 0,
             affinity: PodAffinity::default(),
             spread: TopologySpread::new(world, pod),
         };
-        let own = (&**thing, pod);
+        let own = (&**cached, pod);
         for (other, _) in world.anti_affine() {
             if let Some(node) = node_of(world, other) {
                 counted.affinity.add(world, own, other, node);
@@ -98,7 +97,7 @@ impl Counted {
         if let Some(topology) = &pod.topology {
             let mut terms = topology.affinity.iter().chain(&topology.anti_affinity);
             let namespace =
-                (!terms.any(PodTerm::crosses_namespaces)).then_some(&*thing.object.key.namespace);
+                (!terms.any(PodTerm::crosses_namespaces)).then_some(&*cached.object.key.namespace);
             for other in world.list(resource::PODS, namespace) {
                 if let Some(node) = node_of(world, other) {
                     counted.add(world, own, other, node);
@@ -108,14 +107,20 @@ impl Counted {
         counted
     }
 
-    fn add(&mut self, world: &World, own: (&Thing, &Pod), other: &Thing, node: &Thing) {
+    fn add(
+        &mut self,
+        world: &World,
+        own: (&CachedObject, &Pod),
+        other: &CachedObject,
+        node: &CachedObject,
+    ) {
         self.affinity.add(world, own, other, node);
         self.spread.add(own, other, node);
     }
 }
 
 /// The node that a pod occupies. A finished pod occupies none.
-fn node_of<'a>(world: &'a World, pod: &Thing) -> Option<&'a Thing> {
+fn node_of<'a>(world: &'a World, pod: &CachedObject) -> Option<&'a CachedObject> {
     let name = pod.pod().filter(|pod| !pod.finished())?.node.as_ref()?;
     world.node(name).map(|(node, _)| &**node)
 }

@@ -1,9 +1,9 @@
 //! What decisions read of a Deployment.
 
 use super::Selector;
+use super::cached_object::Read;
 use super::json::or_default;
-use super::thing::Read;
-use crate::template::Fingerprint;
+use super::template::Fingerprint;
 use serde::Deserialize;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! What decisions read of an EndpointSlice.
 
-use super::thing::Read;
+use super::cached_object::Read;
 use serde::Deserialize;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! What decisions read of an Event (core/v1): how often and when it was last seen.
 
+use super::cached_object::Read;
 use super::json::{or_default, time};
-use super::thing::Read;
 use eventstore::Time;
 use serde::Deserialize;
 

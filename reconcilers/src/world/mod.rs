@@ -3,8 +3,10 @@
 //! Every object once, as the bytes that are served anyway and a small typed view parsed once per change, with the indexes that decisions
 //! ask for. Persistent: a clone copies pointers, so a round reads one world on a thread of its own while the next events are folded.
 //! `from_view` and folding every event give the same world; a test holds that. An object that can't be read as its kind is kept as
-//! `Kind::Unreadable` and skipped with that reason; it must never be a panic.
+//! `TypedView::Unreadable` and skipped with that reason; it must never be a panic.
 
+mod cached_object;
+mod delta;
 mod deployment;
 mod endpoint_slice;
 mod event;
@@ -20,10 +22,11 @@ mod quantity;
 mod replica_set;
 mod selector;
 mod service;
-mod thing;
+pub mod template;
 mod topology;
-mod touched;
 
+pub use cached_object::{CachedObject, TypedView, resource};
+pub use delta::Delta;
 pub use deployment::{Deployment, IntOrPercent, Strategy};
 pub use endpoint_slice::EndpointSlice;
 pub use event::Event as EventView;
@@ -39,9 +42,7 @@ pub use quantity::Resources;
 pub use replica_set::ReplicaSet;
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{Service, ServicePort, TargetPort};
-pub use thing::{Kind, Thing, resource};
 pub use topology::{PodTerm, Spread, Topology};
-pub use touched::Touched;
 
 use eventstore::{Event, Happened, Key, Object, Session, Text, View};
 use imbl::{OrdMap, OrdSet};
@@ -54,7 +55,7 @@ pub struct World {
     pub revision: u64,
     /// The log level.
     pub level: u32,
-    things: OrdMap<Key, Arc<Thing>>,
+    objects: OrdMap<Key, Arc<CachedObject>>,
     sessions: OrdMap<Text, Session>,
     by_uid: OrdMap<Uuid, Key>,
     /// (owner's uid, dependent), for every owner reference.
@@ -105,17 +106,17 @@ impl World {
     }
 
     /// Folds an event and says what it touched, in order.
-    pub fn fold(&mut self, event: &Event) -> Vec<Touched> {
-        let touched = self.fold_state(event);
-        for touched in &touched {
-            if let Touched::Session { node, .. } = touched {
+    pub fn fold(&mut self, event: &Event) -> Vec<Delta> {
+        let delta = self.fold_state(event);
+        for delta in &delta {
+            if let Delta::Session { node, .. } = delta {
                 self.update_readiness(node);
             }
         }
-        touched
+        delta
     }
 
-    fn fold_state(&mut self, event: &Event) -> Vec<Touched> {
+    fn fold_state(&mut self, event: &Event) -> Vec<Delta> {
         self.revision = event.revision();
         match &event.envelope.happened {
             Happened::Objects(_) => {
@@ -123,16 +124,16 @@ impl World {
                     self.set_hidden(&folded.key, folded.after.as_ref());
                 }
                 let objects = event.objects.iter().filter(|folded| !folded.key.hidden());
-                let touched = objects.map(|folded| {
+                let delta = objects.map(|folded| {
                     let (before, after) = self.set(&folded.key, folded.after.as_ref());
-                    Touched::Object {
+                    Delta::Object {
                         key: folded.key.clone(),
                         revision: folded.revision,
                         before,
                         after,
                     }
                 });
-                touched.collect()
+                delta.collect()
             }
             Happened::SessionOpened { node, server } => {
                 let session = Session {
@@ -142,7 +143,7 @@ impl World {
                     lost: None,
                 };
                 self.sessions.insert(node.clone(), session);
-                vec![Touched::Session {
+                vec![Delta::Session {
                     node: node.clone(),
                     revision: event.revision(),
                 }]
@@ -155,18 +156,18 @@ impl World {
                 {
                     session.lost = Some(event.envelope.time);
                 }
-                vec![Touched::Session {
+                vec![Delta::Session {
                     node: node.clone(),
                     revision: event.revision(),
                 }]
             }
             Happened::Restored { .. } => {
                 let ended = std::mem::take(&mut self.sessions).into_iter();
-                let touched = ended.map(|(node, _)| Touched::Session {
+                let delta = ended.map(|(node, _)| Delta::Session {
                     node,
                     revision: event.revision(),
                 });
-                touched.collect()
+                delta.collect()
             }
             Happened::Founded { level, .. } | Happened::LevelRaised { level } => {
                 self.level = *level;
@@ -179,8 +180,8 @@ impl World {
         }
     }
 
-    pub fn thing(&self, key: &Key) -> Option<&Arc<Thing>> {
-        self.things.get(key)
+    pub fn get(&self, key: &Key) -> Option<&Arc<CachedObject>> {
+        self.objects.get(key)
     }
 
     /// All of a resource in the order of namespace, then name; of one namespace if one is named.
@@ -188,25 +189,25 @@ impl World {
         &'a self,
         resource: &'a str,
         namespace: Option<&'a str>,
-    ) -> impl Iterator<Item = &'a Arc<Thing>> + 'a {
+    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + 'a {
         let from = Key::new(resource, namespace.unwrap_or(""), "");
-        self.things
+        self.objects
             .range(from..)
             .take_while(move |(key, _)| {
                 &*key.resource == resource
                     && namespace.is_none_or(|namespace| &*key.namespace == namespace)
             })
-            .map(|(_, thing)| thing)
+            .map(|(_, cached)| cached)
     }
 
     /// Every object, in the order of keys.
-    pub fn everything(&self) -> impl Iterator<Item = &Arc<Thing>> {
-        self.things.values()
+    pub fn objects(&self) -> impl Iterator<Item = &Arc<CachedObject>> {
+        self.objects.values()
     }
 
     /// The object with this uid.
-    pub fn of_uid(&self, uid: Uuid) -> Option<&Arc<Thing>> {
-        self.things.get(self.by_uid.get(&uid)?)
+    pub fn of_uid(&self, uid: Uuid) -> Option<&Arc<CachedObject>> {
+        self.objects.get(self.by_uid.get(&uid)?)
     }
 
     pub fn session(&self, node: &str) -> Option<&Session> {
@@ -214,11 +215,11 @@ impl World {
     }
 
     /// What names this uid as an owner.
-    pub fn dependents(&self, owner: Uuid) -> impl Iterator<Item = &Arc<Thing>> {
+    pub fn dependents(&self, owner: Uuid) -> impl Iterator<Item = &Arc<CachedObject>> {
         self.dependents
             .range((owner, Key::new("", "", ""))..)
             .take_while(move |(uid, _)| *uid == owner)
-            .filter_map(|(_, key)| self.things.get(key))
+            .filter_map(|(_, key)| self.objects.get(key))
     }
 
     /// What has this uid as its controller, of one resource.
@@ -226,27 +227,30 @@ impl World {
         &'a self,
         owner: Uuid,
         resource: &'a str,
-    ) -> impl Iterator<Item = &'a Arc<Thing>> + 'a {
+    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + 'a {
         self.dependents
             .range((owner, Key::new(resource, "", ""))..)
             .take_while(move |(uid, key)| *uid == owner && &*key.resource == resource)
-            .filter_map(|(_, key)| self.things.get(key))
-            .filter(move |thing| thing.meta.controller_uid() == Some(owner))
+            .filter_map(|(_, key)| self.objects.get(key))
+            .filter(move |cached| cached.meta.controller_uid() == Some(owner))
     }
 
     /// What lies in a namespace.
-    pub fn contents<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a Arc<Thing>> + 'a {
+    pub fn contents<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + 'a {
         self.contents
             .range((Text::from(namespace), Key::new("", "", ""))..)
             .take_while(move |(lies_in, _)| &**lies_in == namespace)
-            .filter_map(|(_, key)| self.things.get(key))
+            .filter_map(|(_, key)| self.objects.get(key))
     }
 
     /// The pods bound to a node.
     pub fn pods_on<'a>(
         &'a self,
         node: &'a str,
-    ) -> impl Iterator<Item = (&'a Arc<Thing>, &'a Pod)> + 'a {
+    ) -> impl Iterator<Item = (&'a Arc<CachedObject>, &'a Pod)> + 'a {
         self.bound
             .range((Text::from(node), Key::new("", "", ""))..)
             .take_while(move |(bound_to, _)| &**bound_to == node)
@@ -254,12 +258,12 @@ impl World {
     }
 
     /// The bound pods with required anti-affinity.
-    pub fn anti_affine(&self) -> impl Iterator<Item = (&Arc<Thing>, &Pod)> {
+    pub fn anti_affine(&self) -> impl Iterator<Item = (&Arc<CachedObject>, &Pod)> {
         self.anti_affine.iter().filter_map(|key| self.pod(key))
     }
 
     /// The pods without a node.
-    pub fn unbound(&self) -> impl Iterator<Item = (&Arc<Thing>, &Pod)> {
+    pub fn unbound(&self) -> impl Iterator<Item = (&Arc<CachedObject>, &Pod)> {
         self.unbound.iter().filter_map(|key| self.pod(key))
     }
 
@@ -268,11 +272,11 @@ impl World {
         &'a self,
         resource: &'a str,
         namespace: &'a str,
-    ) -> impl Iterator<Item = &'a Arc<Thing>> + 'a {
+    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + 'a {
         self.orphans
             .range(Key::new(resource, namespace, "")..)
             .take_while(move |key| &*key.resource == resource && &*key.namespace == namespace)
-            .filter_map(|key| self.things.get(key))
+            .filter_map(|key| self.objects.get(key))
     }
 
     /// What the pods bound to a node ask of it; None when there are none.
@@ -280,23 +284,23 @@ impl World {
         self.uses.get(node)
     }
 
-    pub fn pod(&self, key: &Key) -> Option<(&Arc<Thing>, &Pod)> {
-        let thing = self.things.get(key)?;
-        match &thing.kind {
-            Kind::Pod(pod) => Some((thing, pod)),
+    pub fn pod(&self, key: &Key) -> Option<(&Arc<CachedObject>, &Pod)> {
+        let cached = self.objects.get(key)?;
+        match &cached.view {
+            TypedView::Pod(pod) => Some((cached, pod)),
             _ => None,
         }
     }
 
-    pub fn node(&self, name: &str) -> Option<(&Arc<Thing>, &Node)> {
-        let thing = self.things.get(&Key::new(resource::NODES, "", name))?;
-        Some((thing, thing.node()?))
+    pub fn node(&self, name: &str) -> Option<(&Arc<CachedObject>, &Node)> {
+        let cached = self.objects.get(&Key::new(resource::NODES, "", name))?;
+        Some((cached, cached.node()?))
     }
 
     /// Every readable Node, in the order of names.
-    pub fn nodes(&self) -> impl Iterator<Item = (&Arc<Thing>, &Node)> {
+    pub fn nodes(&self) -> impl Iterator<Item = (&Arc<CachedObject>, &Node)> {
         self.list(resource::NODES, None)
-            .filter_map(|thing| Some((thing, thing.node()?)))
+            .filter_map(|cached| Some((cached, cached.node()?)))
     }
 
     pub fn readiness(&self) -> &NodeReadiness {
@@ -318,10 +322,10 @@ impl World {
     }
 
     /// Whether new objects may be made in a namespace.
-    pub fn namespace_lives(&self, name: &str) -> bool {
-        self.things
+    pub fn namespace_is_active(&self, name: &str) -> bool {
+        self.objects
             .get(&Key::namespace_object(name))
-            .is_some_and(|thing| thing.object.living())
+            .is_some_and(|cached| cached.object.living())
     }
 
     /// Puts or removes an object, and keeps every index in step. The typed views before and after.
@@ -329,19 +333,19 @@ impl World {
         &mut self,
         key: &Key,
         object: Option<&Arc<Object>>,
-    ) -> (Option<Arc<Thing>>, Option<Arc<Thing>>) {
-        let before = self.things.get(key).cloned();
+    ) -> (Option<Arc<CachedObject>>, Option<Arc<CachedObject>>) {
+        let before = self.objects.get(key).cloned();
         if let Some(before) = &before {
             self.unindex(before);
         }
-        let after = object.map(|object| Arc::new(Thing::read(object)));
+        let after = object.map(|object| Arc::new(CachedObject::read(object)));
         match &after {
             Some(after) => {
-                self.things.insert(key.clone(), after.clone());
+                self.objects.insert(key.clone(), after.clone());
                 self.index(after);
             }
             None => {
-                self.things.remove(key);
+                self.objects.remove(key);
             }
         }
         if &*key.resource == resource::NODES {
@@ -352,7 +356,7 @@ impl World {
 
     fn update_readiness(&mut self, name: &Text) {
         let node = self
-            .things
+            .objects
             .get(&Key::new(resource::NODES, "", name.clone()));
         self.readiness
             .update(name, node.map(|node| &**node), self.sessions.get(name));
@@ -368,22 +372,22 @@ impl World {
         };
     }
 
-    fn index(&mut self, thing: &Arc<Thing>) {
-        let key = &thing.object.key;
-        self.by_uid.insert(thing.object.uid(), key.clone());
-        self.pod_cidrs.add(thing);
-        for owner in thing.meta.owner_uids() {
+    fn index(&mut self, cached: &Arc<CachedObject>) {
+        let key = &cached.object.key;
+        self.by_uid.insert(cached.object.uid(), key.clone());
+        self.pod_cidrs.add(cached);
+        for owner in cached.meta.owner_uids() {
             self.dependents.insert((owner, key.clone()));
         }
         if !key.namespace.is_empty() {
             self.contents.insert((key.namespace.clone(), key.clone()));
         }
-        if matches!(thing.kind, Kind::Pod(_) | Kind::ReplicaSet(_))
-            && thing.meta.controller().is_none()
+        if matches!(cached.view, TypedView::Pod(_) | TypedView::ReplicaSet(_))
+            && cached.meta.controller().is_none()
         {
             self.orphans.insert(key.clone());
         }
-        if let Kind::Pod(pod) = &thing.kind {
+        if let TypedView::Pod(pod) = &cached.view {
             match &pod.node {
                 Some(node) => {
                     self.bound.insert((node.clone(), key.clone()));
@@ -391,7 +395,7 @@ impl World {
                         self.anti_affine.insert(key.clone());
                     }
                     if !pod.finished() {
-                        self.uses.entry(node.clone()).or_default().add(thing, pod);
+                        self.uses.entry(node.clone()).or_default().add(cached, pod);
                     }
                 }
                 None => {
@@ -401,18 +405,18 @@ impl World {
         }
     }
 
-    fn unindex(&mut self, thing: &Arc<Thing>) {
-        let key = &thing.object.key;
-        self.by_uid.remove(&thing.object.uid());
-        self.pod_cidrs.remove(thing);
-        for owner in thing.meta.owner_uids() {
+    fn unindex(&mut self, cached: &Arc<CachedObject>) {
+        let key = &cached.object.key;
+        self.by_uid.remove(&cached.object.uid());
+        self.pod_cidrs.remove(cached);
+        for owner in cached.meta.owner_uids() {
             self.dependents.remove(&(owner, key.clone()));
         }
         self.contents.remove(&(key.namespace.clone(), key.clone()));
         self.orphans.remove(key);
         self.unbound.remove(key);
         self.anti_affine.remove(key);
-        if let Kind::Pod(pod) = &thing.kind
+        if let TypedView::Pod(pod) = &cached.view
             && let Some(node) = &pod.node
         {
             self.bound.remove(&(node.clone(), key.clone()));
@@ -421,7 +425,7 @@ impl World {
                 .get_mut(node)
                 .filter(|_| !pod.finished())
                 .map(|used| {
-                    used.subtract(thing, pod);
+                    used.subtract(cached, pod);
                     used.pods
                 });
             if left == Some(0) {

@@ -1,7 +1,7 @@
 //! What decisions read of a Namespace.
 
+use super::cached_object::Read;
 use super::json::or_default;
-use super::thing::Read;
 use eventstore::Text;
 use serde::Deserialize;
 

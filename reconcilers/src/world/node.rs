@@ -1,8 +1,8 @@
 //! What decisions read of a Node.
 
 use super::Resources;
+use super::cached_object::Read;
 use super::json::{ConditionJson, or_default, time};
-use super::thing::Read;
 use eventstore::{Text, Time};
 use ipnet::IpNet;
 use serde::Deserialize;

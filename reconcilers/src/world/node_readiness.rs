@@ -2,7 +2,7 @@
 //!
 //! The thresholds are those of Kubernetes' node lifecycle controller, applied to the whole cluster instead of each zone.
 
-use super::Thing;
+use super::CachedObject;
 use eventstore::{Session, Text};
 use imbl::OrdSet;
 
@@ -20,11 +20,16 @@ pub struct NodeReadiness {
 
 impl NodeReadiness {
     /// A lost session counts at once, before the Node's conditions say so.
-    pub(super) fn update(&mut self, name: &Text, thing: Option<&Thing>, session: Option<&Session>) {
+    pub(super) fn update(
+        &mut self,
+        name: &Text,
+        cached: Option<&CachedObject>,
+        session: Option<&Session>,
+    ) {
         self.ready.remove(name);
         self.unready.remove(name);
-        let counted = thing.filter(|thing| !thing.meta.labels.contains_key(EXCLUDE_LABEL));
-        let Some(node) = counted.and_then(Thing::node) else {
+        let counted = cached.filter(|cached| !cached.meta.labels.contains_key(EXCLUDE_LABEL));
+        let Some(node) = counted.and_then(CachedObject::node) else {
             return;
         };
         let lost = session.is_some_and(|session| session.lost.is_some());

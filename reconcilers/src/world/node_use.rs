@@ -1,6 +1,6 @@
 //! What the pods bound to a node ask of it, kept up pod by pod so that a round never counts them again.
 
-use super::{HostPort, Pod, Resources, Thing};
+use super::{CachedObject, HostPort, Pod, Resources};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -34,7 +34,7 @@ pub fn weight_of(pod: &Pod) -> (i64, i64) {
 pub struct PortUse(BTreeMap<(String, i64, String), u32>);
 
 impl NodeUse {
-    pub fn add(&mut self, thing: &Thing, pod: &Pod) {
+    pub fn add(&mut self, cached: &CachedObject, pod: &Pod) {
         self.pods += 1;
         self.requested.add(&pod.requests);
         let (cpu, memory) = weight_of(pod);
@@ -43,12 +43,12 @@ impl NodeUse {
         for port in &pod.host_ports {
             *self.ports.0.entry(PortUse::key(port)).or_insert(0) += 1;
         }
-        if let Some(owner) = thing.meta.controller_uid() {
+        if let Some(owner) = cached.meta.controller_uid() {
             *self.of_owner.entry(owner).or_insert(0) += 1;
         }
     }
 
-    pub fn subtract(&mut self, thing: &Thing, pod: &Pod) {
+    pub fn subtract(&mut self, cached: &CachedObject, pod: &Pod) {
         self.pods -= 1;
         self.requested.subtract(&pod.requests);
         let (cpu, memory) = weight_of(pod);
@@ -57,7 +57,7 @@ impl NodeUse {
         for port in &pod.host_ports {
             less(&mut self.ports.0, &PortUse::key(port));
         }
-        if let Some(owner) = thing.meta.controller_uid() {
+        if let Some(owner) = cached.meta.controller_uid() {
             less(&mut self.of_owner, &owner);
         }
     }

@@ -1,9 +1,9 @@
 //! What decisions read of a Pod.
 
+use super::cached_object::Read;
 use super::json::{ConditionJson, or_default};
-use super::thing::Read;
 use super::topology::PodAffinityJson;
-use super::{PodTerm, Requirement, Resources, Spread, Thing, Topology};
+use super::{CachedObject, PodTerm, Requirement, Resources, Spread, Topology};
 use eventstore::{Text, Time};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -103,8 +103,8 @@ impl Pod {
     }
 
     /// Counts as a replica: neither finished nor being deleted.
-    pub fn active(&self, thing: &Thing) -> bool {
-        !self.finished() && thing.object.living()
+    pub fn active(&self, cached: &CachedObject) -> bool {
+        !self.finished() && cached.object.living()
     }
 
     /// Ready for at least `min_ready_s`; when it will be, if it is not yet.

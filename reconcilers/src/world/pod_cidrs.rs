@@ -1,6 +1,6 @@
 //! The nodes' pod CIDRs, indexed so that the overlaps of one range are found without visiting every node.
 
-use super::Thing;
+use super::CachedObject;
 use eventstore::{Text, Time};
 use imbl::OrdSet;
 use ipnet::IpNet;
@@ -17,13 +17,13 @@ pub struct CidrHolder {
 }
 
 impl CidrHolder {
-    /// Empty unless `thing` is a Node.
-    pub fn of(thing: &Thing) -> impl Iterator<Item = Self> {
-        let cidrs = thing.node().into_iter().flat_map(|node| &node.pod_cidrs);
+    /// Empty unless `cached` is a Node.
+    pub fn of(cached: &CachedObject) -> impl Iterator<Item = Self> {
+        let cidrs = cached.node().into_iter().flat_map(|node| &node.pod_cidrs);
         cidrs.map(|cidr| Self {
             cidr: *cidr,
-            created: thing.object.stamps.created,
-            node: thing.object.key.name.clone(),
+            created: cached.object.stamps.created,
+            node: cached.object.key.name.clone(),
         })
     }
 
@@ -34,12 +34,12 @@ impl CidrHolder {
 }
 
 impl PodCidrs {
-    pub(super) fn add(&mut self, thing: &Thing) {
-        self.0.extend(CidrHolder::of(thing));
+    pub(super) fn add(&mut self, cached: &CachedObject) {
+        self.0.extend(CidrHolder::of(cached));
     }
 
-    pub(super) fn remove(&mut self, thing: &Thing) {
-        for holder in CidrHolder::of(thing) {
+    pub(super) fn remove(&mut self, cached: &CachedObject) {
+        for holder in CidrHolder::of(cached) {
             self.0.remove(&holder);
         }
     }

@@ -1,9 +1,9 @@
 //! What decisions read of a ReplicaSet.
 
 use super::Selector;
+use super::cached_object::Read;
 use super::json::or_default;
-use super::thing::Read;
-use crate::template::Fingerprint;
+use super::template::Fingerprint;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! What decisions read of a Service.
 
+use super::cached_object::Read;
 use super::json::{ConditionJson, or_default};
-use super::thing::Read;
 use eventstore::Text;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

@@ -1,7 +1,7 @@
 //! A pod's hard constraints on where other pods are: required pod affinity and anti-affinity, and `DoNotSchedule` topology spread.
 
 use super::json::or_default;
-use super::{Selector, Thing, World};
+use super::{CachedObject, Selector, World};
 use eventstore::{Key, Text};
 use serde::Deserialize;
 
@@ -76,7 +76,7 @@ impl Topology {
 
 impl PodTerm {
     /// Whether this term of the pod `own` selects the pod `other`.
-    pub fn selects(&self, world: &World, own: &Thing, other: &Thing) -> bool {
+    pub fn selects(&self, world: &World, own: &CachedObject, other: &CachedObject) -> bool {
         let namespace = &other.object.key.namespace;
         labels_match(
             self.label_selector.as_ref(),
@@ -92,7 +92,7 @@ impl PodTerm {
                 _ if self.namespaces.contains(namespace) => true,
                 None => false,
                 Some(selector) => world
-                    .thing(&Key::namespace_object(namespace.clone()))
+                    .get(&Key::namespace_object(namespace.clone()))
                     .is_some_and(|namespace| selector.matches(&namespace.meta.labels)),
             }
     }
@@ -105,7 +105,7 @@ impl PodTerm {
 
 impl Spread {
     /// Whether this constraint of the pod `own` counts the pod `other`.
-    pub fn counts(&self, own: &Thing, other: &Thing) -> bool {
+    pub fn counts(&self, own: &CachedObject, other: &CachedObject) -> bool {
         other.object.living()
             && other.object.key.namespace == own.object.key.namespace
             && labels_match(
@@ -120,8 +120,8 @@ impl Spread {
 fn labels_match(
     selector: Option<&Selector>,
     same_keys: &[Text],
-    own: &Thing,
-    other: &Thing,
+    own: &CachedObject,
+    other: &CachedObject,
 ) -> bool {
     selector.is_some_and(|selector| selector.matches(&other.meta.labels))
         && same_keys
@@ -130,7 +130,7 @@ fn labels_match(
 }
 
 /// None: `own` lacks the label, so the key is ignored.
-fn same_label(key: &Text, own: &Thing, other: &Thing) -> Option<bool> {
+fn same_label(key: &Text, own: &CachedObject, other: &CachedObject) -> Option<bool> {
     let value = own.meta.labels.get(key)?;
     Some(other.meta.labels.get(key) == Some(value))
 }

@@ -10,8 +10,8 @@ use eventstore::{
     Position, Proposal, ProposalId, Salt, State, Time, What,
 };
 use reconcilers::{
-    Config, Decided, Draft, Due, Limits, Reconciler, RoundOutcome, RoundState, ServedKind, World,
-    all, run_round,
+    Config, Decided, Draft, Limits, Reconciler, RoundOutcome, RoundState, ServedKind, WorkQueue,
+    World, all, run_round,
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub struct Bed {
     pub state: State,
     pub world: World,
-    pub due: Due,
+    pub queue: WorkQueue,
     pub config: Config,
     pub reconcilers: Vec<Box<dyn Reconciler>>,
     pub now: Time,
@@ -39,7 +39,7 @@ pub struct Bed {
 
 const TERM: u64 = 1;
 /// Rounds that `settle` runs at most: a cluster that has not come to rest by then never will.
-const MOST_ROUNDS: usize = 300;
+const MAX_ROUNDS: usize = 300;
 
 impl Bed {
     pub fn new() -> Self {
@@ -69,7 +69,7 @@ impl Bed {
         let mut bed = Self {
             state: State::default(),
             world: World::default(),
-            due: Due::default(),
+            queue: WorkQueue::default(),
             reconcilers: all(&config),
             config,
             now: Time::parse("2026-11-21T08:00:00Z").unwrap(),
@@ -92,8 +92,8 @@ impl Bed {
     pub fn configure(&mut self, change: impl FnOnce(&mut Config)) {
         change(&mut self.config);
         self.reconcilers = all(&self.config);
-        self.due = Due::default();
-        self.due.everything(&self.reconcilers, &self.world);
+        self.queue = WorkQueue::default();
+        self.queue.enqueue_all(&self.reconcilers, &self.world);
     }
 
     pub fn namespace(&mut self, name: &str) {
@@ -301,7 +301,7 @@ impl Bed {
         );
         let events: Vec<Arc<Event>> = applied.events.into_iter().map(|(event, _)| event).collect();
         for event in events {
-            self.due.fold(&self.reconcilers, &mut self.world, &event);
+            self.queue.fold(&self.reconcilers, &mut self.world, &event);
         }
         if let Some(always) = self.always {
             always(&self.state);
@@ -318,7 +318,7 @@ impl Bed {
         let outcome = run_round(
             &self.reconcilers,
             &world,
-            &mut self.due,
+            &mut self.queue,
             self.now,
             Limits::default(),
         );
@@ -430,7 +430,7 @@ impl Bed {
                 .insert(((*name).to_owned(), key.clone()), waiting.to_string());
         }
         self.waiting
-            .retain(|(_, key), _| self.world.thing(key).is_some());
+            .retain(|(_, key), _| self.world.get(key).is_some());
         let drafts = outcome.drafts.len();
         for Decided {
             reconciler,
@@ -444,8 +444,8 @@ impl Bed {
                 Ok(()) => self.told.push(said),
                 Err(_) => {
                     let soon = self.now.plus_ms(0);
-                    self.due
-                        .again(&self.reconcilers, reconciler, &key, woken_by, soon);
+                    self.queue
+                        .requeue(&self.reconcilers, reconciler, &key, woken_by, soon);
                 }
             }
         }
@@ -481,8 +481,8 @@ impl Bed {
 
     /// Rounds until there is nothing left to do at this moment; then a new leader, and a new world, must find the same.
     pub fn settle(&mut self) {
-        for _ in 0..MOST_ROUNDS {
-            if self.round() == 0 && self.due.is_empty() {
+        for _ in 0..MAX_ROUNDS {
+            if self.round() == 0 && self.queue.is_empty() {
                 self.assert_at_rest();
                 return;
             }
@@ -499,12 +499,12 @@ impl Bed {
             self.world == fresh,
             "the folded world is not the one of the view"
         );
-        let mut due = Due::default();
-        due.everything(&self.reconcilers, &fresh);
+        let mut queue = WorkQueue::default();
+        queue.enqueue_all(&self.reconcilers, &fresh);
         let outcome = run_round(
             &self.reconcilers,
             &fresh,
-            &mut due,
+            &mut queue,
             self.now,
             Limits::default(),
         );

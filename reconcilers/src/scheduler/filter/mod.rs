@@ -34,7 +34,7 @@ pub fn by_template(candidate: &Candidate, pod: &Pod) -> Filtered {
     let node = candidate.node();
     let reason = unschedulable::filter(node, pod)
         .or_else(|| taints::filter(node, pod))
-        .or_else(|| node_affinity::filter(&candidate.thing, pod));
+        .or_else(|| node_affinity::filter(&candidate.cached, pod));
     match reason {
         Some(reason) => Filtered::Out(reason),
         None => Filtered::In {

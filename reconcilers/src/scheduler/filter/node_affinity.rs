@@ -1,10 +1,10 @@
 //! `nodeSelector` and required node affinity.
 
-use crate::world::{NodeTerm, Pod, Thing};
+use crate::world::{CachedObject, NodeTerm, Pod};
 
 const REASON: &str = "node(s) didn't match Pod's node affinity/selector";
 
-pub fn filter(node: &Thing, pod: &Pod) -> Option<String> {
+pub fn filter(node: &CachedObject, pod: &Pod) -> Option<String> {
     let selected = pod
         .node_selector
         .iter()
@@ -17,7 +17,7 @@ pub fn filter(node: &Thing, pod: &Pod) -> Option<String> {
 }
 
 /// All requirements of a term hold; a term without any holds of no node.
-pub fn term_holds(term: &NodeTerm, node: &Thing) -> bool {
+pub fn term_holds(term: &NodeTerm, node: &CachedObject) -> bool {
     if term.match_expressions.is_empty() && term.match_fields.is_empty() {
         return false;
     }

@@ -1,8 +1,7 @@
 //! Required pod affinity and anti-affinity, the pod's own and that of the pods already placed.
 //! Source: Kubernetes' documentation, "Inter-pod affinity and anti-affinity".
 
-use crate::World;
-use crate::world::{Pod, PodTerm, Thing};
+use crate::world::{CachedObject, Pod, PodTerm, World};
 use eventstore::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,19 +21,19 @@ pub struct PodAffinity {
 struct Domains(BTreeMap<Text, BTreeSet<Text>>);
 
 impl Domains {
-    fn add(&mut self, term: &PodTerm, node: &Thing) {
+    fn add(&mut self, term: &PodTerm, node: &CachedObject) {
         if let Some(value) = node.meta.labels.get(&term.topology_key) {
             let values = self.0.entry(term.topology_key.clone()).or_default();
             values.insert(value.clone());
         }
     }
 
-    fn has(&self, key: &Text, node: &Thing) -> bool {
+    fn has(&self, key: &Text, node: &CachedObject) -> bool {
         let values = self.0.get(key).zip(node.meta.labels.get(key));
         values.is_some_and(|(values, value)| values.contains(value))
     }
 
-    fn has_any(&self, node: &Thing) -> bool {
+    fn has_any(&self, node: &CachedObject) -> bool {
         self.0.keys().any(|key| self.has(key, node))
     }
 }
@@ -47,7 +46,13 @@ fn affinity(pod: &Pod) -> &[PodTerm] {
 
 impl PodAffinity {
     /// Takes in the pod `other`, which is on `node`. Adding a pod twice changes nothing.
-    pub fn add(&mut self, world: &World, (own, pod): (&Thing, &Pod), other: &Thing, node: &Thing) {
+    pub fn add(
+        &mut self,
+        world: &World,
+        (own, pod): (&CachedObject, &Pod),
+        other: &CachedObject,
+        node: &CachedObject,
+    ) {
         if affinity(pod)
             .iter()
             .all(|term| term.selects(world, own, other))
@@ -71,8 +76,8 @@ impl PodAffinity {
     pub fn filter(
         &self,
         world: &World,
-        (own, pod): (&Thing, &Pod),
-        node: &Thing,
+        (own, pod): (&CachedObject, &Pod),
+        node: &CachedObject,
     ) -> Option<&'static str> {
         let terms = affinity(pod);
         let near = terms

@@ -1,8 +1,7 @@
 //! Topology spread constraints with `DoNotSchedule`. Source: Kubernetes' documentation, "Pod Topology Spread Constraints".
 
 use super::{node_affinity, taints};
-use crate::World;
-use crate::world::{Pod, Spread, Thing};
+use crate::world::{CachedObject, Pod, Spread, World};
 use eventstore::Text;
 use std::collections::BTreeMap;
 
@@ -21,7 +20,7 @@ fn constraints(pod: &Pod) -> &[Spread] {
 }
 
 /// The node's domain, if the node counts for this constraint.
-fn domain<'a>(spread: &Spread, pod: &Pod, node: &'a Thing) -> Option<&'a Text> {
+fn domain<'a>(spread: &Spread, pod: &Pod, node: &'a CachedObject) -> Option<&'a Text> {
     let labels = &node.meta.labels;
     let eligible = constraints(pod)
         .iter()
@@ -46,7 +45,12 @@ impl TopologySpread {
     }
 
     /// Counts the pod `other`, which is on `node`.
-    pub fn add(&mut self, (own, pod): (&Thing, &Pod), other: &Thing, node: &Thing) {
+    pub fn add(
+        &mut self,
+        (own, pod): (&CachedObject, &Pod),
+        other: &CachedObject,
+        node: &CachedObject,
+    ) {
         for (spread, counts) in constraints(pod).iter().zip(&mut self.0) {
             if spread.counts(own, other)
                 && let Some(count) =
@@ -58,7 +62,7 @@ impl TopologySpread {
     }
 
     /// For each constraint, how many pods a domain may already have and still take this one.
-    pub fn limits(&self, (own, pod): (&Thing, &Pod)) -> Vec<i64> {
+    pub fn limits(&self, (own, pod): (&CachedObject, &Pod)) -> Vec<i64> {
         let limits = constraints(pod)
             .iter()
             .zip(&self.0)
@@ -74,7 +78,7 @@ impl TopologySpread {
         limits.collect()
     }
 
-    pub fn filter(&self, pod: &Pod, limits: &[i64], node: &Thing) -> Option<&'static str> {
+    pub fn filter(&self, pod: &Pod, limits: &[i64], node: &CachedObject) -> Option<&'static str> {
         let mut all = constraints(pod).iter().zip(&self.0).zip(limits);
         all.find_map(
             |((spread, counts), limit)| match node.meta.labels.get(&spread.topology_key) {

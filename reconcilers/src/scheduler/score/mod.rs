@@ -6,13 +6,13 @@ mod spread;
 mod taints;
 
 use super::candidates::Candidate;
-use crate::world::{Pod, Thing};
+use crate::world::{CachedObject, Pod};
 
 /// What a template prefers: its node affinity's weights, and taints that would rather not have it. Not yet brought to 0..100, which
 /// takes all nodes that fit.
 pub fn by_template(candidate: &Candidate, pod: &Pod) -> i64 {
     // Both in one number: preferences above, taints below. Neither comes near 2^20: a term weighs at most 100.
-    (node_affinity::score(&candidate.thing, pod) << 20)
+    (node_affinity::score(&candidate.cached, pod) << 20)
         | taints::against(candidate.node(), pod).min((1 << 20) - 1)
 }
 
@@ -20,10 +20,10 @@ pub fn by_template(candidate: &Candidate, pod: &Pod) -> i64 {
 pub fn best(
     nodes: &[Candidate],
     fitting: &[(usize, i64)],
-    thing: &Thing,
+    cached: &CachedObject,
     pod: &Pod,
 ) -> Option<usize> {
-    let owner = thing.meta.controller_uid();
+    let owner = cached.meta.controller_uid();
     let most_preferred = fitting
         .iter()
         .map(|(_, preference)| preference >> 20)
@@ -46,7 +46,7 @@ pub fn best(
                 + 2 * spread::score(*crowd, largest_crowd)
                 + 2 * node_affinity::normalised(preference >> 20, most_preferred)
                 + 3 * taints::normalised(preference & 0xF_FFFF, most_against);
-            (score, node.tie_break(thing), *index)
+            (score, node.tie_break(cached), *index)
         });
     scored.max().map(|(_, _, index)| index)
 }

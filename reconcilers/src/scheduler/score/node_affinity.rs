@@ -1,9 +1,9 @@
 //! Preferred node affinity: the sum of the weights of the terms that hold.
 
 use crate::scheduler::filter::term_holds;
-use crate::world::{Pod, Thing};
+use crate::world::{CachedObject, Pod};
 
-pub fn score(node: &Thing, pod: &Pod) -> i64 {
+pub fn score(node: &CachedObject, pod: &Pod) -> i64 {
     pod.preferred_terms
         .iter()
         .filter(|term| term_holds(&term.preference, node))

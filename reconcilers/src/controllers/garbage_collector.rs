@@ -1,0 +1,316 @@
+//! Garbage collection by owner references: what no living owner holds goes, and an owner that is deleted in the foreground waits for its
+//! dependents, or leaves them behind as orphans, as its finalizers say.
+//!
+//! An owner is known by its uid, so that one made again under the same name owns nothing of the one before.
+//! An owner counts as gone only if that can be proven; a reference that cannot be resolved keeps its dependent.
+//! Source: Kubernetes' documentation, "Garbage Collection"; pkg/controller/garbagecollector.
+
+use crate::runtime::change::{bump_generation, delete, put, put_deleted, remove, unchanged};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::world::{CachedObject, Delta, Owner, TypedView, World};
+use eventstore::{Change, Intent, Key, Time};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub const NAME: &str = "generic-garbage-collector";
+
+const FOREGROUND: &str = "foregroundDeletion";
+const ORPHAN: &str = "orphan";
+
+/// How many dependents one decision of an owner changes; more follow in the next.
+const MAX_ORPHANS: usize = 500;
+
+/// A kind as owner references name it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServedKind {
+    pub api_version: String,
+    pub kind: String,
+    pub namespaced: bool,
+}
+
+#[derive(Debug)]
+pub struct GarbageCollector {
+    pub kinds: Vec<ServedKind>,
+}
+
+impl Reconciler for GarbageCollector {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
+        let Delta::Object {
+            key, before, after, ..
+        } = delta
+        else {
+            return;
+        };
+        // Its owners may be waiting for it, or for one owner less to hold it.
+        for owner in before.iter().flat_map(|before| before.meta.owner_uids()) {
+            if let Some(owner) = world.of_uid(owner).filter(|owner| !owner.object.living()) {
+                out.push(owner.object.key.clone());
+            }
+        }
+        match (before, after) {
+            (_, None) => {
+                let Some(before) = before else { return };
+                world
+                    .dependents(before.object.uid())
+                    .for_each(|dependent| out.push(dependent.object.key.clone()));
+            }
+            (before, Some(after)) => {
+                let shape = |cached: &CachedObject| {
+                    (
+                        cached.object.uid(),
+                        cached.meta.owners.clone(),
+                        cached.meta.finalizers.clone(),
+                        cached.object.living(),
+                    )
+                };
+                let same = before
+                    .as_ref()
+                    .is_some_and(|before| shape(before) == shape(after));
+                if !same && (!after.meta.owners.is_empty() || !after.object.living()) {
+                    out.push(key.clone());
+                }
+                let gone = before.as_ref().is_some_and(|before| {
+                    before.object.uid() != after.object.uid() || before.object.living()
+                });
+                if gone && !after.object.living() {
+                    world
+                        .dependents(after.object.uid())
+                        .for_each(|dependent| out.push(dependent.object.key.clone()));
+                }
+            }
+        }
+    }
+
+    fn keys(&self, world: &World, out: &mut WorkKeys) {
+        for cached in world
+            .objects()
+            .filter(|cached| !cached.meta.owners.is_empty() || !cached.object.living())
+        {
+            out.push(cached.object.key.clone());
+        }
+    }
+
+    fn decide(&self, world: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {
+        let Some(cached) = world.get(key) else {
+            return Decision::nothing();
+        };
+        if cached.object.living() {
+            return hold_or_collect(world, &self.kinds, cached);
+        }
+        if cached.meta.has_finalizer(ORPHAN) {
+            return orphan(world, cached);
+        }
+        if cached.meta.has_finalizer(FOREGROUND) {
+            return wait_for_dependents(world, cached);
+        }
+        Decision::nothing()
+    }
+}
+
+/// What there is of an owner that a reference names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// It is there and holds its dependents, or it cannot be proven absent.
+    Holds,
+    /// It is there, and waits for this dependent to go.
+    Waits,
+    /// There is no such object.
+    Gone,
+}
+
+fn state(world: &World, kinds: &[ServedKind], dependent: &CachedObject, owner: &Owner) -> State {
+    let Some(uid) = owner.uid else {
+        return State::Holds;
+    };
+    let cluster_scoped = dependent.object.key.namespace.is_empty();
+    match world.of_uid(uid) {
+        Some(found) if may_own(found, dependent) => {
+            if !found.object.living() && found.meta.has_finalizer(FOREGROUND) {
+                State::Waits
+            } else {
+                State::Holds
+            }
+        }
+        Some(_) if cluster_scoped => State::Holds,
+        // An owner in another namespace counts as absent, as in Kubernetes.
+        Some(_) | None => {
+            let kind = kinds
+                .iter()
+                .find(|kind| kind.api_version == *owner.api_version && kind.kind == *owner.kind);
+            // A cluster-scoped dependent does not say which namespace to look in.
+            match kind {
+                Some(kind) if !(kind.namespaced && cluster_scoped) => State::Gone,
+                Some(_) | None => State::Holds,
+            }
+        }
+    }
+}
+
+/// An owner is cluster-scoped or in its dependent's namespace.
+fn may_own(owner: &CachedObject, dependent: &CachedObject) -> bool {
+    let namespace = &owner.object.key.namespace;
+    namespace.is_empty() || *namespace == dependent.object.key.namespace
+}
+
+fn hold_or_collect(world: &World, kinds: &[ServedKind], cached: &Arc<CachedObject>) -> Decision {
+    if cached.meta.owners.is_empty() {
+        return Decision::nothing();
+    }
+    let states: Vec<State> = cached
+        .meta
+        .owners
+        .iter()
+        .map(|owner| state(world, kinds, cached, owner))
+        .collect();
+    if states.iter().all(|state| *state == State::Holds) {
+        return Decision::nothing();
+    }
+    let lacking: Vec<&Owner> = cached
+        .meta
+        .owners
+        .iter()
+        .zip(&states)
+        .filter(|(_, state)| **state != State::Holds)
+        .map(|(owner, _)| owner)
+        .collect();
+    let owner = lacking.first().map_or_else(String::new, |owner| {
+        format!("{}/{}", owner.kind, owner.name)
+    });
+    let change = if states.contains(&State::Holds) {
+        // Another owner holds it: only the references to those that are gone, or wait for it, go.
+        Some(without_owners(cached, &lacking))
+    } else if states.contains(&State::Waits)
+        && world.dependents(cached.object.uid()).next().is_some()
+        && !matches!(cached.view, TypedView::Namespace(_))
+    {
+        // It is waited for, and has dependents of its own: they go first, too. A namespace waits for what lies in it anyway.
+        Some(delete_in_foreground(cached))
+    } else {
+        delete(cached)
+    };
+    let changes: Vec<Change> = change.into_iter().collect();
+    Decision::propose(Draft {
+        intent: Intent::Collect {
+            owner: owner.into(),
+        },
+        expectations: vec![unchanged(cached)],
+        changes,
+    })
+}
+
+fn without_owners(cached: &CachedObject, lacking: &[&Owner]) -> Change {
+    let mut object = cached.object.to_value();
+    let uids: Vec<String> = lacking
+        .iter()
+        .filter_map(|owner| Some(owner.uid?.to_string()))
+        .collect();
+    if let Some(owners) = object["metadata"]["ownerReferences"].as_array_mut() {
+        owners.retain(|owner| {
+            owner["uid"]
+                .as_str()
+                .is_none_or(|uid| !uids.iter().any(|lacking| lacking == uid))
+        });
+    }
+    put(&cached.object.key, &object)
+}
+
+fn delete_in_foreground(cached: &CachedObject) -> Change {
+    let mut object = cached.object.to_value();
+    if !cached.meta.has_finalizer(FOREGROUND) {
+        let metadata = crate::runtime::change::map_at(&mut object, "metadata");
+        match metadata.get_mut("finalizers").and_then(Value::as_array_mut) {
+            Some(finalizers) => finalizers.push(json!(FOREGROUND)),
+            None => {
+                metadata.insert("finalizers".into(), json!([FOREGROUND]));
+            }
+        }
+    }
+    bump_generation(&mut object);
+    put_deleted(&cached.object.key, &object, 0)
+}
+
+/// Takes the owner's references out of its dependents, then its own finalizer.
+fn orphan(world: &World, owner: &Arc<CachedObject>) -> Decision {
+    let uid = owner.object.uid();
+    let mut drafts = Vec::new();
+    for dependent in world.dependents(uid).take(MAX_ORPHANS) {
+        let held: Vec<&Owner> = dependent
+            .meta
+            .owners
+            .iter()
+            .filter(|reference| reference.uid == Some(uid))
+            .collect();
+        drafts.push(Draft {
+            intent: Intent::Reconcile {
+                what: format!("orphan {}", dependent.object.key.name).into(),
+            },
+            expectations: vec![unchanged(dependent)],
+            changes: vec![without_owners(dependent, &held)],
+        });
+    }
+    if drafts.is_empty() {
+        drafts.push(without_finalizer(owner, ORPHAN));
+    }
+    Decision {
+        drafts,
+        ..Decision::default()
+    }
+}
+
+fn wait_for_dependents(world: &World, owner: &Arc<CachedObject>) -> Decision {
+    let uid = owner.object.uid();
+    let blocks = |cached: &&Arc<CachedObject>| {
+        cached
+            .meta
+            .owners
+            .iter()
+            .any(|reference| reference.uid == Some(uid) && reference.block_owner_deletion)
+    };
+    // A dependent with an invalid reference may never be collected, so it must not block.
+    let dependents = world
+        .dependents(uid)
+        .filter(|cached| may_own(owner, cached));
+    let left = dependents.filter(blocks).count();
+    if left > 0 {
+        return Decision::wait(Waiting::Dependents { left });
+    }
+    Decision::propose(without_finalizer(owner, FOREGROUND))
+}
+
+/// The owner without a finalizer; when that was the last thing to hold it, it goes.
+fn without_finalizer(owner: &CachedObject, finalizer: &str) -> Draft {
+    let key = &owner.object.key;
+    let grace_left = owner
+        .object
+        .stamps
+        .deletion
+        .is_some_and(|deletion| deletion.grace_s > 0);
+    let (intent, change) = if owner.finalizers().all(|other| &**other == finalizer) && !grace_left {
+        (
+            Intent::Remove {
+                reason: format!("the finalizer {finalizer} is done").into(),
+            },
+            remove(key),
+        )
+    } else {
+        let mut object = owner.object.to_value();
+        if let Some(finalizers) = object["metadata"]["finalizers"].as_array_mut() {
+            finalizers.retain(|other| other != finalizer);
+        }
+        (
+            Intent::Reconcile {
+                what: format!("take off the finalizer {finalizer}").into(),
+            },
+            put(key, &object),
+        )
+    };
+    Draft {
+        intent,
+        expectations: vec![unchanged(owner)],
+        changes: vec![change],
+    }
+}

@@ -1,0 +1,203 @@
+//! The built-in load balancer: writes node addresses into the status of LoadBalancer Services that have no `loadBalancerClass`.
+//!
+//! The agents' proxy rules serve whatever the status lists. `nodes` chooses the addresses and `ports` refuses ports that are in use.
+
+mod nodes;
+mod ports;
+
+use crate::controllers::endpoint_slice::{api_service, service_of};
+use crate::runtime::change::{map_at, put, unchanged};
+use crate::runtime::conditions::{self, Condition};
+use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::world::{CachedObject, Delta, Service, World, resource};
+use eventstore::{Intent, Key, Time};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use nodes::IngressNodes;
+use ports::PortConflicts;
+
+pub const NAME: &str = "service-controller";
+
+const PORT_CONFLICT: &str = "PortConflict";
+
+#[derive(Debug)]
+pub struct LoadBalancers {
+    pub server_port: Option<u16>,
+}
+
+fn is_ours(service: &Service) -> bool {
+    service.load_balancer && !service.has_class
+}
+
+/// It is served here, or its status has leftovers of an earlier type.
+fn concerns(service: &Service) -> bool {
+    is_ours(service) || (!service.load_balancer && (service.has_ingress || service.ports_error))
+}
+
+/// Stands for every Service that `concerns` this controller.
+fn all_services() -> Key {
+    Key::new(resource::SERVICES, "", "*")
+}
+
+impl Reconciler for LoadBalancers {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
+        let Delta::Object {
+            key, before, after, ..
+        } = delta
+        else {
+            return;
+        };
+        match &*key.resource {
+            resource::SERVICES => {
+                if after
+                    .as_ref()
+                    .and_then(|cached| cached.service())
+                    .is_some_and(concerns)
+                {
+                    out.push(key.clone());
+                }
+                if claimed_ports(before.as_ref()) != claimed_ports(after.as_ref()) {
+                    out.push(all_services());
+                }
+            }
+            resource::NODES
+                if before.as_deref().map(nodes::inputs) != after.as_deref().map(nodes::inputs) =>
+            {
+                out.push(all_services());
+            }
+            resource::ENDPOINT_SLICES => {
+                for key in delta.versions().filter_map(|slice| service_of(slice)) {
+                    let service = world.get(&key).and_then(|cached| cached.service());
+                    if key == api_service() {
+                        out.push(all_services());
+                    } else if service
+                        .is_some_and(|service| is_ours(service) && service.external_local)
+                    {
+                        out.push(key);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn keys(&self, _: &World, out: &mut WorkKeys) {
+        out.push(all_services());
+    }
+
+    fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
+        (*key == all_services()).then(|| {
+            world
+                .list(resource::SERVICES, None)
+                .filter(|cached| cached.service().is_some_and(concerns))
+                .map(|cached| cached.object.key.clone())
+                .collect()
+        })
+    }
+
+    fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
+        let Some(cached) = world.get(key) else {
+            return Decision::nothing();
+        };
+        let Some(service) = cached.service().filter(|service| concerns(service)) else {
+            return Decision::nothing();
+        };
+        if !is_ours(service) {
+            return write_status(world, cached, &BTreeSet::new(), None, now);
+        }
+        let conflicts = round.get_or_insert_with(|| PortConflicts::read(world, self.server_port));
+        if let Some(why) = conflicts.of(key) {
+            let waiting = Waiting::LoadBalancer {
+                why: why.to_owned(),
+            };
+            return write_status(world, cached, &BTreeSet::new(), Some(why), now).waiting(waiting);
+        }
+        let nodes = round.get_or_insert_with(|| IngressNodes::read(world));
+        let addresses = nodes.addresses(world, key, service);
+        let decision = write_status(world, cached, &addresses, None, now);
+        if !addresses.is_empty() {
+            return decision;
+        }
+        let why = match service.external_local {
+            true => "no ready node has a ready endpoint",
+            false => "no ready node has an address",
+        };
+        decision.waiting(Waiting::LoadBalancer {
+            why: why.to_owned(),
+        })
+    }
+}
+
+/// What a Service takes of the nodes' addresses: protocol, load balancer port, node port.
+fn claimed_ports(cached: Option<&Arc<CachedObject>>) -> Vec<(&str, Option<i64>, Option<i64>)> {
+    let Some(service) = cached.and_then(|cached| cached.service()) else {
+        return Vec::new();
+    };
+    let ours = is_ours(service);
+    let ports = service
+        .ports
+        .iter()
+        .filter(|port| ours || port.node_port.is_some());
+    ports
+        .map(|port| (&*port.protocol, ours.then_some(port.port), port.node_port))
+        .collect()
+}
+
+/// A conflict is reported by an Event when it appears in the condition, and so only once.
+fn write_status(
+    world: &World,
+    cached: &CachedObject,
+    addresses: &BTreeSet<IpAddr>,
+    conflict: Option<&str>,
+    now: Time,
+) -> Decision {
+    let mut object = cached.object.to_value();
+    let status = &mut object["status"];
+    let ingress = addresses
+        .iter()
+        .map(|ip| json!({ "ip": ip, "ipMode": "VIP" }));
+    let ingress = Vec::from_iter(ingress);
+    let listed = status["loadBalancer"]["ingress"].as_array();
+    let moved = listed.map_or(&[][..], Vec::as_slice) != ingress.as_slice();
+    if moved {
+        let balancer = map_at(status, "loadBalancer");
+        match ingress.is_empty() {
+            true => balancer.shift_remove("ingress"),
+            false => balancer.insert("ingress".into(), json!(ingress)),
+        };
+    }
+    let mut event = None;
+    let condition_changed = match conflict {
+        None => conditions::remove(status, Service::PORTS_ERROR),
+        Some(why) => {
+            let condition = Condition::new(Service::PORTS_ERROR, "True", PORT_CONFLICT, why);
+            let changed = conditions::set(status, &condition, &json!({}), now);
+            let tale = Tale {
+                component: NAME,
+                severity: Severity::Warning,
+                reason: PORT_CONFLICT,
+                message: format!("The load balancer stays pending: {why}"),
+            };
+            event = record_event(world, cached, &tale, now).filter(|_| changed);
+            changed
+        }
+    };
+    if !moved && !condition_changed {
+        return Decision::nothing();
+    }
+    let mut changes = vec![put(&cached.object.key, &object)];
+    changes.extend(event);
+    Decision::propose(Draft {
+        intent: Intent::Status,
+        expectations: vec![unchanged(cached)],
+        changes,
+    })
+}

@@ -1,0 +1,77 @@
+//! The node addresses that a LoadBalancer Service is published at.
+
+use crate::controllers::endpoint_slice::slices_of;
+use crate::world::{CachedObject, Service, World};
+use eventstore::{Key, Text};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+const EXCLUDE_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+const SIMULATED_LABEL: &str = "reckon.dev/simulated";
+
+/// Addresses in one status. Every agent has rules for each, and every change is kept in history.
+const MAX_ADDRESSES: usize = 16;
+
+/// The nodes that may receive traffic and their addresses, in the order of names. Computed once a round.
+#[derive(Debug)]
+pub struct IngressNodes(Vec<(Text, IpAddr)>);
+
+impl IngressNodes {
+    pub fn read(world: &World) -> Self {
+        // Nothing answers at a simulated node's address, so it is listed only in a cluster without real nodes.
+        let all_simulated = world.nodes().all(|(cached, _)| is_simulated(cached));
+        let nodes = world
+            .nodes()
+            .filter(|(cached, _)| all_simulated || !is_simulated(cached))
+            .filter_map(|(cached, _)| Some((cached.object.key.name.clone(), address(cached)?)));
+        Self(nodes.collect())
+    }
+
+    pub fn addresses(&self, world: &World, key: &Key, service: &Service) -> BTreeSet<IpAddr> {
+        let local = service
+            .external_local
+            .then(|| nodes_with_endpoints(world, key));
+        let mut addresses = BTreeSet::new();
+        for (node, address) in &self.0 {
+            if local.as_ref().is_none_or(|local| local.contains(&**node)) {
+                addresses.insert(*address);
+            }
+            if addresses.len() == MAX_ADDRESSES {
+                break;
+            }
+        }
+        addresses
+    }
+}
+
+/// Everything that `IngressNodes` reads of a Node.
+pub fn inputs(cached: &CachedObject) -> (Option<IpAddr>, bool) {
+    (address(cached), is_simulated(cached))
+}
+
+fn is_simulated(cached: &CachedObject) -> bool {
+    cached.meta.labels.contains_key(SIMULATED_LABEL)
+}
+
+/// None: the node receives no traffic.
+fn address(cached: &CachedObject) -> Option<IpAddr> {
+    let node = cached.node()?;
+    let eligible = node.ready.as_deref() == Some("True")
+        && cached.object.living()
+        && !cached.meta.labels.contains_key(EXCLUDE_LABEL);
+    let mut addresses = node.external_ips.iter().chain(&node.internal_ips).copied();
+    addresses
+        .find(|address| address.is_ipv4() && !address.is_loopback() && !address.is_unspecified())
+        .filter(|_| eligible)
+}
+
+fn nodes_with_endpoints(world: &World, service: &Key) -> BTreeSet<String> {
+    let mut nodes = BTreeSet::new();
+    for slice in slices_of(world, service) {
+        let endpoints = slice["endpoints"].as_array().into_iter().flatten();
+        // A missing condition means ready.
+        let ready = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
+        nodes.extend(ready.filter_map(|endpoint| endpoint["nodeName"].as_str().map(str::to_owned)));
+    }
+    nodes
+}

@@ -1,0 +1,15 @@
+//! The controllers, one file or folder each. `claim` holds the adoption rules that the workload controllers share.
+
+mod claim;
+pub mod deployment;
+pub mod endpoint_slice;
+pub mod event_retention;
+pub mod garbage_collector;
+pub mod load_balancer;
+pub mod namespace;
+pub mod node_health;
+pub mod node_ipam;
+pub mod pod_gc;
+pub mod replica_set;
+pub mod service_account;
+pub mod taint_eviction;

@@ -1,0 +1,188 @@
+//! Node IPAM: gives each Node without a pod CIDR a /24 of the cluster CIDR, keeps the CIDRs that Nodes bring, and reports overlaps.
+//!
+//! No range is allocated twice: decisions of one round draw from one `FreeCidrs`, a round sees the result of all earlier rounds, and
+//! apply rejects the proposals of a deposed leader. A CIDR that a client sets at the same moment is reported as a collision.
+
+mod free;
+
+use crate::runtime::change::{map_at, put, unchanged};
+use crate::runtime::events::{Severity, Tale, record_event_once, subject_name};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::world::{CachedObject, CidrHolder, Delta, World, resource};
+use eventstore::{Intent, Key, Time};
+use ipnet::Ipv4Net;
+use serde_json::json;
+use std::sync::Arc;
+
+use free::FreeCidrs;
+
+pub const NAME: &str = "node-ipam-controller";
+
+/// How many overlapping CIDRs one decision compares, so that many nodes with the same CIDR do not cost quadratic time.
+const MAX_OVERLAPS: usize = 16;
+
+#[derive(Debug)]
+pub struct NodeIpam {
+    pub cluster_cidr: Option<Ipv4Net>,
+    pub service_cidr: Option<Ipv4Net>,
+}
+
+fn node_key(name: &str) -> Key {
+    Key::new(resource::NODES, "", name)
+}
+
+/// Stands for every Node without a pod CIDR.
+fn all_unallocated() -> Key {
+    node_key("*")
+}
+
+impl Reconciler for NodeIpam {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
+        let Delta::Object {
+            key, before, after, ..
+        } = delta
+        else {
+            return;
+        };
+        match &*key.resource {
+            resource::NODES if !same_addresses(before.as_ref(), after.as_ref()) => {
+                out.push(key.clone());
+                for holder in delta.versions().flat_map(|cached| CidrHolder::of(cached)) {
+                    for other in world.pod_cidrs().overlapping(holder.cidr) {
+                        out.push(node_key(&other.node));
+                    }
+                }
+                if before.is_some() {
+                    out.push(all_unallocated());
+                }
+            }
+            // A warning that still applies is written again when its Event expires.
+            resource::EVENTS if after.is_none() => {
+                if let Some((node, _)) = subject_name(key).and_then(|name| world.node(name)) {
+                    out.push(node.object.key.clone());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn keys(&self, world: &World, out: &mut WorkKeys) {
+        for (cached, _) in world.nodes() {
+            out.push(cached.object.key.clone());
+        }
+    }
+
+    fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
+        (*key == all_unallocated()).then(|| {
+            let waiting = world.nodes().filter(|(_, node)| node.pod_cidrs.is_empty());
+            waiting
+                .map(|(cached, _)| cached.object.key.clone())
+                .collect()
+        })
+    }
+
+    /// The node that has waited longest gets the last free range.
+    fn order(&self, world: &World, key: &Key) -> (i64, i64) {
+        let created = world.get(key).map(|cached| cached.object.stamps.created);
+        (created.map_or(0, Time::ms), 0)
+    }
+
+    fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
+        let Some((cached, node)) = world.node(&key.name) else {
+            return Decision::nothing();
+        };
+        if !node.pod_cidrs.is_empty() {
+            return match collision(world, cached) {
+                Some(message) => warn(world, cached, "PodCIDRCollision", message, now),
+                None => Decision::nothing(),
+            };
+        }
+        let Some(cluster) = self.cluster_cidr.filter(|_| cached.object.living()) else {
+            return Decision::nothing();
+        };
+        let free = round.get_or_insert_with(|| FreeCidrs::read(world, cluster, self.service_cidr));
+        match free.allocate() {
+            Some(cidr) => Decision::propose(assign(cached, cidr)),
+            None => {
+                let message = format!(
+                    "The cluster CIDR {cluster} has no free /{} for this node. Delete unused nodes or start the servers with a wider --cluster-cidr.",
+                    free::NODE_PREFIX
+                );
+                warn(world, cached, "CIDRNotAvailable", message, now).waiting(Waiting::PodCidr)
+            }
+        }
+    }
+}
+
+/// Most changes of a Node are to its conditions, which do not matter here.
+fn same_addresses(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObject>>) -> bool {
+    let before = before.and_then(|cached| cached.node());
+    let after = after.and_then(|cached| cached.node());
+    before.zip(after).is_some_and(|(before, after)| {
+        before.pod_cidrs == after.pod_cidrs
+            && before.internal_ips == after.internal_ips
+            && before.external_ips == after.external_ips
+    })
+}
+
+fn assign(cached: &CachedObject, cidr: Ipv4Net) -> Draft {
+    let mut object = cached.object.to_value();
+    let spec = map_at(&mut object, "spec");
+    spec.insert("podCIDR".into(), json!(cidr.to_string()));
+    spec.insert("podCIDRs".into(), json!([cidr.to_string()]));
+    Draft {
+        intent: Intent::Reconcile {
+            what: format!("assign the pod CIDR {cidr}").into(),
+        },
+        expectations: vec![unchanged(cached)],
+        changes: vec![put(&cached.object.key, &object)],
+    }
+}
+
+/// Describes the overlap with the other node that has the highest precedence, if there is one.
+fn collision(world: &World, cached: &CachedObject) -> Option<String> {
+    CidrHolder::of(cached).find_map(|own| {
+        let others = world.pod_cidrs().overlapping(own.cidr);
+        let other = others
+            .filter(|other| other.node != own.node)
+            .take(MAX_OVERLAPS)
+            .min_by(|a, b| a.precedence().cmp(&b.precedence()))?;
+        let (winner, loser) = if own.precedence() < other.precedence() {
+            (&own.node, &other.node)
+        } else {
+            (&other.node, &own.node)
+        };
+        Some(format!(
+            "Pod CIDR {} overlaps {} of node {}. Traffic goes to {winner}; remove node {loser} and join it again to give it a new range.",
+            own.cidr, other.cidr, other.node
+        ))
+    })
+}
+
+fn warn(
+    world: &World,
+    cached: &CachedObject,
+    reason: &str,
+    message: String,
+    now: Time,
+) -> Decision {
+    let tale = Tale {
+        component: NAME,
+        severity: Severity::Warning,
+        reason,
+        message,
+    };
+    record_event_once(world, cached, &tale, now).map_or_else(Decision::nothing, |event| {
+        Decision::propose(Draft {
+            intent: Intent::Reconcile {
+                what: format!("report {reason}").into(),
+            },
+            expectations: Vec::new(),
+            changes: vec![event],
+        })
+    })
+}

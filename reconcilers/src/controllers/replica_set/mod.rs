@@ -1,0 +1,280 @@
+//! ReplicaSet: as many pods as asked for, neither more nor fewer.
+//!
+//! Pods that match and have no controller are adopted, pods that no longer match are released, finished ones are replaced. Each pod is
+//! made or deleted by a proposal of its own, so that its history says why, and expects the ReplicaSet as it was read: a scale that comes
+//! between is never undone by an older decision. It writes its own status and nothing else of itself.
+
+mod pod;
+mod rank;
+mod status;
+
+use crate::controllers::claim::claim;
+use crate::runtime::change::{absent, active_namespace, delete, put, unchanged};
+use crate::runtime::events::{MAX_SINGLE_EVENTS, Severity, Tale, record_event};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::world::template::suffix;
+use crate::world::{CachedObject, Delta, Pod, ReplicaSet, TypedView, World, resource};
+use eventstore::{Intent, Key, Time};
+use std::sync::Arc;
+
+pub use pod::Admission;
+
+/// How many pods one decision makes or deletes; what is left follows once these are folded.
+const BURST: usize = 500;
+
+pub const NAME: &str = "replicaset-controller";
+
+#[derive(Debug)]
+pub struct ReplicaSets {
+    /// What a pod that no client sent through the API gets all the same.
+    pub admission: Admission,
+}
+
+impl Reconciler for ReplicaSets {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
+        if let Some(key) = delta.of(resource::REPLICA_SETS) {
+            out.push(key.clone());
+        }
+        for (cached, _) in delta.pods() {
+            let namespace = &cached.object.key.namespace;
+            match cached.meta.controller() {
+                Some(owner) if &*owner.kind == "ReplicaSet" => {
+                    out.push(Key::new(
+                        resource::REPLICA_SETS,
+                        namespace.clone(),
+                        owner.name.clone(),
+                    ));
+                }
+                Some(_) => {}
+                None => {
+                    for candidate in world.list(resource::REPLICA_SETS, Some(namespace)) {
+                        if matches!(&candidate.view, TypedView::ReplicaSet(set) if set.selector.matches(&cached.meta.labels))
+                        {
+                            out.push(candidate.object.key.clone());
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn keys(&self, world: &World, out: &mut WorkKeys) {
+        world
+            .list(resource::REPLICA_SETS, None)
+            .for_each(|cached| out.push(cached.object.key.clone()));
+    }
+
+    fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
+        let Some(cached) = world.get(key) else {
+            return Decision::nothing();
+        };
+        match &cached.view {
+            TypedView::ReplicaSet(set) => self.decide_set(world, cached, set, now),
+            TypedView::Unreadable(why) => Decision::wait(Waiting::Unreadable { why: why.clone() }),
+            _ => Decision::nothing(),
+        }
+    }
+}
+
+/// A pod of the set, with its view.
+struct Held {
+    cached: Arc<CachedObject>,
+    pod: Pod,
+}
+
+impl ReplicaSets {
+    fn decide_set(
+        &self,
+        world: &World,
+        cached: &Arc<CachedObject>,
+        set: &ReplicaSet,
+        now: Time,
+    ) -> Decision {
+        let claim = claim(world, cached, resource::PODS, &set.selector);
+        if !claim.drafts.is_empty() {
+            // Whose pods these are has to be settled before they are counted.
+            return Decision {
+                drafts: claim.drafts,
+                ..Decision::default()
+            };
+        }
+        let held = claim.held.iter().filter_map(|cached| match &cached.view {
+            TypedView::Pod(pod) => Some(Held {
+                cached: cached.clone(),
+                pod: (**pod).clone(),
+            }),
+            _ => None,
+        });
+        let (active, others): (Vec<Held>, Vec<Held>) =
+            held.partition(|held| held.pod.active(&held.cached));
+        let mut counted = status::count(set, cached, &active, &others, now);
+        let mut decision = Decision::nothing();
+        if cached.object.living() {
+            let missing = set.replicas - active.len() as i64;
+            if missing > 0 {
+                decision.drafts = self.create(world, cached, missing as usize, now);
+                counted.made(decision.drafts.len());
+            } else if missing < 0 {
+                let leaving: Vec<&Held> = rank::first_to_go(world, cached, &active)
+                    .into_iter()
+                    .take(missing.unsigned_abs().min(BURST as u64) as usize)
+                    .collect();
+                decision.drafts = scale_down(world, cached, &leaving, now);
+                counted.left(set, cached, &leaving, now);
+            }
+        }
+        // Counted as these drafts will have it, so that the status is written once; should one be rejected, the next decision says so.
+        decision.drafts.extend(status::write(cached, &counted));
+        if let Some(at) = counted.available_at {
+            decision = decision.requeue(at);
+        }
+        if counted.available < set.replicas {
+            decision = decision.waiting(Waiting::Pods {
+                wanted: set.replicas,
+                available: counted.available,
+            });
+        }
+        decision
+    }
+
+    fn create(
+        &self,
+        world: &World,
+        set: &Arc<CachedObject>,
+        missing: usize,
+        now: Time,
+    ) -> Vec<Draft> {
+        if !world.namespace_is_active(&set.object.key.namespace) {
+            return Vec::new();
+        }
+        let written = set.object.to_value();
+        let mut drafts = Vec::new();
+        let mut names = Vec::new();
+        for number in 0..missing.min(BURST) {
+            let key = free_name(world, set, number);
+            let pod = pod::from_template(
+                world,
+                set,
+                &written["spec"]["template"],
+                &key.name,
+                &self.admission,
+            );
+            names.push(key.name.to_string());
+            drafts.push(Draft {
+                intent: Intent::Reconcile {
+                    what: format!("create a pod of {}", set.object.key.name).into(),
+                },
+                expectations: vec![
+                    absent(&key),
+                    unchanged(set),
+                    active_namespace(&key.namespace),
+                ],
+                changes: vec![put(&key, &pod)],
+            });
+        }
+        record_pod_events(
+            world,
+            set,
+            "SuccessfulCreate",
+            "Created pod",
+            &names,
+            &mut drafts,
+            now,
+        );
+        drafts
+    }
+}
+
+fn scale_down(world: &World, set: &Arc<CachedObject>, leaving: &[&Held], now: Time) -> Vec<Draft> {
+    let mut drafts = Vec::new();
+    let mut names = Vec::new();
+    for held in leaving {
+        let Some(change) = delete(&held.cached) else {
+            continue;
+        };
+        names.push(held.cached.object.key.name.to_string());
+        drafts.push(Draft {
+            intent: Intent::Reconcile {
+                what: format!("delete a pod of {}", set.object.key.name).into(),
+            },
+            expectations: vec![unchanged(&held.cached), unchanged(set)],
+            changes: vec![change],
+        });
+    }
+    record_pod_events(
+        world,
+        set,
+        "SuccessfulDelete",
+        "Deleted pod",
+        &names,
+        &mut drafts,
+        now,
+    );
+    drafts
+}
+
+/// One Event object a pod, beside the pod; with many, one for all of them beside the first.
+fn record_pod_events(
+    world: &World,
+    set: &CachedObject,
+    reason: &str,
+    what: &str,
+    names: &[String],
+    drafts: &mut [Draft],
+    now: Time,
+) {
+    let tale = |message: String| Tale {
+        component: NAME,
+        severity: Severity::Normal,
+        reason,
+        message,
+    };
+    if names.len() <= MAX_SINGLE_EVENTS {
+        for (name, draft) in names.iter().zip(drafts) {
+            draft.changes.extend(record_event(
+                world,
+                set,
+                &tale(format!("{what}: {name}")),
+                now,
+            ));
+        }
+    } else if let Some(draft) = drafts.first_mut() {
+        let message = format!(
+            "{what}s: {} and {} more",
+            names[..MAX_SINGLE_EVENTS].join(", "),
+            names.len() - MAX_SINGLE_EVENTS
+        );
+        draft
+            .changes
+            .extend(record_event(world, set, &tale(message), now));
+    }
+}
+
+/// The set's name and five letters that derive from the set, the world it is decided in, and which of the pods it is.
+fn free_name(world: &World, set: &CachedObject, number: usize) -> Key {
+    let key = &set.object.key;
+    // A name of a pod may be 63 letters long where it becomes a host name; the set's part gives way, as in Kubernetes.
+    let base: String = key.name.chars().take(63 - 6).collect();
+    let mut attempt = 0_u64;
+    loop {
+        let seed: [&[u8]; 4] = [
+            set.object.stamps.uid.as_bytes(),
+            &world.revision.to_be_bytes(),
+            &(number as u64).to_be_bytes(),
+            &attempt.to_be_bytes(),
+        ];
+        let pod = Key::new(
+            resource::PODS,
+            key.namespace.clone(),
+            format!("{base}-{}", suffix(&seed)),
+        );
+        if world.get(&pod).is_none() {
+            return pod;
+        }
+        attempt += 1;
+    }
+}

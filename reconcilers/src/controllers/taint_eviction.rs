@@ -1,0 +1,210 @@
+//! NoExecute taints: a pod that does not tolerate one is deleted at once, one that tolerates it for some seconds after these.
+//!
+//! The time counts from the taint's `timeAdded`, which `node_health` fills in, or from the pod's binding if that is later; nothing is
+//! remembered here, so a new leader finds the same deadline. Source: Kubernetes' documentation, "Taint based Evictions".
+
+use crate::controllers::node_health::{NO_EXECUTE, NO_SCHEDULE, is_health_taint};
+use crate::runtime::change::{delete_with, unchanged};
+use crate::runtime::conditions::{self, Condition};
+use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::scheduler::first_toleration;
+use crate::world::{CachedObject, Delta, Node, Pod, Taint, TypedView, World, resource};
+use eventstore::{Intent, Key, Time};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub const NAME: &str = "taint-eviction-controller";
+
+/// Nothing is evicted this soon after a node failed. Nodes that are cut off together are noticed up to a session timeout apart, and
+/// the first of them must not be taken for a single failure.
+const CONFIRM_MS: i64 = 20_000;
+/// How long returning nodes can postpone evictions after an outage. The bound keeps a flapping node from postponing them for ever.
+const MAX_RECOVERY_MS: i64 = 60 * 60 * 1000;
+/// During an outage the taints are about to be removed. If the outage ends first, no change of theirs wakes the pod.
+const OUTAGE_RECHECK_MS: i64 = 1_000;
+
+#[derive(Debug)]
+pub struct TaintEviction {
+    pub node_grace_ms: i64,
+}
+
+impl Reconciler for TaintEviction {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
+        let Delta::Object {
+            key, before, after, ..
+        } = delta
+        else {
+            return;
+        };
+        match &*key.resource {
+            resource::PODS => {
+                // A pod matters here from its binding on; its deadline depends on its tolerations alone.
+                let bound = |cached: &Option<Arc<CachedObject>>| match cached
+                    .as_ref()
+                    .map(|cached| &cached.view)
+                {
+                    Some(TypedView::Pod(pod)) => {
+                        pod.node.clone().map(|node| (node, pod.tolerations.clone()))
+                    }
+                    _ => None,
+                };
+                if after.is_some() && bound(before) != bound(after) {
+                    out.push(key.clone());
+                }
+            }
+            resource::NODES => {
+                let taints = |cached: &Option<Arc<CachedObject>>| match cached
+                    .as_ref()
+                    .map(|cached| &cached.view)
+                {
+                    Some(TypedView::Node(node)) => node.taints.clone(),
+                    _ => Vec::new(),
+                };
+                if taints(before) != taints(after) {
+                    world
+                        .pods_on(&key.name)
+                        .for_each(|(cached, _)| out.push(cached.object.key.clone()));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn keys(&self, world: &World, out: &mut WorkKeys) {
+        for cached in world.list(resource::NODES, None) {
+            if matches!(&cached.view, TypedView::Node(node) if node.taints.iter().any(|taint| &*taint.effect == NO_EXECUTE))
+            {
+                world
+                    .pods_on(&cached.object.key.name)
+                    .for_each(|(cached, _)| out.push(cached.object.key.clone()));
+            }
+        }
+    }
+
+    fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
+        let Some((cached, pod)) = world.pod(key) else {
+            return Decision::nothing();
+        };
+        let Some((cached_node, node)) = pod.node.as_ref().and_then(|node| world.node(node)) else {
+            return Decision::nothing();
+        };
+        if !cached.object.living() {
+            return Decision::nothing();
+        }
+        let bound = bound_at(cached, pod);
+        let taints = node
+            .taints
+            .iter()
+            .filter(|taint| &*taint.effect == NO_EXECUTE);
+        let deadlines = taints.filter_map(|taint| {
+            let tolerated_ms = match first_toleration(pod, taint) {
+                Some(toleration) => toleration.toleration_seconds?.saturating_mul(1000),
+                None => 0,
+            };
+            let after = |start: Time| match tolerated_ms {
+                ..=0 => start,
+                _ => start.max(bound).plus_ms(tolerated_ms),
+            };
+            if !is_health_taint(taint) && tolerated_ms <= 0 {
+                return Some(Time::default());
+            }
+            // Without its time the taint was added only now: `node_health` writes it, which wakes this again.
+            let added = taint.time_added?;
+            if !is_health_taint(taint) {
+                return Some(after(added));
+            }
+            let start = self.health_start(world, round, node, taint, added);
+            let until = after(start).max(added.plus_ms(CONFIRM_MS));
+            Some(match world.readiness().outage() {
+                true => until.max(now.plus_ms(OUTAGE_RECHECK_MS)),
+                false => until,
+            })
+        });
+        match deadlines.min() {
+            None => Decision::nothing(),
+            Some(until) if until > now => Decision::wait(Waiting::Grace { until }).requeue(until),
+            Some(_) => evict(world, cached, cached_node, now),
+        }
+    }
+}
+
+/// When the newest session of a ready node was opened. Computed once a round.
+#[derive(Clone, Copy)]
+struct LastNodeReturn(Time);
+
+impl TaintEviction {
+    /// When tolerations of a health taint start to run. After an outage each node that returns gives the others a fresh grace period.
+    fn health_start(
+        &self,
+        world: &World,
+        round: &mut RoundState,
+        node: &Node,
+        taint: &Taint,
+        added: Time,
+    ) -> Time {
+        // Only an outage makes `node_health` add the NoExecute taint later than the NoSchedule one.
+        let withheld = node.taints.iter().any(|other| {
+            other.key == taint.key
+                && &*other.effect == NO_SCHEDULE
+                && other.time_added.is_some_and(|failed| failed < added)
+        });
+        if !withheld {
+            return added;
+        }
+        let LastNodeReturn(last_return) = *round.get_or_insert_with(|| {
+            let sessions = world
+                .readiness()
+                .ready()
+                .filter_map(|name| world.session(name));
+            let opened = sessions.map(|session| session.opened);
+            LastNodeReturn(opened.max().unwrap_or_default())
+        });
+        let recovering_until = last_return.clamp(added, added.plus_ms(MAX_RECOVERY_MS));
+        recovering_until.plus_ms(self.node_grace_ms.max(CONFIRM_MS))
+    }
+}
+
+/// A pod that was created with its node name may have no condition PodScheduled.
+fn bound_at(cached: &CachedObject, pod: &Pod) -> Time {
+    let created = cached.object.stamps.created;
+    pod.scheduled_since
+        .map_or(created, |since| since.max(created))
+}
+
+fn evict(world: &World, cached: &Arc<CachedObject>, node: &CachedObject, now: Time) -> Decision {
+    let mut object = cached.object.to_value();
+    let message = "Taint manager: deleting due to NoExecute taint";
+    let condition = Condition::new(
+        "DisruptionTarget",
+        "True",
+        "DeletionByTaintManager",
+        message,
+    );
+    let mut more = json!({ "lastProbeTime": Value::Null });
+    if cached.meta.generation > 0 {
+        more["observedGeneration"] = json!(cached.meta.generation);
+    }
+    conditions::set(&mut object["status"], &condition, &more, now);
+    let mut changes: Vec<_> = delete_with(cached, object).into_iter().collect();
+    let key = &cached.object.key;
+    let told = format!("Marking for deletion Pod {}/{}", key.namespace, key.name);
+    let tale = Tale {
+        component: NAME,
+        severity: Severity::Normal,
+        reason: "TaintManagerEviction",
+        message: told,
+    };
+    changes.extend(record_event(world, cached, &tale, now));
+    Decision::propose(Draft {
+        intent: Intent::Evict {
+            reason: message.into(),
+        },
+        expectations: vec![unchanged(cached), unchanged(node)],
+        changes,
+    })
+}
