@@ -3,7 +3,6 @@
 //! For each proposal: a repetition gets the first outcome ▸ fences ▸ expectations ▸ stamp ▸ event ▸ fold. What is rejected leaves no event.
 
 use crate::codec::encode;
-use crate::hashed::{Ahead, Hashed};
 use crate::outcome::{Forgotten, Kept};
 use crate::{
     Act, Actor, Cause, Change, ChangeRecord, Deletion, Digest, Entry, Envelope, Event, Expectation,
@@ -78,13 +77,11 @@ impl State {
             position,
             ..Applied::default()
         };
-        let ahead = Ahead::of(&entry.proposals);
         for (slot, proposal) in entry.proposals.iter().enumerate() {
             let outcome = match self.outcomes.of_first(proposal.id, proposal.first_sent) {
                 Some(first) => first.clone(),
                 None => {
-                    let outcome =
-                        self.take(slot as u32, proposal, ahead.of_slot(slot), &mut applied);
+                    let outcome = self.take(slot as u32, proposal, &mut applied);
                     self.keep(proposal, &outcome, &mut applied);
                     outcome
                 }
@@ -94,18 +91,12 @@ impl State {
         applied
     }
 
-    fn take(
-        &mut self,
-        slot: u32,
-        proposal: &Proposal,
-        hashed: &[Option<Hashed>],
-        applied: &mut Applied,
-    ) -> Outcome {
+    fn take(&mut self, slot: u32, proposal: &Proposal, applied: &mut Applied) -> Outcome {
         if let Err(rejection) = self.admits(proposal) {
             return Outcome::Rejected(Box::new(rejection));
         }
         let (first, round) = (self.view().revision + 1, self.view().round);
-        match happen(self.view_mut(), proposal, hashed) {
+        match happen(self.view_mut(), proposal) {
             Err(rejection) => Outcome::Rejected(Box::new(rejection)),
             Ok((happened, objects)) => {
                 let view = self.view_mut();
@@ -224,11 +215,7 @@ fn expect(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
 
 /// Folds a proposal's act into the view. An error leaves the view as it was: all is looked at before anything is changed, for keeping
 /// the view before would make each proposal copy what it touches.
-fn happen(
-    view: &mut View,
-    proposal: &Proposal,
-    hashed: &[Option<Hashed>],
-) -> Result<(Happened, Vec<Folded>), Rejection> {
+fn happen(view: &mut View, proposal: &Proposal) -> Result<(Happened, Vec<Folded>), Rejection> {
     let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
     can_be_said(view, proposal)?;
     let happened = match &proposal.act {
@@ -241,7 +228,7 @@ fn happen(
                 level: *level,
             }
         }
-        Act::Objects(changes) => return change_all(view, proposal, changes, hashed),
+        Act::Objects(changes) => return change_all(view, proposal, changes),
         Act::Round(round) => {
             view.round = view.revision + 1;
             Happened::Round(round.clone())
@@ -345,12 +332,10 @@ fn retention<T>(
     change(Arc::make_mut(&mut view.retention))
 }
 
-/// `hashed`: of each change, where that was done ahead.
 fn change_all(
     view: &mut View,
     proposal: &Proposal,
     changes: &[Change],
-    hashed: &[Option<Hashed>],
 ) -> Result<(Happened, Vec<Folded>), Rejection> {
     possible(view, changes)?;
     let mut records = Vec::with_capacity(changes.len());
@@ -363,17 +348,10 @@ fn change_all(
                 delete_grace_s,
             } => {
                 let (cluster, clock, level) = (view.cluster, view.clock, view.level);
-                let hashed = hashed.get(index).copied().flatten();
-                let hashed = hashed
-                    .unwrap_or_else(|| Hashed::of(proposal.salt.of_change(index as u32), body));
+                let salt = proposal.salt.of_change(index as u32);
                 let (before, object) = view.change(&change.key, |before| {
                     let stamps = stamps(cluster, clock, level, revision, before, *delete_grace_s);
-                    Arc::new(Object::stamp_hashed(
-                        change.key.clone(),
-                        body,
-                        stamps,
-                        hashed,
-                    ))
+                    Arc::new(Object::stamp(change.key.clone(), body, stamps, salt))
                 });
                 Folded {
                     key: change.key.clone(),

@@ -54,20 +54,7 @@ impl Salt {
     /// The salt of a proposal's change number `index`, so that one body's salt tells nothing of another's.
     #[must_use]
     pub fn of_change(self, index: u32) -> Self {
-        Self::from_hash(sha256(&[&self.message_of_change(index)]))
-    }
-
-    /// What is hashed for it: the salt and the index, each behind its length, as [`Digest::of`] has them.
-    pub(crate) fn message_of_change(self, index: u32) -> [u8; 36] {
-        let mut message = [0; 36];
-        message[..8].copy_from_slice(&16_u64.to_be_bytes());
-        message[8..24].copy_from_slice(&self.0);
-        message[24..32].copy_from_slice(&4_u64.to_be_bytes());
-        message[32..].copy_from_slice(&index.to_be_bytes());
-        message
-    }
-
-    pub(crate) fn from_hash(hash: [u8; 32]) -> Self {
+        let Digest(hash) = Digest::of(&[&self.0, &index.to_be_bytes()]);
         Self(std::array::from_fn(|at| hash[at]))
     }
 }

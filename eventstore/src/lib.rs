@@ -11,7 +11,6 @@ mod codec;
 mod digest;
 mod entry;
 mod event;
-mod hashed;
 pub mod json;
 mod key;
 mod object;

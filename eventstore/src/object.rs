@@ -1,6 +1,5 @@
 //! An object as it is served: one copy of its bytes, shared by reads, lists, watches, agents and the reconcilers' world.
 
-use crate::hashed::Hashed;
 use crate::{Body, Digest, Key, Salt, Time, json};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -51,11 +50,6 @@ impl Deletion {
 impl Object {
     /// Puts the stamps into a body.
     pub fn stamp(key: Key, body: &Body, stamps: Stamps, salt: Salt) -> Self {
-        Self::stamp_hashed(key, body, stamps, Hashed::of(salt, body))
-    }
-
-    /// The same, of a body that is hashed already.
-    pub(crate) fn stamp_hashed(key: Key, body: &Body, stamps: Stamps, hashed: Hashed) -> Self {
         let stamped = stamps.to_json();
         let mut bytes = Vec::with_capacity(body.len() + stamped.len());
         bytes.extend_from_slice(&body.head);
@@ -67,8 +61,8 @@ impl Object {
             stamps,
             bytes: bytes.into(),
             cut: (begin, begin + stamped.len() as u32),
-            salt: hashed.salt,
-            hash: hashed.hash,
+            salt,
+            hash: Digest::of_body(salt, body),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Bodies that are hashed together get the salts and hashes that each gets alone, by another library.
+//! Apply gives each body the salt and the hash that the format defines, whatever its length and its place in the entry.
 
 #![allow(
     clippy::unwrap_used,
