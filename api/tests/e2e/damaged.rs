@@ -221,7 +221,9 @@ fn a_damaged_server_says_how_it_is_rebuilt_and_is() {
     victim.process.kill_9();
     let (file, at) = find(&victim.folder, &live).unwrap();
     flip(&file, at);
-    victim.refuses(&file, &["object configmaps/default/live at revision"]);
+    // RocksDB does not name a corrupt blob file, so errors name its database.
+    let database = file.parent().unwrap();
+    victim.refuses(database, &["object configmaps/default/live at revision"]);
     let mut victim = victim.rebuilt(&cluster, "after-state");
 
     // What was: nobody reads it at a start, so it is found when somebody asks for it.
@@ -229,6 +231,7 @@ fn a_damaged_server_says_how_it_is_rebuilt_and_is() {
     victim.process.kill_9();
     let (file, at) = find(&victim.folder, &past).unwrap();
     flip(&file, at);
+    let database = file.parent().unwrap();
     victim.process = run(&victim.folder, &victim.arguments);
     cluster.wait_until_serving(NUMBER);
     let revision = first.body["metadata"]["resourceVersion"].as_str().unwrap();
@@ -243,7 +246,7 @@ fn a_damaged_server_says_how_it_is_rebuilt_and_is() {
     let message = answer.body["message"].as_str().unwrap_or_default();
     assert_eq!(answer.code, 500, "{answer:?}");
     for part in [
-        &*file.to_string_lossy(),
+        &*database.to_string_lossy(),
         "object configmaps/default/past",
         &format!("revision {revision}"),
         "'reckon status' says what is to be done",
@@ -257,7 +260,7 @@ fn a_damaged_server_says_how_it_is_rebuilt_and_is() {
     let said = said_by(&cluster.reckon(&["status"]));
     for part in [
         "the disk of server-3 is damaged",
-        &*file.to_string_lossy(),
+        &*database.to_string_lossy(),
         "reckon member remove server-3",
     ] {
         assert!(said.contains(part), "{part:?} is not in {said}");

@@ -550,7 +550,12 @@ mod tests {
             });
             let error = read.unwrap_err();
             assert!(matches!(error, DiskError::Corrupt { .. }), "{error}");
-            assert!(error.to_string().contains(&file.name), "{error}");
+            // RocksDB does not name a corrupt blob file, so the error names its database.
+            let named = match suffix {
+                ".blob" => folder.path().join("state").display().to_string(),
+                _ => file.name,
+            };
+            assert!(error.to_string().contains(&named), "{error}");
             // Without the file that names the others it is no new database.
             fs::remove_file(folder.path().join("state/CURRENT")).unwrap();
             let error = directory.open("state", &options).err().unwrap();

@@ -20,7 +20,6 @@ use rocksdb::{
 };
 use self_cell::self_cell;
 
-mod blobs;
 mod families;
 mod forget;
 mod framing;
@@ -146,7 +145,7 @@ impl Rocks {
 
     fn failed(&self, doing: &str, error: rocksdb::Error) -> DiskError {
         let path = self.path();
-        translate(&path, &format!("{doing} {}", path.display()), error)
+        translate(&format!("{doing} {}", path.display()), error)
     }
 }
 
@@ -364,7 +363,7 @@ impl<'a> Reading<'a> {
 
     fn unread(&self, key: &[u8], error: rocksdb::Error) -> DiskError {
         let what = format!("reading key {} of {}", key.escape_ascii(), self.name);
-        translate(&self.path, &what, error)
+        translate(&what, error)
     }
 }
 
@@ -587,7 +586,7 @@ fn pair_of(pair: Raw, path: &Path) -> Result<(Bytes, Bytes), DiskError> {
         Ok((key, value)) => Ok((Bytes::from(key), Bytes::from(value))),
         Err(error) => {
             let what = format!("reading a range of {}", name(path));
-            Err(translate(path, &what, error))
+            Err(translate(&what, error))
         }
     }
 }
@@ -597,8 +596,8 @@ fn name(path: &Path) -> std::borrow::Cow<'_, str> {
     path.file_name().unwrap_or_default().to_string_lossy()
 }
 
-/// RocksDB's errors are text with a class in front; for corruption the text names the file, or `blobs` does.
-fn translate(path: &Path, what: &str, error: rocksdb::Error) -> DiskError {
+/// RocksDB's errors are text with a class in front; for a corrupt table the text names the file. `what` names the database.
+fn translate(what: &str, error: rocksdb::Error) -> DiskError {
     let text = error.as_ref();
     if text.contains("No space left on device") || text.contains("Disk quota exceeded") {
         return DiskError::Full {
@@ -606,11 +605,7 @@ fn translate(path: &Path, what: &str, error: rocksdb::Error) -> DiskError {
         };
     }
     match error.kind() {
-        ErrorKind::Corruption if text.contains(".sst") => DiskError::corrupt(what, text),
-        ErrorKind::Corruption => match blobs::damaged(path) {
-            Some(file) => DiskError::corrupt(what, format!("{text} in {file}")),
-            None => DiskError::corrupt(what, text),
-        },
+        ErrorKind::Corruption => DiskError::corrupt(what, text),
         ErrorKind::ShutdownInProgress => DiskError::Closed {
             what: what.to_owned(),
         },

@@ -62,6 +62,17 @@ fn files(folder: &Path, name: &str) -> Vec<PathBuf> {
     files
 }
 
+/// The path that an error about this file gives. RocksDB does not name a corrupt blob file, so that is its database.
+fn reported(file: &Path) -> String {
+    let is_blob = file.extension().is_some_and(|ending| ending == "blob");
+    let path = if is_blob {
+        file.parent().unwrap()
+    } else {
+        file
+    };
+    path.display().to_string()
+}
+
 fn damaged(name: &str) {
     let folder = tempfile::tempdir().unwrap();
     written(folder.path());
@@ -94,7 +105,7 @@ fn damaged(name: &str) {
                 Err(error) => {
                     let kind = file_name.split(['-', '.']).next_back().unwrap();
                     *refused.entry(kind.to_owned()).or_default() += 1;
-                    let named = error.contains(&path.display().to_string());
+                    let named = error.contains(&reported(&path));
                     // What a table says of itself has no checksum when it is opened, and RocksDB only sees that it makes no sense.
                     let by_sense = file_name.ends_with(".sst") && error.contains("properties");
                     assert!(named || by_sense, "{what}: {error}");
@@ -162,7 +173,7 @@ fn what_can_not_be_read_of_the_past_is_named_by_file_and_revision() {
                 for error in [event.err(), object.err()].into_iter().flatten() {
                     let error = error.to_string();
                     let what = format!("{file_name} flipped at {at}, revision {revision}: {error}");
-                    assert!(error.contains(&path.display().to_string()), "{what}");
+                    assert!(error.contains(&reported(&path)), "{what}");
                     // Its own, or that of the version before, which an event shows too.
                     let before = revision - revision.min(4);
                     let of = |revision: u64| error.contains(&format!("revision {revision}:"));

@@ -68,7 +68,7 @@ pub(super) fn open(
             io::Error::new(io::ErrorKind::Unsupported, what),
         ));
     }
-    let failed = |error| super::translate(path, &opening, error);
+    let failed = |error| super::translate(&opening, error);
     let letters: &[u8] = if asked.read_only {
         &[]
     } else {

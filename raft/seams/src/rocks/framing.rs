@@ -126,7 +126,7 @@ impl Header {
     }
 
     fn is(&self, sum: &Digest) -> bool {
-        super::blobs::mask(sum.finalize() as u32) == self.checksum
+        mask(sum.finalize() as u32) == self.checksum
     }
 
     fn covers(&self, body: &[u8]) -> bool {
@@ -134,6 +134,11 @@ impl Header {
         sum.update(body);
         KINDS.contains(&self.kind) && self.is(&sum)
     }
+}
+
+/// RocksDB stores a CRC in this form.
+fn mask(crc: u32) -> u32 {
+    crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
 
 fn header_at(content: &[u8], at: usize) -> Option<Header> {

@@ -27,7 +27,7 @@ pub(crate) fn verify(path: &Path) -> Result<(), DiskError> {
         if error.as_ref().contains("No such file") {
             return DiskError::corrupt(&doing, error.as_ref());
         }
-        translate(path, &doing, error)
+        translate(&doing, error)
     };
     let mut options = Options::default();
     options.set_paranoid_checks(true);
