@@ -4,7 +4,7 @@
 //! and syncs once: appends that come while a sync runs share the next one. That is also what keeps vote and log in the
 //! order in which openraft asked for them. An append is readable at once, from memory, and is reported flushed when the
 //! sync that covers it has returned; never before. After the first failed write nothing is written any more, for what is
-//! on the disk is not known. A lone entry may be taken from the queue by a task in the thread's place ([`crate::standby`]).
+//! on the disk is not known.
 //!
 //! An entry lies under `e` + index with a checksum over key and bytes. All are verified at the start, so that a damaged
 //! log is found before this server answers with it.
@@ -23,7 +23,6 @@ use tokio::time::Instant;
 use crate::codec::{self, FlatVote, entry_bytes};
 use crate::durations::Durations;
 use crate::election::Voting;
-use crate::standby::Standby;
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 use stored::{
     AFTER_ENTRIES, COMMITTED_KEY, KNOWN_PREFIX, PURGED_KEY, VOTE_KEY, checked_entry, corrupt,
@@ -64,7 +63,6 @@ struct Shared {
     /// Reads of what is no longer in memory.
     reader: Box<dyn Worker>,
     voting: Arc<Voting>,
-    standby: Standby,
 }
 
 /// What the threads' jobs hold: not the threads, so that whoever drops the log waits for them, and never one of them for itself.
@@ -105,8 +103,6 @@ pub(crate) struct Log {
     writing: bool,
     /// The lowest index in the group that is being written.
     in_flight: Option<u64>,
-    /// The last write took no longer than [`writing::BRIEF_SYNC_MAX`].
-    is_quick: bool,
 }
 
 struct Write {
@@ -140,7 +136,6 @@ impl LogStore {
             writer,
             reader,
             voting: Arc::default(),
-            standby: Standby::default(),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -161,10 +156,6 @@ impl LogStore {
     /// Whether the last vote has had its time.
     pub(crate) fn voting(&self) -> &Arc<Voting> {
         &self.shared.voting
-    }
-
-    pub(crate) fn standby(&self) -> &Standby {
-        &self.shared.standby
     }
 
     /// The disk's own counters.

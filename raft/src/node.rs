@@ -18,7 +18,6 @@ use crate::incoming::{Door, Handlers, Raft};
 use crate::log_store::{Keep, LogStore};
 use crate::machine;
 use crate::read::{ReadError, ReadIndex};
-use crate::standby::Standby;
 use crate::status::Status;
 use crate::transport::Wires;
 use crate::types::{NodeId, Position};
@@ -100,11 +99,6 @@ impl Node {
     /// Where its tasks run, for those that hand it work or take it from there.
     pub fn strand(&self) -> &Strand {
         &self.inner.strand
-    }
-
-    /// By which it is told that the runtime's thread may wait for the log's disk.
-    pub fn standby(&self) -> &Standby {
-        self.inner.log.standby()
     }
 
     /// How it stands.

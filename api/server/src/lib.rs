@@ -2,7 +2,7 @@
 //!
 //! `core` puts raft and the event store together: propose, read, watch, without sockets. `http` is the front door: it authenticates,
 //! authorizes, admits and proposes. `leader` runs the reconcilers while this server leads. `agents` holds the agents' sessions.
-//! `log` is the plain key-value interface. `timetravel` reads the past. `divergence` compares the servers' digests, `room` looks after the disks, `damage` says what is to be done about one that lost something. `members` lets servers come and go. `offline` is for a server that does not run. `listener` accepts connections. `server` starts all of it; `spare` lets threads rest that it has no use for.
+//! `log` is the plain key-value interface. `timetravel` reads the past. `divergence` compares the servers' digests, `room` looks after the disks, `damage` says what is to be done about one that lost something. `members` lets servers come and go. `offline` is for a server that does not run. `listener` accepts connections. `server` starts all of it.
 
 pub mod agents;
 mod api_endpoints;
@@ -24,7 +24,6 @@ mod peers;
 mod retention;
 mod room;
 pub mod server;
-mod spare;
 pub mod timetravel;
 mod tls;
 

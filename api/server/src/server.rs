@@ -3,14 +3,13 @@
 use crate::agents::Hub;
 use crate::archive::restore::{BeginError, begin};
 use crate::authority::{self, Authority};
-use crate::core::{Core, CoreConfig, METHOD_STANDING, StartError, Tamper, UnderWay};
+use crate::core::{Core, CoreConfig, METHOD_STANDING, StartError, Tamper};
 use crate::damage::way_out;
 use crate::http::{Api, Settings};
 use crate::leader::{BrokenDecisions, LeaderError};
 use crate::listener::{self, Limits, Services};
 use crate::log::Log;
 use crate::peers::Peers;
-use crate::spare::{Load, Spare};
 use crate::tls::{self, TlsError};
 use crate::{Config, archive, divergence, found, leader, level, members, retention, room};
 use raft::WhoseDisk;
@@ -145,20 +144,7 @@ pub(crate) async fn run_on(
         log: Log::new(parts.core.clone()),
         peers,
         strand,
-        small: UnderWay::default(),
-        computing: UnderWay::default(),
     };
-    let (small, computing) = (services.small.clone(), services.computing.clone());
-    let core = parts.core.clone();
-    let load = move || {
-        let calls = Load {
-            // What other servers forward is in the leader's queue.
-            calls: (small.count() + computing.count()).max(core.queue().depth().proposals),
-            computing: computing.count(),
-        };
-        calls.with_watches(core.store().watches_due())
-    };
-    let _spare = Spare::start(load, parts.core.node().standby().clone());
     tracing::info!(name = config.name, listen = %config.listen, "serving");
     let accepting = tokio::spawn(listener::accept(socket, acceptor, services, limits()));
     let result = tokio::select! {

@@ -15,7 +15,6 @@ use seams::{
 use tempfile::TempDir;
 
 use super::stored::entry_value;
-use super::writing::{BRIEF_BYTES_MAX, BRIEF_SYNC_MAX};
 use super::*;
 use crate::machine::Applier;
 use crate::types::{EntryPayload, Payload, Seeded};
@@ -405,102 +404,29 @@ async fn appends_that_come_during_a_sync_share_the_next() {
     assert_eq!(disk.statistics().wal_syncs - before, 2);
 }
 
-/// As behind a write that took a moment, which on a busy machine none may.
-fn quick(log: &LogStore) {
-    log.shared.kept.lock().is_quick = true;
-}
-
-fn is_of_the_logs_thread(disk: &Held) -> bool {
-    disk.control.lock().unwrap().thread.as_deref() == Some("log-write")
-}
-
 #[tokio::test]
-async fn only_a_lone_small_entry_is_written_by_the_runtimes_thread() {
-    // a thread stands by, the disk is quick, bytes of each entry, appends; whether the log's thread writes
-    for (standby, is_quick, bytes, appends, handed_over) in [
-        (true, true, 1_000, 1, false),
-        (false, true, 1_000, 1, true),
-        (true, false, 1_000, 1, true),
-        (true, true, BRIEF_BYTES_MAX, 1, true),
-        (true, true, 1_000, 2, true),
-    ] {
-        let row = format!("{standby}, {is_quick}, {bytes}, {appends}");
-        let folder = tempfile::tempdir().unwrap();
-        let disk = held(&folder);
-        disk.set(|control| control.open = true);
-        let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
-        log.standby().set(standby);
-        log.shared.kept.lock().is_quick = is_quick;
-        let mut flushed = Vec::new();
-        for index in 0..appends {
-            let payload = EntryPayload::Normal(Payload(vec![7; bytes].into()));
-            let entry = Entry {
-                payload,
-                ..entry(index)
-            };
-            flushed.push(append(&mut log, [entry]).await);
-        }
-        for flushed in flushed {
-            flushed.await.unwrap().unwrap();
-        }
-        assert_eq!(is_of_the_logs_thread(&disk), handed_over, "{row}");
-        assert_eq!(log.standby().waited().is_zero(), handed_over, "{row}");
-        assert_eq!(load(&*disk).unwrap().last, Some(entry(appends - 1).log_id));
-        // What comes next is written too, and never by the runtime's thread if it is no entry.
-        quick(&log);
-        log.save_vote(&Vote::new(2, 1)).await.unwrap();
-        assert!(is_of_the_logs_thread(&disk), "{row}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_stalls_under_the_runtimes_thread_is_left_to_the_logs() {
+async fn a_stalled_write_is_visible_and_does_not_block_reads() {
     for fails in [false, true] {
         let folder = tempfile::tempdir().unwrap();
         let disk = held(&folder);
         let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
-        log.standby().set(true);
-        quick(&log);
         let mut first = append(&mut log, [entry(0)]).await;
         let begun = disk.control.lock().unwrap();
         drop(
             disk.changed
                 .wait_while(begun, |control| control.writes == 0),
         );
-        assert!(!is_of_the_logs_thread(&disk));
-        // The log is not held meanwhile, and the stall is seen where a leader looks for it.
         let second = append(&mut log, [entry(1)]).await;
         assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 2);
         assert_eq!(log.unsynced_from(), Some(0));
-        std::thread::sleep(BRIEF_SYNC_MAX * 2);
         assert!(first.try_recv().is_err());
         disk.set(|control| (control.open, control.fail) = (true, fails));
         assert_eq!(first.await.unwrap().is_err(), fails);
         assert_eq!(second.await.unwrap().is_err(), fails);
-        assert_eq!(
-            disk.control.lock().unwrap().writes,
-            if fails { 1 } else { 2 }
-        );
-        assert_eq!(is_of_the_logs_thread(&disk), !fails);
+        let control = disk.control.lock().unwrap();
+        assert_eq!(control.writes, if fails { 1 } else { 2 });
+        assert_eq!(control.thread.as_deref(), Some("log-write"));
     }
-}
-
-#[tokio::test]
-async fn a_write_that_took_long_is_remembered() {
-    let folder = tempfile::tempdir().unwrap();
-    let disk = held(&folder);
-    let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
-    quick(&log);
-    let flushed = append(&mut log, [entry(0)]).await;
-    let begun = disk.control.lock().unwrap();
-    drop(
-        disk.changed
-            .wait_while(begun, |control| control.writes == 0),
-    );
-    std::thread::sleep(BRIEF_SYNC_MAX * 2);
-    disk.set(|control| control.open = true);
-    flushed.await.unwrap().unwrap();
-    assert!(!log.shared.kept.lock().is_quick);
 }
 
 #[tokio::test(start_paused = true)]

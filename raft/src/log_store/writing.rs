@@ -1,8 +1,7 @@
-//! The queue of what is to be written, and who empties it: the log's thread, or for a lone entry a task. Never both at once.
+//! The queue of pending writes. The log's thread drains it, with one batch and one sync per group.
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use seams::{Batch, DiskError, Synced};
 use tokio::sync::oneshot;
@@ -15,9 +14,6 @@ use crate::types::Position;
 
 /// What one batch and one sync may carry. A single write above it goes alone.
 const GROUP_BYTES_MAX: usize = 16 << 20;
-/// What a task may write in the thread's place, and how long the write before may have taken: whoever calls meanwhile waits so long.
-pub(super) const BRIEF_BYTES_MAX: usize = 16 << 10;
-pub(super) const BRIEF_SYNC_MAX: Duration = Duration::from_millis(1);
 
 impl Shared {
     pub(super) fn enqueue(self: &Arc<Self>, write: Write) {
@@ -33,36 +29,7 @@ impl Shared {
             log.queue.push_back(write);
             !std::mem::replace(&mut log.writing, true)
         };
-        if !start {
-            return;
-        }
-        if self.is_brief() {
-            tokio::spawn(self.clone().write_briefly());
-        } else {
-            self.hand_over();
-        }
-    }
-
-    /// Whether a task may write what waits.
-    fn is_brief(&self) -> bool {
-        self.standby.is_there() && self.kept.lock().is_brief()
-    }
-
-    /// One group, by the runtime's thread. A task of tokio's and not of the strand, which another thread can go on with meanwhile.
-    async fn write_briefly(self: Arc<Self>) {
-        // Until the thread has nothing else to do: a leader sends the entry first.
-        tokio::task::yield_now().await;
-        if self.is_brief() {
-            self.standby.wait_for(|| {
-                self.kept.write_group();
-            });
-        }
-        let more = {
-            let mut log = self.kept.lock();
-            log.writing = !log.queue.is_empty();
-            log.writing
-        };
-        if more {
+        if start {
             self.hand_over();
         }
     }
@@ -97,7 +64,6 @@ impl Kept {
             return false;
         };
         let (batch, synced, done) = merge(group);
-        let started = Instant::now();
         let result = match failed {
             Some(reason) => Err(reason),
             None if batch.is_empty() && synced == Synced::No => Ok(()),
@@ -109,9 +75,6 @@ impl Kept {
         {
             let mut log = self.lock();
             log.in_flight = None;
-            if synced == Synced::Yes {
-                log.is_quick = started.elapsed() <= BRIEF_SYNC_MAX;
-            }
             if result.is_ok() {
                 log.evict();
             }
@@ -169,16 +132,6 @@ impl Kept {
         for write in queue {
             write.done.complete(&Err(reason.to_owned()));
         }
-    }
-}
-
-impl Log {
-    /// Whether what waits is one small append, for a disk that is quick. Cutting the log off may remove files.
-    fn is_brief(&self) -> bool {
-        let is_small = |write: &Write| {
-            matches!(write.done, Done::Append(_)) && write.batch.bytes() <= BRIEF_BYTES_MAX
-        };
-        self.is_quick && self.queue.len() == 1 && self.queue.iter().all(is_small)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What is counted of proposals and calls, as plain numbers.
+//! Counters of proposals: their outcomes, and how many are in flight.
 
 use super::ProposeError;
 use std::sync::Arc;

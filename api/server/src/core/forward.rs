@@ -13,16 +13,13 @@ use super::propose::SendFailure;
 use super::queue::{QueueLimits, SendError};
 use bytes::Bytes;
 use eventstore::{Entry, Proposal, decode, decode_shared, encode, encode_large};
-use futures::task::AtomicWaker;
 use raft::{Node, NodeId};
 use seams::{NetworkError, Peer, Refusal, RefusalCode};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The peers' method that forwards proposals to the leader.
 pub(crate) const METHOD_PROPOSE_ONCE: &str = "propose.once";
@@ -115,7 +112,7 @@ enum Sent {
 struct Waiting {
     to: Peer,
     encoded: Bytes,
-    teller: Teller,
+    reply: oneshot::Sender<Result<Sent, SendFailure>>,
     _bytes: OwnedSemaphorePermit,
 }
 
@@ -174,8 +171,8 @@ impl Forward {
         read.is_first(once)
     }
 
-    /// Sends a proposal, encoded, to the leader of this term. Returns when it was not taken, or when a leader of an earlier release has
-    /// committed it. Of one that was taken the log tells: whoever waits here for it waits until then, and is not woken before.
+    /// Sends an encoded proposal to the leader of this term. Returns if the proposal was refused, or if a leader of an earlier release
+    /// has committed it. For a queued proposal it never returns, because the caller reads the outcome from the log.
     pub(super) async fn send(
         &self,
         term: u64,
@@ -187,17 +184,20 @@ impl Forward {
             .clone()
             .try_acquire_many_owned(encoded.len() as u32);
         let permit = permit.map_err(|_| SendFailure::Busy)?;
-        let (teller, fate) = fate();
+        let (reply, replied) = oneshot::channel();
         let waiting = Waiting {
             to: to.clone(),
             encoded,
-            teller,
+            reply,
             _bytes: permit,
         };
         self.lane(term, to.id)
             .try_send(waiting)
             .map_err(|_| SendFailure::Busy)?;
-        fate.await
+        match replied.await.unwrap_or(Err(SendFailure::Lost))? {
+            Sent::Committed => Ok(()),
+            Sent::Queued => std::future::pending().await,
+        }
     }
 
     fn lane(&self, term: u64, to: NodeId) -> mpsc::Sender<Waiting> {
@@ -217,74 +217,6 @@ impl Forward {
         // What waits in the others is sent yet: they end when they are empty.
         lanes.retain(|(of, _), _| *of >= term);
         lane
-    }
-}
-
-/// Tells whoever sent a proposal what became of it on its way.
-struct Teller {
-    told: Arc<Told>,
-    done: bool,
-}
-
-/// Resolves when there is something to tell.
-struct Fate(Arc<Told>);
-
-#[derive(Default)]
-struct Told {
-    became: Mutex<Option<Result<(), SendFailure>>>,
-    waker: AtomicWaker,
-}
-
-fn fate() -> (Teller, Fate) {
-    let told = Arc::<Told>::default();
-    let fate = Fate(told.clone());
-    (Teller { told, done: false }, fate)
-}
-
-impl Teller {
-    /// Nobody waits any more: its outcome may be known already, or its caller gone.
-    fn is_forsaken(&self) -> bool {
-        Arc::strong_count(&self.told) == 1
-    }
-
-    fn tell(mut self, became: Result<Sent, SendFailure>) {
-        self.done = true;
-        match became {
-            Ok(Sent::Queued) => {}
-            Ok(Sent::Committed) => self.told.set(Ok(())),
-            Err(failure) => self.told.set(Err(failure)),
-        }
-    }
-}
-
-impl Drop for Teller {
-    fn drop(&mut self) {
-        if !self.done {
-            self.told.set(Err(SendFailure::Lost));
-        }
-    }
-}
-
-impl Told {
-    fn lock(&self) -> MutexGuard<'_, Option<Result<(), SendFailure>>> {
-        self.became.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn set(&self, became: Result<(), SendFailure>) {
-        *self.lock() = Some(became);
-        self.waker.wake();
-    }
-}
-
-impl Future for Fate {
-    type Output = Result<(), SendFailure>;
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        self.0.waker.register(context.waker());
-        match self.0.lock().take() {
-            Some(became) => Poll::Ready(became),
-            None => Poll::Pending,
-        }
     }
 }
 
@@ -312,7 +244,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut once: Onc
             group.push(next);
         }
         // Whoever went away before it was sent need not be served.
-        group.retain(|waiting| !waiting.teller.is_forsaken());
+        group.retain(|waiting| !waiting.reply.is_closed());
         let Some(to) = group.first().map(|waiting| waiting.to.clone()) else {
             continue;
         };
@@ -326,7 +258,8 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut once: Onc
                 .collect();
             let became = ask(&asking, &to, this, encoded).await;
             for (waiting, became) in group.into_iter().zip(became) {
-                waiting.teller.tell(became);
+                // The caller may have its outcome from the log already.
+                let _ = waiting.reply.send(became);
             }
             drop(permit);
         });

@@ -20,7 +20,6 @@ pub use request::{Draft, ProposeError, Request, TooLarge, Unavailable};
 pub use status::{MemberStatus, Status};
 
 pub(crate) use audit_id::{AUDIT_ID, called};
-pub(crate) use counts::UnderWay;
 pub(crate) use fence::{lower_fence, why_fenced};
 pub(crate) use machine::current_database;
 pub(crate) use members::{METHOD_HAND_OVER, METHOD_STANDING};

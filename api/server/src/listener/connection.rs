@@ -5,7 +5,6 @@
 
 use super::activity::Activity;
 use super::body::ResponseBody;
-use super::calls::{Calls, Connection};
 use super::coalesce::coalesced;
 use super::peer::Peer;
 use super::{Limits, Listener, Socket, route};
@@ -14,7 +13,7 @@ use futures::FutureExt;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use std::convert::Infallible;
 use std::future::pending;
@@ -59,24 +58,15 @@ pub(super) async fn serve(
     let (peer, core) = (client.peer.clone(), listener.services.core.clone());
     // Peers mostly call Raft, whose tasks run on this strand.
     let strand = peer.as_ref().map(|_| listener.services.strand.clone());
-    let (calls, activity) = (Calls::default(), Activity::new());
-    let builder = builder(calls.clone(), &limits, client.is_anonymous());
-    let (begun, requests) = (calls.clone(), activity.clone());
+    let activity = Activity::new();
+    let builder = builder(&limits, client.is_anonymous());
+    let requests = activity.clone();
     let service = service_fn(move |request: Request<Incoming>| {
-        let path = request.uri().path();
-        let under_way = if route::is_small(path) {
-            begun.small();
-            &listener.services.small
-        } else {
-            &listener.services.computing
-        };
-        let call = (!path.starts_with(seams::PEER_PATH_PREFIX)).then(|| under_way.begin());
         let in_flight = requests.begin();
         // An anonymous client gets no long response, and must not stay active by not reading a short one.
         let may_stream = !client.is_anonymous();
         let answering = route::route(&listener, &client, request);
         async move {
-            let _call = call;
             let response = answering.await;
             let _in_flight = may_stream.then_some(in_flight);
             Ok::<_, Infallible>(response.map(|body| ResponseBody { body, _in_flight }))
@@ -130,7 +120,7 @@ pub(super) async fn serve(
             () = identity_changed => {}
         }
     };
-    let serving = sending.run(Connection::new(until_closed.boxed(), calls));
+    let serving = sending.run(until_closed.boxed());
     match strand {
         // A panic has been logged already.
         Some(strand) => drop(strand.spawn(serving).await),
@@ -138,14 +128,14 @@ pub(super) async fn serve(
     }
 }
 
-fn builder(calls: Calls, limits: &Limits, is_anonymous: bool) -> auto::Builder<Calls> {
+fn builder(limits: &Limits, is_anonymous: bool) -> auto::Builder<TokioExecutor> {
     let (streams, stream_window, connection_window) = if is_anonymous {
         let window = ANONYMOUS_WINDOW_BYTES;
         (ANONYMOUS_STREAMS_MAX, window, window)
     } else {
         (STREAMS_MAX, STREAM_WINDOW_BYTES, CONNECTION_WINDOW_BYTES)
     };
-    let mut builder = auto::Builder::new(calls);
+    let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())

@@ -5,12 +5,10 @@
 
 mod activity;
 mod body;
-mod calls;
 mod coalesce;
 mod connection;
 mod limits;
 mod peer;
-mod read_ahead;
 mod route;
 mod slots;
 #[cfg(test)]
@@ -24,7 +22,6 @@ use crate::http::{Caller, ClientCertificate};
 use crate::tls;
 use connection::Client;
 use peer::Peer;
-use read_ahead::ReadAhead;
 use slots::{Pool, Slotted};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -88,7 +85,7 @@ pub(crate) async fn accept(
                 // Small answers must not wait for more.
                 let _ = stream.set_nodelay(true);
                 let slot = listener.handshakes.take(source(address.ip()));
-                let stream = ReadAhead::new(Slotted::new(stream, slot));
+                let stream = Slotted::new(stream, slot);
                 tokio::spawn(listener.clone().serve(stream, address));
                 // Lets an evicted connection close its socket before the next one is opened.
                 tokio::task::yield_now().await;
@@ -101,7 +98,7 @@ pub(crate) async fn accept(
     }
 }
 
-type Socket = ReadAhead<Slotted<TcpStream>>;
+type Socket = Slotted<TcpStream>;
 
 impl Listener {
     async fn serve(self: Arc<Self>, socket: Socket, address: SocketAddr) {
@@ -129,7 +126,7 @@ impl Listener {
             }
         };
         let evicted = slot.evicted();
-        socket.inner_mut().replace_slot(slot);
+        socket.replace_slot(slot);
         let client = Client {
             caller: Caller::new(address, certificate),
             peer,

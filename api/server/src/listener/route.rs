@@ -5,7 +5,7 @@ use super::body::RequestBody;
 use super::connection::Client;
 use crate::agents::{AgentIdentity, Hub};
 use crate::authority::SERVERS_GROUP;
-use crate::core::{Core, UnderWay};
+use crate::core::Core;
 use crate::http::{Api, Body};
 use crate::log::{self, Log};
 use futures::future::BoxFuture;
@@ -28,14 +28,6 @@ pub(crate) struct Services {
     pub log: Log,
     pub peers: PeerService,
     pub strand: Strand,
-    /// Clients' calls in flight, by whether they are small.
-    pub small: UnderWay,
-    pub computing: UnderWay,
-}
-
-/// Whether a call mostly waits for the log and hardly computes.
-pub(super) fn is_small(path: &str) -> bool {
-    path.starts_with(PEER_PATH_PREFIX) || path.starts_with(log::PATH_PREFIX)
 }
 
 /// Boxed by service, because hyper moves a request's future and the API's is large.
