@@ -1,6 +1,7 @@
 //! A kind's row: all that the generic engine knows of it.
 
 use crate::error::{FieldError, StatusError};
+use crate::restore::{DefaultRestore, RestoreHooks};
 use serde_json::Value;
 use std::net::IpAddr;
 
@@ -160,6 +161,8 @@ pub struct Hooks {
     pub delete_grace: fn(&Value, Option<i64>) -> Option<i64>,
     /// The value of a field that may stand in a field selector besides metadata.name and metadata.namespace.
     pub field: fn(&Value, &str) -> Option<String>,
+    /// What a restore does differently for this kind.
+    pub restore: &'static dyn RestoreHooks,
 }
 
 impl Hooks {
@@ -180,6 +183,7 @@ impl Hooks {
         begin_delete: |_| {},
         delete_grace: |_, _| None,
         field: |_, _| None,
+        restore: &DefaultRestore,
     };
 }
 

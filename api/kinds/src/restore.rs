@@ -27,7 +27,7 @@ pub trait RestoreHooks: Debug + Send + Sync {
     /// Removes the fields that tie an object to its earlier life, before it is created again. The caller removes `status`.
     fn prepare_recreate(&self, _object: &mut Value) {}
 
-    /// Removes the claims (see [`crate::kind::Claim`]) from an object that is created again, so that new ones are allocated. Called when
+    /// Removes the claims (IP addresses, ports) from an object that is created again, so that new ones are allocated. Called when
     /// another object holds one of them.
     fn clear_claims(&self, _object: &mut Value) {}
 

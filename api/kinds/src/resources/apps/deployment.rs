@@ -1,5 +1,7 @@
 //! Deployment: which template's pods there should be, and how to get from the last to this one.
 
+mod restore;
+
 use super::replicaset::{default_replicas, validate_selector, validate_template};
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, Kind, Subresource};
@@ -32,6 +34,7 @@ pub static KIND: Kind = Kind {
         validate_status,
         warnings,
         cells,
+        restore: &restore::DeploymentRestore,
         ..Hooks::NONE
     },
     ..Kind::ROW

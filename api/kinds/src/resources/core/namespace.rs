@@ -1,5 +1,7 @@
 //! Namespace: what names are unique in. Its deletion is held by `spec.finalizers` until nothing is left in it.
 
+mod restore;
+
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, Kind, NameRule, Subresource};
 use crate::resources::checks::{Findings, items, map_at, object_at, set_default_zero, text};
@@ -32,11 +34,15 @@ pub static KIND: Kind = Kind {
         cells,
         begin_delete: terminate,
         field,
+        restore: &restore::NamespaceRestore,
         ..Hooks::NONE
     },
     ..Kind::ROW
 };
 
+/// The namespaces that every cluster has (kubernetes.io/docs/concepts/overview/working-with-objects/namespaces).
+pub const SYSTEM_NAMESPACES: [&str; 4] =
+    ["default", "kube-system", "kube-public", "kube-node-lease"];
 /// The finalizer that says: contents first.
 pub const FINALIZER: &str = "kubernetes";
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";

@@ -4,6 +4,7 @@ pub mod binding;
 mod cells;
 pub mod defaults;
 mod qos;
+mod restore;
 mod update;
 pub mod validation;
 pub mod warnings;
@@ -13,6 +14,9 @@ use crate::resources::checks::{items, map_at, object_at, set_default, take_from,
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, column};
 use serde_json::{Map, Value, json};
+
+/// Admission names the service account token volume with this prefix and a random suffix.
+pub const TOKEN_VOLUME_PREFIX: &str = "kube-api-access-";
 
 pub static KIND: Kind = Kind {
     kind: "Pod",
@@ -57,6 +61,7 @@ pub static KIND: Kind = Kind {
         cells: cells::cells,
         delete_grace,
         field,
+        restore: &restore::PodRestore,
         ..Hooks::NONE
     },
     ..Kind::ROW

@@ -1,6 +1,7 @@
 //! Service: a stable address for pods that come and go.
 
 mod claims;
+mod restore;
 mod validation;
 
 use crate::kind::{Column, Context, Hooks, Kind, NameRule, Subresource};
@@ -37,6 +38,7 @@ pub static KIND: Kind = Kind {
         grant: claims::grant,
         cells,
         field,
+        restore: &restore::ServiceRestore,
         ..Hooks::NONE
     },
     ..Kind::ROW
