@@ -6,9 +6,11 @@
 //! A built-in kind is a custom resource that we ship: nothing outside `resources/` may name a kind.
 //! This crate must never read a store, a clock or randomness: what it needs of them comes in `Context`.
 
+pub mod age;
 pub mod discovery;
 pub mod error;
 pub mod kind;
+pub mod openapi;
 pub mod patch;
 pub mod quantity;
 pub mod resources;

@@ -7,11 +7,12 @@
 pub mod decode;
 pub mod defaults;
 pub mod json;
-pub mod openapi;
 pub mod protobuf;
 mod scalars;
 pub(crate) mod walk;
 pub mod yaml;
+
+pub use crate::openapi;
 
 use serde_json::{Map, Value};
 use std::collections::HashMap;
@@ -28,7 +29,7 @@ pub struct Schema {
     pub atomic: bool,
     pub required: Vec<String>,
     /// The row as compiled, for OpenAPI.
-    row: Value,
+    pub(crate) row: Value,
 }
 
 #[derive(Debug)]

@@ -2,8 +2,7 @@
 //! A kind's columns and cells are in its row; here is what all tables share, and the other short form, PartialObjectMetadata.
 //! Cells must be like those of Kubernetes' own printers to the letter: scripts cut them with awk.
 
-pub mod age;
-
+use crate::age::since;
 use crate::error::StatusError;
 use crate::kind::{Column, Kind};
 use crate::resources::checks::{entries, items};
@@ -153,7 +152,7 @@ pub fn name(object: &Value) -> Value {
 }
 
 pub fn age(object: &Value, now_ms: i64) -> Value {
-    json!(age::since(&object["metadata"]["creationTimestamp"], now_ms))
+    json!(since(&object["metadata"]["creationTimestamp"], now_ms))
 }
 
 /// A text, or `<none>` for an empty one.

@@ -105,7 +105,7 @@ const COLUMNS: &[Column] = &[
 ];
 
 fn cells(object: &Value, now_ms: i64) -> Vec<Value> {
-    let since = |time: &Value| crate::table::age::since(time, now_ms);
+    let since = |time: &Value| crate::age::since(time, now_ms);
     let (event_time, series) = (&object["eventTime"], &object["series"]);
     let first = if object["firstTimestamp"].is_null() {
         since(event_time)

@@ -1,7 +1,7 @@
 //! A pod's row in `kubectl get pods`: one word for the state of all its containers (Kubernetes: `printPod`).
 
+use crate::age::{human, millis};
 use crate::resources::checks::{items, text};
-use crate::table::age::{human, millis};
 use crate::table::{age, name, or_none};
 use serde_json::{Value, json};
 

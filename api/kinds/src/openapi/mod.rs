@@ -3,8 +3,8 @@
 //! kubectl reads in it whether a kind takes `fieldValidation`, and by which keys lists merge; there is no prose in it. It is
 //! rendered on demand and the same for the same kinds: the caller keeps what it has rendered.
 
-use super::{Schema, Shape};
 use crate::kind::{Kind, Subresource};
+use crate::schema::{Schema, Shape};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
