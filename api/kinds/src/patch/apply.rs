@@ -35,7 +35,7 @@ pub struct Apply<'a> {
 /// Applies a body, YAML or JSON, to the object as it is stored, or to nothing. Gives the object in canonical form, before
 /// defaults, with its `managedFields`, and warnings. Where all is as it was, what comes out equals what went in.
 pub fn apply(
-    schema: &'static Schema,
+    schema: &Schema,
     live: Option<&Value>,
     body: &[u8],
     apply: Apply<'_>,
@@ -161,7 +161,7 @@ fn title(schema: &Schema, config: &Value) -> String {
 }
 
 /// An object that was never tracked: what it has belongs to a manager made up for it.
-fn before_first_apply(schema: &'static Schema, object: &Value, apply: Apply<'_>) -> Managers {
+fn before_first_apply(schema: &Schema, object: &Value, apply: Apply<'_>) -> Managers {
     let mut tracked = object.clone();
     managed::update(
         schema,
@@ -176,7 +176,7 @@ fn before_first_apply(schema: &'static Schema, object: &Value, apply: Apply<'_>)
 
 /// The merged object and who owns it then, or the conflicts.
 fn merge(
-    schema: &'static Schema,
+    schema: &Schema,
     live: &Value,
     config: &Value,
     mut managers: Managers,
@@ -255,7 +255,7 @@ fn prune(node: Node, merged: Value, managers: &Managers, last: &Set) -> Value {
 }
 
 /// What kubectl's client-side apply put there and is still as it was.
-fn last_applied(schema: &'static Schema, live: &Value) -> Option<Set> {
+fn last_applied(schema: &Schema, live: &Value) -> Option<Set> {
     let text = live["metadata"]["annotations"][LAST_APPLIED]
         .as_str()
         .filter(|text| !text.is_empty())?;

@@ -15,7 +15,7 @@ pub const MAX_OPERATIONS: usize = 10_000;
 pub const MAX_COPIED_BYTES: usize = 3 * 1024 * 1024;
 
 pub fn patch(
-    schema: &'static Schema,
+    schema: &Schema,
     current: &Value,
     body: &[u8],
     validation: FieldValidation,

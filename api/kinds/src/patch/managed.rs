@@ -46,7 +46,7 @@ pub fn manager_name(field_manager: &str, user_agent: &str) -> String {
 /// Books a create (`old` is None), an update or a patch in `new`, which holds what the client sent, decoded and defaulted.
 /// `subresource` is empty for the object itself; `now` is RFC 3339.
 pub fn update(
-    schema: &'static Schema,
+    schema: &Schema,
     old: Option<&Value>,
     new: &mut Value,
     manager: &str,

@@ -7,7 +7,7 @@ use crate::schema::{Schema, json};
 use serde_json::Value;
 
 pub fn patch(
-    schema: &'static Schema,
+    schema: &Schema,
     current: &Value,
     body: &[u8],
     validation: FieldValidation,

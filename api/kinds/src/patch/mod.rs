@@ -51,7 +51,7 @@ impl PatchType {
 
 /// Applies a JSON, merge or strategic merge patch. An apply patch has more to know and goes to [`apply::apply`].
 pub fn patch(
-    schema: &'static Schema,
+    schema: &Schema,
     kind: PatchType,
     current: &Value,
     body: &[u8],

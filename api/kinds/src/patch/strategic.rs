@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 type Object = Map<String, Value>;
 
 pub fn patch(
-    schema: &'static Schema,
+    schema: &Schema,
     current: &Value,
     body: &[u8],
     validation: FieldValidation,
@@ -86,25 +86,25 @@ const BAD_ORDER: Refusal = Refusal::Malformed("invalid patch format of setElemen
 
 /// Where in the schema a map stands.
 #[derive(Clone, Copy)]
-enum Place {
-    Struct(&'static Schema),
+enum Place<'a> {
+    Struct(&'a Schema),
     /// A map whose values are all of one type.
-    Map(&'static Type),
+    Map(&'a Type),
     /// Beyond the schema.
     Free,
 }
 
 /// How a field's list or map is merged.
-struct Rule {
-    place: Place,
+struct Rule<'a> {
+    place: Place<'a>,
     merges: bool,
     replaces: bool,
     /// Empty where the items are no maps.
     key: String,
 }
 
-impl Place {
-    fn of(ty: &'static Type) -> Self {
+impl<'a> Place<'a> {
+    fn of(ty: &'a Type) -> Self {
         match ty {
             Type::Map(element) => Self::Map(element),
             Type::List(element) => Self::of(element),
@@ -115,7 +115,7 @@ impl Place {
         }
     }
 
-    fn rule(self, name: &str) -> Result<Rule, Refusal> {
+    fn rule(self, name: &str) -> Result<Rule<'a>, Refusal> {
         let plain = |place| Rule {
             place,
             merges: false,
@@ -125,6 +125,9 @@ impl Place {
         match self {
             Self::Free => Ok(plain(Self::Free)),
             Self::Map(element) => Ok(plain(Self::of(element))),
+            Self::Struct(schema) if schema.preserves_unknown && schema.field(name).is_none() => {
+                Ok(plain(Self::Free))
+            }
             Self::Struct(schema) => schema.field(name).map(Rule::of).ok_or_else(|| {
                 let text = format!(
                     "unable to find api field in struct {} for the json field {}",
@@ -136,7 +139,7 @@ impl Place {
         }
     }
 
-    fn name(self) -> &'static str {
+    fn name(self) -> &'a str {
         if let Self::Struct(schema) = self {
             schema.short_name()
         } else {
@@ -145,8 +148,8 @@ impl Place {
     }
 }
 
-impl Rule {
-    fn of(field: &'static Field) -> Self {
+impl<'a> Rule<'a> {
+    fn of(field: &'a Field) -> Self {
         Self {
             place: Place::of(&field.ty),
             merges: field.merges,

@@ -9,7 +9,7 @@
 mod tests;
 
 use super::walk::{self, Words, name_of};
-use super::{Schema, json, protobuf, yaml};
+use super::{Schema, SchemaSet, json, protobuf, yaml};
 use crate::error::{FieldError, StatusError, go_json, go_quote};
 use serde_json::{Value, json};
 
@@ -61,7 +61,7 @@ impl FieldValidation {
 /// Decodes a request's body as an object of the schema's kind. Gives the object in canonical form and the warnings to send.
 /// Errors are 400 as kube-apiserver gives them.
 pub fn decode(
-    schema: &'static Schema,
+    schema: &Schema,
     body: Body<'_>,
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), StatusError> {
@@ -111,14 +111,23 @@ pub fn decode(
     };
     let target = match &schema.gvk {
         None => schema,
-        Some(_) => Schema::of_kind(&group, &version, &found).ok_or_else(|| {
-            let api_version = api_version(&group, &version);
-            refuse(&format!(
-                "no kind {} is registered for version {} in scheme {SCHEME}",
-                go_quote(&found),
-                go_quote(&api_version)
-            ))
-        })?,
+        // A custom kind has no schema for another version here; the version is refused below.
+        Some(own)
+            if (&own.0, &own.2) == (&group, &found) && (own.1 == version || schema.is_custom()) =>
+        {
+            schema
+        }
+        // Kubernetes decodes a body of another built-in kind first, and reports those errors first.
+        Some(_) => SchemaSet::builtin()
+            .of_kind(&group, &version, &found)
+            .ok_or_else(|| {
+                let api_version = api_version(&group, &version);
+                refuse(&format!(
+                    "no kind {} is registered for version {} in scheme {SCHEME}",
+                    go_quote(&found),
+                    go_quote(&api_version)
+                ))
+            })?,
     };
     let mut value = match message {
         Some(message) => protobuf::read(target, message).map_err(|error| refuse(&error))?,
@@ -167,7 +176,7 @@ pub fn decode(
 
 /// Decodes what a JSON patch or a merge patch has made of an object. Errors are the 422 that the patch handler gives.
 pub fn decode_patched(
-    schema: &'static Schema,
+    schema: &Schema,
     patched: Value,
     repeated: Vec<String>,
     validation: FieldValidation,
@@ -203,12 +212,12 @@ pub fn decode_patched(
 }
 
 /// Brings a value into the schema's canonical form. The error is Go's text for a wrong type.
-pub fn convert(schema: &'static Schema, value: Value) -> Result<Converted, String> {
+pub fn convert(schema: &Schema, value: Value) -> Result<Converted, String> {
     walk::walk(schema, value, Words::Json)
 }
 
 /// The same for a strategic merge patch's result, whose type errors kube-apiserver words in another way; unknown fields come sorted.
-pub fn convert_as_unstructured(schema: &'static Schema, value: Value) -> Result<Converted, String> {
+pub fn convert_as_unstructured(schema: &Schema, value: Value) -> Result<Converted, String> {
     let mut converted = walk::walk(schema, value, Words::Unstructured)?;
     converted.strict.sort();
     Ok(converted)
@@ -216,14 +225,14 @@ pub fn convert_as_unstructured(schema: &'static Schema, value: Value) -> Result<
 
 /// Canonical form again, after hooks have written to an object: zero values that Go writes are there, others gone. What does
 /// not fit the schema stays as it is, for it can only be our own mistake, which validation shows.
-pub fn canonicalise(schema: &'static Schema, value: &mut Value) {
+pub fn canonicalise(schema: &Schema, value: &mut Value) {
     if let Ok(converted) = convert(schema, value.clone()) {
         *value = converted.value;
     }
 }
 
 /// An object of which nothing was ever set: what a create is compared with.
-pub fn empty(schema: &'static Schema) -> Value {
+pub fn empty(schema: &Schema) -> Value {
     convert(schema, json!({})).map_or_else(|_| json!({}), |converted| converted.value)
 }
 

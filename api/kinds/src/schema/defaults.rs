@@ -4,7 +4,7 @@ use super::{Schema, Shape, Type};
 use serde_json::Value;
 
 /// Sets what is absent and has a default in the schema, at any depth, in structs that are there.
-pub fn default(schema: &'static Schema, value: &mut Value) {
+pub fn default(schema: &Schema, value: &mut Value) {
     let (Shape::Struct(fields), Value::Object(map)) = (&schema.shape, value) else {
         return;
     };
@@ -42,11 +42,14 @@ fn inside(ty: &Type, value: &mut Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::SchemaSet;
     use serde_json::json;
 
     #[test]
     fn stated_defaults_are_set_where_absent() {
-        let schema = Schema::of("io.k8s.api.core.v1.Service").unwrap();
+        let schema = SchemaSet::builtin()
+            .get("io.k8s.api.core.v1.Service")
+            .unwrap();
         let mut service = json!({"spec": {"ports": [{"port": 1}, {"port": 2, "protocol": "UDP"}]}});
         default(schema, &mut service);
         assert_eq!(

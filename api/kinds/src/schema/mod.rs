@@ -1,22 +1,24 @@
-//! The kinds' schemas: which fields there are, of what type, which default, how lists and maps merge.
+//! Schemas: the fields of each type, their defaults, and how lists and maps merge.
 //!
-//! `data/schemas.json` is compiled by `compile.py` from the OpenAPI documents of a real kube-apiserver, for every kind it has; `data/go.json`
-//! adds what those documents leave out of the wire format. One table serves decoding, defaults, patches, ownership of fields and
-//! the OpenAPI that we serve, so that nothing about a type is said twice. It is read once, at first use, and never changes.
+//! One description of a type serves decoding, defaults, patches, field ownership and OpenAPI. Schemas live in a [`SchemaSet`]: the built-in
+//! set, compiled by `compile.py` from kube-apiserver's OpenAPI documents, or a set built at run time from one OpenAPI schema.
 
+mod custom;
 pub mod decode;
 pub mod defaults;
 pub mod json;
 pub mod protobuf;
 mod scalars;
+mod set;
 pub(crate) mod walk;
 pub mod yaml;
 
 pub use crate::openapi;
+pub use custom::SchemaError;
+pub use set::{Reference, SchemaSet};
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 use std::collections::HashMap;
-use std::sync::LazyLock;
 
 /// One named type: `io.k8s.api.core.v1.PodSpec`.
 #[derive(Debug)]
@@ -28,6 +30,8 @@ pub struct Schema {
     /// The whole is one value to owners and merges: nobody owns a part of it.
     pub atomic: bool,
     pub required: Vec<String>,
+    /// Fields that the schema does not name are kept (`x-kubernetes-preserve-unknown-fields`).
+    pub preserves_unknown: bool,
     /// The row as compiled, for OpenAPI.
     pub(crate) row: Value,
 }
@@ -95,30 +99,31 @@ pub enum Type {
     List(Box<Type>),
     Map(Box<Type>),
     /// A named type: see [`Type::schema`].
-    Named(usize),
+    Named(Reference),
     Any,
 }
 
-struct Table {
-    schemas: Vec<Schema>,
-    by_name: HashMap<String, usize>,
-}
-
-static TABLE: LazyLock<Table> = LazyLock::new(|| Table::read(include_str!("data/schemas.json")));
-
 impl Schema {
-    /// By its name in the OpenAPI documents.
     pub fn of(name: &str) -> Option<&'static Schema> {
-        TABLE.by_name.get(name).map(|index| &TABLE.schemas[*index])
+        SchemaSet::builtin().get(name)
     }
 
-    /// By group, version and kind.
     pub fn of_kind(group: &str, version: &str, kind: &str) -> Option<&'static Schema> {
-        TABLE.schemas.iter().find(|schema| {
-            schema.gvk.as_ref().is_some_and(|gvk| {
-                (gvk.0.as_str(), gvk.1.as_str(), gvk.2.as_str()) == (group, version, kind)
-            })
-        })
+        SchemaSet::builtin().of_kind(group, version, kind)
+    }
+
+    /// The OpenAPI schema that a custom kind was built from.
+    pub(crate) fn source(&self) -> Option<&Value> {
+        self.row.get("source")
+    }
+
+    fn is_custom(&self) -> bool {
+        self.source().is_some()
+    }
+
+    /// True for a nested object of a custom kind, which has no name of its own in OpenAPI.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.row.get("anonymous").is_some()
     }
 
     pub fn field(&self, name: &str) -> Option<&Field> {
@@ -156,9 +161,9 @@ impl Fields {
 
 impl Type {
     /// The named type that this is.
-    pub fn schema(&self) -> Option<&'static Schema> {
+    pub fn schema(&self) -> Option<&Schema> {
         match self {
-            Self::Named(index) => Some(&TABLE.schemas[*index]),
+            Self::Named(named) => Some(named.schema()),
             _ => None,
         }
     }
@@ -182,260 +187,8 @@ impl Type {
             Self::Bool => "bool".into(),
             Self::List(element) => format!("[]{}", element.go_name()),
             Self::Map(element) => format!("map[string]{}", element.go_name()),
-            Self::Named(_) => self
-                .schema()
-                .map_or(String::new(), |schema| schema.go_name().to_owned()),
+            Self::Named(named) => named.schema().go_name().to_owned(),
             Self::Any => "interface {}".into(),
-        }
-    }
-}
-
-impl Table {
-    fn read(text: &str) -> Self {
-        let rows: Map<String, Value> = serde_json::from_str(text)
-            .expect("the compiled table is JSON: a test decodes it whole");
-        let by_name: HashMap<String, usize> = rows
-            .keys()
-            .enumerate()
-            .map(|(index, name)| (name.clone(), index))
-            .collect();
-        let schemas = rows
-            .into_iter()
-            .map(|(name, row)| read_schema(name, row, &by_name))
-            .collect();
-        Self { schemas, by_name }
-    }
-}
-
-fn read_schema(name: String, row: Value, by_name: &HashMap<String, usize>) -> Schema {
-    let shape = match (name.as_str(), row.get("fields").and_then(Value::as_object)) {
-        (_, Some(rows)) => {
-            let list: Vec<Field> = rows
-                .iter()
-                .map(|(name, row)| read_field(name, row, by_name))
-                .collect();
-            let index = list
-                .iter()
-                .enumerate()
-                .map(|(index, field)| (field.name.clone(), index))
-                .collect();
-            Shape::Struct(Fields { list, index })
-        }
-        (name, None) if name.ends_with(".resource.Quantity") => Shape::Quantity,
-        (name, None) if name.ends_with(".intstr.IntOrString") => Shape::IntOrString,
-        (name, None) if name.ends_with(".meta.v1.Time") => Shape::Time,
-        (name, None) if name.ends_with(".meta.v1.MicroTime") => Shape::MicroTime,
-        _ => Shape::Any,
-    };
-    let gvk = row
-        .get("gvk")
-        .map(|gvk| (string(&gvk[0]), string(&gvk[1]), string(&gvk[2])));
-    Schema {
-        gvk,
-        shape,
-        atomic: row.get("map").is_some_and(|map| map == "atomic"),
-        required: strings(row.get("required")),
-        name,
-        row,
-    }
-}
-
-fn read_field(name: &str, row: &Value, by_name: &HashMap<String, usize>) -> Field {
-    let strategy = row
-        .get("strategy")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    Field {
-        name: name.to_owned(),
-        ty: read_type(row, by_name),
-        pointer: row.get("pointer").is_some(),
-        always: row.get("always").is_some(),
-        default: row.get("default").cloned(),
-        list: match row.get("list").and_then(Value::as_str) {
-            Some("set") => ListType::Set,
-            Some("map") => ListType::Map(strings(row.get("keys"))),
-            _ => ListType::Atomic,
-        },
-        atomic: row.get("map").is_some_and(|map| map == "atomic"),
-        merge_key: row.get("merge_key").map(string),
-        merges: strategy.split(',').any(|part| part == "merge"),
-        replaces: strategy.split(',').any(|part| part == "replace"),
-        number: numbers(row.get("number")),
-        go: row.get("go").map(string),
-    }
-}
-
-fn read_type(row: &Value, by_name: &HashMap<String, usize>) -> Type {
-    if let Some(index) = row
-        .get("ref")
-        .and_then(Value::as_str)
-        .and_then(|name| by_name.get(name))
-    {
-        return Type::Named(*index);
-    }
-    let text = |field: &str| row.get(field).and_then(Value::as_str).unwrap_or_default();
-    match (text("type"), text("format")) {
-        ("string", "byte") => Type::Bytes,
-        ("string", _) => Type::String,
-        ("integer", "int32") => Type::Int32,
-        ("integer", _) => Type::Int64,
-        ("number", _) => Type::Double,
-        ("boolean", _) => Type::Bool,
-        ("array", _) => Type::List(Box::new(
-            row.get("items")
-                .map_or(Type::Any, |items| read_type(items, by_name)),
-        )),
-        ("object", _) if row.get("values").is_some() => {
-            Type::Map(Box::new(read_type(&row["values"], by_name)))
-        }
-        _ => Type::Any,
-    }
-}
-
-fn string(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
-}
-
-fn strings(value: Option<&Value>) -> Vec<String> {
-    value
-        .and_then(Value::as_array)
-        .map(|items| items.iter().map(string).collect())
-        .unwrap_or_default()
-}
-
-fn numbers(value: Option<&Value>) -> Vec<u32> {
-    let numbers = value.and_then(Value::as_array).into_iter().flatten();
-    numbers
-        .filter_map(Value::as_u64)
-        .filter_map(|number| u32::try_from(number).ok())
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_table_says_what_kubernetes_says() {
-        let pod = Schema::of("io.k8s.api.core.v1.Pod").unwrap();
-        assert_eq!(pod.gvk, Some((String::new(), "v1".into(), "Pod".into())));
-        assert_eq!(
-            pod.fields()
-                .iter()
-                .map(|field| field.name.as_str())
-                .collect::<Vec<_>>(),
-            ["kind", "apiVersion", "metadata", "spec", "status"]
-        );
-        let rows = [
-            (
-                "io.k8s.api.core.v1.PodSpec",
-                "containers",
-                "[]v1.Container",
-                false,
-                true,
-                ListType::Map(vec!["name".into()]),
-                Some("name"),
-            ),
-            (
-                "io.k8s.api.core.v1.PodSpec",
-                "hostNetwork",
-                "bool",
-                false,
-                false,
-                ListType::Atomic,
-                None,
-            ),
-            (
-                "io.k8s.api.core.v1.PodSpec",
-                "priority",
-                "int32",
-                true,
-                false,
-                ListType::Atomic,
-                None,
-            ),
-            (
-                "io.k8s.api.core.v1.Container",
-                "resources",
-                "v1.ResourceRequirements",
-                false,
-                true,
-                ListType::Atomic,
-                None,
-            ),
-            (
-                "io.k8s.api.core.v1.Secret",
-                "data",
-                "map[string][]uint8",
-                false,
-                false,
-                ListType::Atomic,
-                None,
-            ),
-            (
-                "io.k8s.api.apps.v1.DeploymentSpec",
-                "replicas",
-                "int32",
-                true,
-                false,
-                ListType::Atomic,
-                None,
-            ),
-            (
-                "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta",
-                "finalizers",
-                "[]string",
-                false,
-                false,
-                ListType::Set,
-                None,
-            ),
-        ];
-        for (schema, name, go, pointer, always, list, merge_key) in rows {
-            let field = Schema::of(schema)
-                .and_then(|schema| schema.field(name))
-                .unwrap();
-            let found = (
-                field.ty.go_name(),
-                field.pointer,
-                field.always,
-                field.list.clone(),
-                field.merge_key.as_deref(),
-            );
-            assert_eq!(
-                found,
-                (go.to_owned(), pointer, always, list, merge_key),
-                "{schema} {name}"
-            );
-        }
-        assert!(
-            Schema::of_kind("apps", "v1", "Deployment").is_some()
-                && Schema::of_kind("apps", "v2", "Deployment").is_none()
-        );
-    }
-
-    /// Where the reference documents are there, the compiled table is what compile.py makes of them.
-    #[test]
-    fn the_table_is_compiled_from_the_documents() {
-        let home = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-        let documents = home.join("../../../shared/kube-reference/openapi-v3");
-        if !documents.is_dir() {
-            println!("skipped: no {}", documents.display());
-            return;
-        }
-        let run = std::process::Command::new("python3")
-            .arg(home.join("src/schema/compile.py"))
-            .arg(&documents)
-            .arg("--check")
-            .output();
-        match run {
-            Err(error) => println!("skipped: no python3 ({error})"),
-            Ok(run) => assert!(
-                run.status.success(),
-                "{}{}",
-                String::from_utf8_lossy(&run.stdout),
-                String::from_utf8_lossy(&run.stderr)
-            ),
         }
     }
 }

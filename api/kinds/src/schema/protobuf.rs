@@ -52,7 +52,7 @@ pub fn open(body: &[u8]) -> Result<Envelope<'_>, String> {
 }
 
 /// A message of the schema's type, as JSON.
-pub fn read(schema: &'static Schema, message: &[u8]) -> Result<Value, String> {
+pub fn read(schema: &Schema, message: &[u8]) -> Result<Value, String> {
     let mut object = Map::new();
     read_into(schema, &[], message, &mut object, 0)?;
     Ok(Value::Object(object))
@@ -60,7 +60,7 @@ pub fn read(schema: &'static Schema, message: &[u8]) -> Result<Value, String> {
 
 /// `inlined`: the numbers of the messages that lie around this one and that JSON does not show.
 fn read_into(
-    schema: &'static Schema,
+    schema: &Schema,
     inlined: &[u32],
     message: &[u8],
     object: &mut Map<String, Value>,
@@ -87,7 +87,7 @@ fn read_into(
 }
 
 fn put(
-    field: &'static Field,
+    field: &Field,
     wire: Wire<'_>,
     object: &mut Map<String, Value>,
     depth: usize,
@@ -140,7 +140,7 @@ fn put(
     Ok(())
 }
 
-fn value(ty: &'static Type, wire: Wire<'_>, depth: usize) -> Result<Value, String> {
+fn value(ty: &Type, wire: Wire<'_>, depth: usize) -> Result<Value, String> {
     Ok(match ty {
         Type::String => json!(utf8(wire.bytes()?)?),
         Type::Bytes => json!(STANDARD.encode(wire.bytes()?)),
@@ -160,7 +160,7 @@ fn value(ty: &'static Type, wire: Wire<'_>, depth: usize) -> Result<Value, Strin
     })
 }
 
-fn named(schema: &'static Schema, message: &[u8], depth: usize) -> Result<Value, String> {
+fn named(schema: &Schema, message: &[u8], depth: usize) -> Result<Value, String> {
     match &schema.shape {
         Shape::Struct(_) => {
             let mut object = Map::new();
@@ -327,6 +327,7 @@ fn varint(bytes: &mut &[u8]) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::SchemaSet;
     use crate::schema::decode::{Body, FieldValidation, decode};
 
     fn encoded(mut number: usize) -> Vec<u8> {
@@ -433,7 +434,7 @@ mod tests {
             ),
         ];
         for (api_version, kind, message, expected) in rows {
-            let schema = Schema::of_kind("", api_version, kind).unwrap();
+            let schema = SchemaSet::builtin().of_kind("", api_version, kind).unwrap();
             let found = decode(
                 schema,
                 Body::Protobuf(&enveloped(api_version, kind, &message)),
@@ -447,7 +448,7 @@ mod tests {
 
     #[test]
     fn what_is_malformed_is_refused() {
-        let schema = Schema::of_kind("", "v1", "ConfigMap").unwrap();
+        let schema = SchemaSet::builtin().of_kind("", "v1", "ConfigMap").unwrap();
         let rows = [
             (
                 b"{}".to_vec(),

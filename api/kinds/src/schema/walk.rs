@@ -23,11 +23,7 @@ pub(super) enum Words {
 }
 
 /// Brings a value into the canonical form of its schema; the error is the first wrong type.
-pub(super) fn walk(
-    schema: &'static Schema,
-    value: Value,
-    words: Words,
-) -> Result<Converted, String> {
+pub(super) fn walk(schema: &Schema, value: Value, words: Words) -> Result<Converted, String> {
     let mut walk = Walk {
         words,
         ..Walk::default()
@@ -65,24 +61,24 @@ pub(crate) fn name_of(value: &Value) -> &'static str {
 }
 
 #[derive(Default)]
-struct Walk {
+struct Walk<'a> {
     /// `spec.containers[0]`, for strict errors.
     path: String,
     /// `spec`, `containers`: the fields alone, for type errors.
-    stack: Vec<&'static str>,
+    stack: Vec<&'a str>,
     /// The struct whose field is being read.
-    owner: &'static str,
+    owner: &'a str,
     /// The first type error; reading goes on, as Go's does, for an error of a type's own reader outranks it.
     saved: Option<String>,
     strict: Vec<String>,
     words: Words,
 }
 
-impl Walk {
+impl<'a> Walk<'a> {
     fn fields(
         &mut self,
-        schema: &'static Schema,
-        fields: &'static Fields,
+        schema: &'a Schema,
+        fields: &'a Fields,
         map: Map<String, Value>,
     ) -> Result<Value, String> {
         if self.stack.len() >= MAX_STRUCT_DEPTH {
@@ -92,9 +88,13 @@ impl Walk {
         }
         let outer = std::mem::replace(&mut self.owner, schema.short_name());
         let mut slots: Vec<Option<Value>> = vec![None; fields.list.len()];
+        let mut unknown = Map::new();
         for (key, value) in map {
             let length = self.enter_key(&key);
             match fields.index.get(&key) {
+                None if schema.preserves_unknown => {
+                    unknown.insert(key, value);
+                }
                 None if self.strict.len() < MAX_STRICT_ERRORS => self
                     .strict
                     .push(format!("unknown field {}", go_quote(&self.path))),
@@ -127,13 +127,15 @@ impl Walk {
                 _ => None,
             };
         }
+        unknown.sort_keys();
+        object.extend(unknown);
         Ok(Value::Object(object))
     }
 
     /// None where the value is null or of a wrong type, which is saved. Err is what ends the reading at once.
     fn value(
         &mut self,
-        ty: &'static Type,
+        ty: &'a Type,
         go: Option<&str>,
         value: Value,
     ) -> Result<Option<Value>, String> {
@@ -161,12 +163,7 @@ impl Walk {
             },
             (Type::List(element), Value::Array(items)) => self.list(element, go, items)?,
             (Type::Map(element), Value::Object(map)) => self.map(element, go, map)?,
-            (Type::Named(_), value) => {
-                let schema = ty.schema().expect(
-                    "a named type has its schema: the table resolves names when it is read",
-                );
-                return self.named(schema, ty, go, value);
-            }
+            (Type::Named(named), value) => return self.named(named.schema(), ty, go, value),
             (_, other) => {
                 self.wrong_type(name_of(&other), &other, ty, go);
                 return Ok(None);
@@ -177,7 +174,7 @@ impl Walk {
 
     fn list(
         &mut self,
-        element: &'static Type,
+        element: &'a Type,
         go: Option<&str>,
         items: Vec<Value>,
     ) -> Result<Value, String> {
@@ -197,7 +194,7 @@ impl Walk {
 
     fn map(
         &mut self,
-        element: &'static Type,
+        element: &'a Type,
         go: Option<&str>,
         map: Map<String, Value>,
     ) -> Result<Value, String> {
@@ -215,8 +212,8 @@ impl Walk {
 
     fn named(
         &mut self,
-        schema: &'static Schema,
-        ty: &'static Type,
+        schema: &'a Schema,
+        ty: &'a Type,
         go: Option<&str>,
         value: Value,
     ) -> Result<Option<Value>, String> {
@@ -335,7 +332,7 @@ fn is_omitted(field: &Field, value: &Value) -> bool {
 }
 
 /// What Go writes for a value that was never set.
-fn zero(ty: &'static Type) -> Value {
+fn zero(ty: &Type) -> Value {
     match ty {
         Type::String | Type::Bytes => json!(""),
         Type::Int32 | Type::Int64 | Type::Double => json!(0),
@@ -345,7 +342,7 @@ fn zero(ty: &'static Type) -> Value {
             Some(schema) => match &schema.shape {
                 Shape::Struct(fields) => {
                     let always = fields.list.iter().filter(|field| field.always);
-                    let zero = |field: &'static Field| {
+                    let zero = |field: &Field| {
                         if field.pointer {
                             Value::Null
                         } else {

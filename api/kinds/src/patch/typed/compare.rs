@@ -99,8 +99,8 @@ fn differ(
 }
 
 fn differ_list(
-    element: &'static Type,
-    list: &'static ListType,
+    element: &Type,
+    list: &ListType,
     left: &[Value],
     right: &[Value],
     path: &mut Vec<Element>,

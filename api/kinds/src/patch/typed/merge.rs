@@ -47,12 +47,7 @@ fn merged(node: Node, left: Option<&Value>, right: Option<&Value>) -> Option<Val
 }
 
 /// The left's order where the right says nothing else; shared items stand in the right's order.
-fn merged_list(
-    element: &'static Type,
-    list: &'static ListType,
-    left: &[Value],
-    right: &[Value],
-) -> Value {
+fn merged_list(element: &Type, list: &ListType, left: &[Value], right: &[Value]) -> Value {
     let node = Node::List { element, list }.item();
     let index = |items: &[Value]| -> Vec<Element> {
         items

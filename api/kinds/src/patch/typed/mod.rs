@@ -14,19 +14,19 @@ use serde_json::{Map, Value, json};
 
 /// What the schema says of one place in an object.
 #[derive(Clone, Copy, Debug)]
-pub enum Node {
+pub enum Node<'a> {
     Scalar(Kind),
     Struct {
-        schema: &'static Schema,
+        schema: &'a Schema,
         atomic: bool,
     },
     Map {
-        element: &'static Type,
+        element: &'a Type,
         atomic: bool,
     },
     List {
-        element: &'static Type,
-        list: &'static ListType,
+        element: &'a Type,
+        list: &'a ListType,
     },
     /// Beyond the schema: maps merge, lists do not.
     Free,
@@ -44,15 +44,15 @@ pub enum Kind {
 static ATOMIC: ListType = ListType::Atomic;
 static ANY: Type = Type::Any;
 
-impl Node {
-    pub fn root(schema: &'static Schema) -> Self {
+impl<'a> Node<'a> {
+    pub fn root(schema: &'a Schema) -> Self {
         Self::Struct {
             schema,
             atomic: false,
         }
     }
 
-    fn of(ty: &'static Type, field: Option<&'static Field>) -> Self {
+    fn of(ty: &'a Type, field: Option<&'a Field>) -> Self {
         let atomic = field.is_some_and(|field| field.atomic);
         match ty {
             Type::String | Type::Bytes => Self::Scalar(Kind::String),
@@ -81,9 +81,10 @@ impl Node {
     /// The place of a field, and whether the schema names it; None where it may not be.
     fn child(self, name: &str) -> Option<(Self, bool)> {
         match self {
-            Self::Struct { schema, .. } => schema
-                .field(name)
-                .map(|field| (Self::of(&field.ty, Some(field)), true)),
+            Self::Struct { schema, .. } => match schema.field(name) {
+                Some(field) => Some((Self::of(&field.ty, Some(field)), true)),
+                None => schema.preserves_unknown.then_some((Self::Free, false)),
+            },
             Self::Map { element, .. } => Some((Self::of(element, None), false)),
             _ => Some((Self::Free, false)),
         }
@@ -115,7 +116,7 @@ impl Node {
 }
 
 /// What the value of an absent field that is a list's key counts as.
-fn key_default(element: &'static Type, name: &str) -> Option<Value> {
+fn key_default(element: &Type, name: &str) -> Option<Value> {
     let field = element.schema()?.field(name)?;
     field
         .default
@@ -128,7 +129,7 @@ fn key_default(element: &'static Type, name: &str) -> Option<Value> {
 }
 
 /// How an item of a set or of a keyed list is known.
-fn item_element(element: &'static Type, list: &ListType, item: &Value) -> Result<Element, String> {
+fn item_element(element: &Type, list: &ListType, item: &Value) -> Result<Element, String> {
     match (list, item) {
         (ListType::Map(_), Value::Null) => {
             Err("associative list with keys may not have a null element".into())
@@ -173,11 +174,7 @@ fn item_element(element: &'static Type, list: &ListType, item: &Value) -> Result
 }
 
 /// Items by what they are known by, in the order of their first coming.
-fn by_element(
-    element: &'static Type,
-    list: &ListType,
-    items: &[Value],
-) -> Vec<(Element, Vec<Value>)> {
+fn by_element(element: &Type, list: &ListType, items: &[Value]) -> Vec<(Element, Vec<Value>)> {
     let mut found: Vec<(Element, Vec<Value>)> = Vec::new();
     for item in items {
         let Ok(key) = item_element(element, list, item) else {

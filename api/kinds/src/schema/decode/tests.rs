@@ -4,8 +4,8 @@ use super::*;
 
 fn schema(kind: &str) -> &'static Schema {
     match kind {
-        "Deployment" => Schema::of_kind("apps", "v1", kind).unwrap(),
-        kind => Schema::of_kind("", "v1", kind).unwrap(),
+        "Deployment" => SchemaSet::builtin().of_kind("apps", "v1", kind).unwrap(),
+        kind => SchemaSet::builtin().of_kind("", "v1", kind).unwrap(),
     }
 }
 
