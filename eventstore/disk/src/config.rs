@@ -1,6 +1,6 @@
 //! What a server may set of its store, and the bounds of what it keeps in memory.
 
-use crate::layout;
+use crate::history::layout;
 use eventstore::LEVEL;
 use seams::DiskOptions;
 

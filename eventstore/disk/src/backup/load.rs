@@ -3,9 +3,12 @@
 //! It is of use once `finish` has returned; one that broke off is removed and made again.
 
 use super::{Base, Segment};
-use crate::record::{ResourceBooks, seal_coded, seal_event, seal_number, seal_object};
-use crate::write::Writer;
-use crate::{StoreConfig, StoreError, key_sets, layout, open};
+use crate::history::key_sets;
+use crate::history::layout;
+use crate::history::record::{ResourceBooks, seal_coded, seal_event, seal_number, seal_object};
+use crate::store::open;
+use crate::store::write::Writer;
+use crate::{StoreConfig, StoreError};
 use bytes::Bytes;
 use eventstore::{Applied, Horizons, LEVEL, ReplayError, State, Text, View};
 use seams::{Batch, Directory, Synced};

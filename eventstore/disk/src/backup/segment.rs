@@ -2,8 +2,8 @@
 
 use super::FileError;
 use super::file::{self, Builder};
-use crate::history::Recorded;
-use crate::portion::Portion;
+use crate::history::database::Recorded;
+use crate::history::read_batch_size::Portion;
 use crate::store::Published;
 use crate::{ReadError, Store, StoreError};
 use eventstore::{Archived, ChangeRecord, Digest, Key, Object, Text, Time, bodies_of};

@@ -1,9 +1,10 @@
 //! Outcomes on disk, one record an entry. A start reads none but the last: what may be asked for again was sent a moment ago, and what
 //! that needs is read when it comes. So neither the time of a start nor its memory follows what was written before.
 
-use crate::history::History;
-use crate::record::{Damage, unseal_coded};
-use crate::{StoreError, layout};
+use crate::StoreError;
+use crate::history::database::History;
+use crate::history::layout;
+use crate::history::record::{Damage, unseal_coded};
 use bytes::Bytes;
 use eventstore::{Forgotten, Kept, ProposalId};
 use seams::{Order, Range, Reader};
@@ -232,7 +233,7 @@ pub(crate) fn of_requests(
 mod tests {
     use super::*;
     use crate::StoreConfig;
-    use crate::record::seal_coded;
+    use crate::history::record::seal_coded;
     use eventstore::Outcome;
     use seams::{Batch, Directory, FileDirectory, Synced};
     use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! How many versions to read at once. A disk that is asked for many gives several at a time; but what they take in memory shows only once
 //! they are there. So it begins with few, and fewer follow large ones.
 
-use crate::history::FETCH_KEYS;
+use crate::history::database::FETCH_KEYS;
 
 const FIRST: usize = 8;
 /// So many times as many may follow.

@@ -3,10 +3,10 @@
 //! All of them go by revision. A revision inside an event is a moment that never was for anyone: `event_end` gives the one that was.
 //! These functions read the disk and move other tasks out of their way first.
 
-use crate::history::Recorded;
-use crate::key_sets;
-use crate::layout::Name;
-use crate::record::Versioned;
+use crate::history::database::Recorded;
+use crate::history::key_sets;
+use crate::history::layout::Name;
+use crate::history::record::Versioned;
 use crate::store::Published;
 use crate::{ReadError, Store, StoreError};
 use eventstore::{Envelope, Event, Happened, Key, Object, Text, Time};

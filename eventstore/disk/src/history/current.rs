@@ -5,9 +5,10 @@
 //! changes. `u` says up to which revision that was done; a start reads the records and then the events after it, of which there are no
 //! more than stay warm. What `u` says may be too low: what an event says of a key is so however often it is read.
 
-use crate::history::History;
-use crate::record::{seal_number, unseal_number};
-use crate::{StoreError, layout};
+use crate::StoreError;
+use crate::history::database::History;
+use crate::history::layout;
+use crate::history::record::{seal_number, unseal_number};
 use bytes::Bytes;
 use eventstore::Key;
 use seams::{Batch, Reader};

@@ -8,10 +8,11 @@
 //! How far it has come is written with what it removes, so that a crash costs nothing but doing some of it again. Envelopes are forgotten
 //! and not deleted: they lie in their order, and whole files of them go.
 
-use crate::history::Recorded;
-use crate::record::{seal_coded, unseal_coded};
+use crate::history::database::Recorded;
+use crate::history::layout;
+use crate::history::record::{seal_coded, unseal_coded};
 use crate::store::Published;
-use crate::{Store, StoreError, layout};
+use crate::{Store, StoreError};
 use eventstore::Text;
 use seams::{Batch, Order, Synced};
 use serde::{Deserialize, Serialize};

@@ -8,8 +8,8 @@
 //! Under full load that is seconds. When a server dies, its watches come here from further back, hundreds at once, and if each read history
 //! alone, they would not catch up until the load is over. So what one has read is kept for a while, for the others (`CatchUp`).
 
-use crate::pace::{Pace, Sleepers};
-use crate::watch::Change;
+use crate::watch::cursor::Change;
+use crate::watch::dispatch::{Pace, Sleepers};
 use eventstore::{Event, Text, View};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};

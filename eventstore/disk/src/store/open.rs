@@ -1,13 +1,16 @@
 //! A start: the state as the disk has it. It reads what lives, and of history the last events only (`current`), so its time follows the
 //! living. What lives it reads from the copy that a clean stop leaves (`living`), and from history what is not there.
 
-use crate::current::Warm;
-use crate::history::History;
-use crate::living::Living;
-use crate::record::{Meta, ResourceBooks, unseal_coded};
+use crate::history::current;
+use crate::history::current::Warm;
+use crate::history::database::History;
+use crate::history::layout;
+use crate::history::record::{Meta, ResourceBooks, unseal_coded};
+use crate::history::shutdown_snapshot::Living;
+use crate::outcomes::records;
 use crate::store::Published;
-use crate::write::Writer;
-use crate::{StoreConfig, StoreError, current, layout, outcomes};
+use crate::store::write::Writer;
+use crate::{StoreConfig, StoreError};
 use eventstore::{Key, LevelTooHigh, Object, Outcomes, Retention, Session, State, Text, View};
 use seams::{Directory, Order, Range};
 use serde::de::DeserializeOwned;
@@ -60,7 +63,7 @@ pub(crate) fn open(
     let sessions: BTreeMap<Text, Session> =
         named(&history, &layout::all_sessions(), "the session of")?;
     let kept = Outcomes::away(
-        outcomes::numbers(&history, &*history.disk, meta.outcomes_from)?,
+        records::numbers(&history, &*history.disk, meta.outcomes_from)?,
         meta.position.index,
         meta.forgotten_up_to,
     );

@@ -4,7 +4,7 @@
 //! under another's key included: the sum covers the key. A record is CRC-32(key ‖ rest), then the rest. What begins with a format number
 //! is frozen: a new shape gets a new number.
 
-use crate::layout::Birth;
+use crate::history::layout::Birth;
 use bytes::Bytes;
 use eventstore::{
     CodecError, Deletion, Digest, Key, Object, Position, Salt, Stamps, Time, decode, encode,

@@ -1,13 +1,15 @@
 //! One group of entries as one batch: events, versions, what lives, births, outcomes, sessions, and where the database stands then.
 
-use crate::current::Warm;
-use crate::history::History;
-use crate::publish::Replaced;
-use crate::record::{
+use crate::StoreError;
+use crate::history::current::Warm;
+use crate::history::database::History;
+use crate::history::key_sets;
+use crate::history::layout;
+use crate::history::record::{
     Meta, ResourceBooks, seal_birth, seal_coded, seal_event, seal_gone, seal_object,
 };
 use crate::store::Published;
-use crate::{StoreError, key_sets, layout};
+use crate::store::publish::Replaced;
 use bytes::Bytes;
 use eventstore::{Applied, Event, Happened, Position, Text, View};
 use seams::{Batch, Range, Synced};

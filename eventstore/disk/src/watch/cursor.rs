@@ -5,8 +5,8 @@
 //! nothing: the cursor moves only when a batch is handed out. Selectors, encodings and bookmarks are for the API; here is only what they
 //! need: where an event ends.
 
-use crate::ring::{Block, Next, Read};
 use crate::store::{Inner, Published};
+use crate::watch::cache::{Block, Next, Read};
 use crate::{ReadError, Store, StoreError};
 use eventstore::{Event, Folded, Happened, Key, Object, Text};
 use seams::blocking;

@@ -7,9 +7,10 @@
 //! read. Otherwise the database tells what lives: a version never changes, so one that is wanted and is here is right, whatever came after
 //! the stop; one that is damaged or missing is read from history. It is taken once, and then removed.
 
-use crate::history::History;
-use crate::record::{Versioned, seal_coded, seal_object, unseal_coded, unseal_version};
-use crate::{StoreError, layout};
+use crate::StoreError;
+use crate::history::database::History;
+use crate::history::layout;
+use crate::history::record::{Versioned, seal_coded, seal_object, unseal_coded, unseal_version};
 use bytes::Bytes;
 use eventstore::{Digest, Key, Object, View};
 use seams::{Directory, DiskError};

@@ -2,8 +2,8 @@
 //! In this order, so that whoever is told of a change can read it.
 
 use crate::Store;
-use crate::ring::Block;
 use crate::store::Published;
+use crate::watch::cache::Block;
 use eventstore::{Applied, Event, State};
 use std::sync::{Arc, PoisonError};
 

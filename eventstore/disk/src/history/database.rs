@@ -4,8 +4,8 @@
 //! readers, and callers bound what they ask for. A record that is damaged or missing is an error that names it.
 
 use crate::StoreError;
-use crate::layout::{self, Birth};
-use crate::record::{Damage, Versioned, unseal_birth, unseal_event, unseal_version};
+use crate::history::layout::{self, Birth};
+use crate::history::record::{Damage, Versioned, unseal_birth, unseal_event, unseal_version};
 use bytes::Bytes;
 use eventstore::{Digest, Envelope, Event, Folded, Key, Object, Retention, decode};
 use seams::{Damages, Directory, Disk, DiskError, DiskOptions, Order, Range, Reader, noting};

@@ -5,9 +5,9 @@
 //! outnumber the living: reading R never costs more than a few times what lived then, and writing costs each birth a constant.
 
 use crate::StoreError;
-use crate::history::History;
-use crate::layout::{self, Name};
-use crate::record::{ResourceBooks, seal_coded, unseal_coded};
+use crate::history::database::History;
+use crate::history::layout::{self, Name};
+use crate::history::record::{ResourceBooks, seal_coded, unseal_coded};
 use eventstore::View;
 use seams::{Batch, Order, Range};
 use std::collections::BTreeMap;

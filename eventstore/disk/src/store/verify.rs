@@ -3,11 +3,15 @@
 //! Recomputes the chain over the events, checks each version against the event that made it, and each body against its salted hash;
 //! then that what is current is the newest of each key, and that the outcomes kept are whole. It stops at the first revision that is wrong and names it.
 
-use crate::history::{FETCH_KEYS, History, OfVersion, Recorded};
-use crate::portion::Portion;
-use crate::record::{Meta, Versioned, unseal_coded};
+use crate::history::current;
+use crate::history::database::{FETCH_KEYS, History, OfVersion, Recorded};
+use crate::history::key_sets;
+use crate::history::layout;
+use crate::history::read_batch_size::Portion;
+use crate::history::record::{Meta, Versioned, unseal_coded};
+use crate::outcomes::records;
 use crate::store::Published;
-use crate::{Store, StoreError, current, key_sets, layout, outcomes};
+use crate::{Store, StoreError};
 use bytes::Bytes;
 use eventstore::{ChangeRecord, Digest, Happened, Key, Object};
 use seams::{Reader, blocking};
@@ -329,8 +333,8 @@ impl Published {
     fn outcomes(&self) -> Result<(), StoreError> {
         let moment = self.history.disk.view()?;
         let oldest = self.meta_at(&*moment)?.outcomes_from;
-        let kept = outcomes::numbers(&self.history, &*moment, oldest)?;
-        outcomes::recall(&self.history, &*moment, kept, 0).map(drop)
+        let kept = records::numbers(&self.history, &*moment, oldest)?;
+        records::recall(&self.history, &*moment, kept, 0).map(drop)
     }
 
     /// What lives by births and deaths is what is current.

@@ -3,13 +3,24 @@
 //! Locks, and why no reader waits for a disk: `writer` is held by apply through its disk write, and by nothing that readers call; `state`
 //! only while one entry is folded or one outcome is looked up; `published` only while a pointer is copied. What is published was written.
 
-use crate::history::History;
-use crate::ring::Ring;
-use crate::settle::Outcomes;
-use crate::status::Counters;
-use crate::wait::Waits;
-use crate::write::Writer;
-use crate::{StoreConfig, StoreError, living, open, outcomes};
+pub(crate) mod open;
+pub(crate) mod past;
+pub(crate) mod prune;
+pub(crate) mod publish;
+pub(crate) mod status;
+pub(crate) mod verify;
+pub(crate) mod wait;
+pub(crate) mod write;
+
+use crate::history::database::History;
+use crate::history::shutdown_snapshot;
+use crate::outcomes::outcome_waiters::Outcomes;
+use crate::outcomes::records;
+use crate::store::status::Counters;
+use crate::store::wait::Waits;
+use crate::store::write::Writer;
+use crate::watch::cache::Ring;
+use crate::{StoreConfig, StoreError};
 use bytes::Bytes;
 use eventstore::{Applied, Entry, Outcome, Position, ProposalId, State, View, decode_shared};
 use seams::{Directory, Disk, blocking};
@@ -69,7 +80,7 @@ impl Store {
         config: StoreConfig,
     ) -> Result<Self, StoreError> {
         let opened = open::open(&*directory, name, &config)?;
-        living::remove(&*directory)?;
+        shutdown_snapshot::remove(&*directory)?;
         let published = opened.published();
         let ring = Ring::new(config.ring_events, config.ring_bytes, &published.view);
         Ok(Self(Arc::new(Inner {
@@ -99,7 +110,7 @@ impl Store {
         let outcomes = opened.state.outcomes_mut();
         if let Some(away) = outcomes.away_for(0) {
             let history = &opened.writer.history;
-            let recalled = outcomes::recall(history, &*history.disk, away, 0)?;
+            let recalled = records::recall(history, &*history.disk, away, 0)?;
             outcomes.recall(recalled.kept.into_iter(), recalled.left_up_to);
         }
         Ok((opened.state, metadata))
@@ -181,7 +192,7 @@ impl Store {
         };
         if let Some(away) = away {
             let recalled =
-                outcomes::recall(&writer.history, &*writer.history.disk, away, first_sent)?;
+                records::recall(&writer.history, &*writer.history.disk, away, first_sent)?;
             self.state()
                 .outcomes_mut()
                 .recall(recalled.kept.into_iter(), recalled.left_up_to);
@@ -191,8 +202,8 @@ impl Store {
             if untold.is_empty() {
                 return Ok(());
             }
-            let records = outcomes::oldest(&writer.history, untold)?;
-            let entries = records.iter().map(outcomes::Record::last);
+            let records = records::oldest(&writer.history, untold)?;
+            let entries = records.iter().map(records::Record::last);
             self.state().outcomes_mut().oldest_are(entries);
             for record in records {
                 let last = record.last().sequence;
@@ -248,7 +259,7 @@ impl Store {
     pub fn leave_living(&self) -> Result<(), StoreError> {
         self.writer().cool_all()?;
         self.flush()?;
-        living::leave(&*self.0.directory, &self.view())
+        shutdown_snapshot::leave(&*self.0.directory, &self.view())
     }
 
     /// What a crash cannot take back: the log is needed only from here on.
@@ -361,8 +372,7 @@ impl Store {
         };
         if let Some(away) = away {
             let history = &published.history;
-            let found =
-                blocking(|| outcomes::of_requests(history, away, first_sent, is_asked_for))?;
+            let found = blocking(|| records::of_requests(history, away, first_sent, is_asked_for))?;
             known.extend(found.into_values().map(|kept| (kept.id, kept.outcome)));
         }
         Ok(known)
