@@ -1,4 +1,4 @@
-//! What a server may set of its store, and the bounds of what it keeps in memory.
+//! The settings of a store, and the bounds on its memory.
 
 use crate::history::layout;
 use eventstore::LEVEL;
@@ -16,11 +16,11 @@ pub struct StoreConfig {
     /// Creations and deletions of a resource that never make a new key set worth while: so many are read quickly.
     pub few_births: u64,
     /// Changes whose keys' records of what lives are not written yet; a start reads their events.
-    pub most_warm: usize,
+    pub max_warm: usize,
     /// Outcomes kept in memory. Older ones are read from the disk for a proposal that was first sent so long ago.
     pub most_outcomes: usize,
     /// Callers that may wait at once for outcomes; as many again for revisions, and for indexes; and watches open at once.
-    pub most_waiting: usize,
+    pub max_waiters: usize,
 }
 
 impl StoreConfig {
@@ -36,9 +36,9 @@ impl Default for StoreConfig {
             ring_events: 16_384,
             ring_bytes: 16 << 20,
             few_births: 256,
-            most_warm: 16_384,
+            max_warm: 16_384,
             most_outcomes: Self::MOST_OUTCOMES,
-            most_waiting: 65_536,
+            max_waiters: 65_536,
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What can go wrong. `StoreError` is the server's: I/O, corruption, a log that must not be applied here. `ReadError` adds what is the
-//! caller's own: a revision that is gone, or not there yet.
+//! `StoreError` is a fault of this server: I/O, corruption, or a log that it cannot apply.
+//! `ReadError` adds faults of the request: a revision that is compacted or in the future.
 
 use eventstore::{CodecError, LevelTooHigh, Position};
 use seams::DiskError;

@@ -1,4 +1,4 @@
-//! A base: what lived where an archive begins, in pages.
+//! A base: the objects that existed where an archive begins, in pages.
 
 use super::FileError;
 use super::file::{self, Builder};

@@ -1,4 +1,4 @@
-//! The frame of every file of a backup: what it is ‖ its head ‖ its items, compressed ‖ SHA-256 of all before.
+//! The framing of a backup file: type ‖ header ‖ compressed items ‖ SHA-256 of all these.
 
 use eventstore::{CodecError, decode, encode};
 use flate2::Compression;
@@ -12,7 +12,7 @@ use std::io::{Read, Write};
 const SUM_BYTES: usize = 32;
 const LEN_BYTES: usize = 4;
 /// Above what an item may have: an event of the largest entry, with its bodies.
-const MOST_ITEM_BYTES: usize = eventstore::DECODE_LIMIT;
+const MAX_ITEM_BYTES: usize = eventstore::DECODE_LIMIT;
 
 /// Why a file is not what was written.
 #[derive(Debug, thiserror::Error)]
@@ -90,7 +90,7 @@ pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
             _ => unpacked.read_exact(&mut len[1..])?,
         }
         let len = u32::from_be_bytes(len) as usize;
-        if len > MOST_ITEM_BYTES {
+        if len > MAX_ITEM_BYTES {
             return Err(FileError::Short);
         }
         let mut bytes = vec![0; len];

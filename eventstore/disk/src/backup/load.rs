@@ -1,11 +1,10 @@
-//! A database made from an archive's files: the base, if there is one, then every event.
-//!
-//! It is of use once `finish` has returned; one that broke off is removed and made again.
+//! Rebuilds a database from an archive: the base, if there is one, then every event.
+//! The database is usable only after `finish`; an interrupted load must be removed and repeated.
 
 use super::{Base, Segment};
 use crate::history::key_sets;
 use crate::history::layout;
-use crate::history::record::{ResourceBooks, seal_coded, seal_event, seal_number, seal_object};
+use crate::history::record::{ResourceStats, seal_coded, seal_event, seal_number, seal_object};
 use crate::store::open;
 use crate::store::write::Writer;
 use crate::{StoreConfig, StoreError};
@@ -115,13 +114,13 @@ impl Loader {
         let view = self.state.view();
         for resource in view.resources() {
             key_sets::write(batch, view, resource);
-            let books = ResourceBooks {
+            let stats = ResourceStats {
                 last_change: view.last_change(resource),
                 births: 0,
             };
-            self.writer.books.insert(resource.clone(), books);
+            self.writer.stats.insert(resource.clone(), stats);
             let key = layout::resource(resource);
-            let value = seal_coded(&key, &books);
+            let value = seal_coded(&key, &stats);
             batch.put(key, value);
         }
     }

@@ -1,8 +1,8 @@
-//! Backups: history as files. A segment holds events with their bodies, in order; a base holds what lived where the segments begin, if
-//! that is not the cluster's founding. Together they make a database again (`Loader`), event by event, each checked.
+//! Backups: history as files. A segment holds consecutive events with their bodies. A base holds the objects that existed where the
+//! segments begin, unless they begin at the first event. [`Loader`] rebuilds a database from them and checks every event.
 //!
-//! These are bytes; where they lie is for others. A file carries a checksum of all of it, and its head says which events it has and the
-//! chain's digest before and after them, so that files can be put in a row, and checked, without being read whole.
+//! This module only makes and reads the bytes. Each file has a checksum, and its header gives its revisions and the digests before and
+//! after them, so files can be ordered and checked for gaps without reading them whole.
 
 mod base;
 mod file;

@@ -1,10 +1,10 @@
-//! A segment: events in a row, with the bodies of what they made.
+//! A segment: consecutive events, with the bodies of the versions that they wrote.
 
 use super::FileError;
 use super::file::{self, Builder};
 use crate::history::database::Recorded;
-use crate::history::read_batch_size::Portion;
-use crate::store::Published;
+use crate::history::published::Published;
+use crate::history::read_batch_size::ReadBatchSize;
 use crate::{ReadError, Store, StoreError};
 use eventstore::{Archived, ChangeRecord, Digest, Key, Object, Text, Time, bodies_of};
 use seams::blocking;
@@ -153,14 +153,14 @@ impl Store {
     pub fn segment_after(
         &self,
         after: u64,
-        most_bytes: usize,
+        max_bytes: usize,
     ) -> Result<Option<(SegmentHead, Vec<u8>)>, ReadError> {
         self.ends_event(after)?;
         self.reading(None, after, |published| {
             if after >= published.view.revision {
                 return Ok(None);
             }
-            blocking(|| published.segment_after(after, most_bytes).map(Some))
+            blocking(|| published.segment_after(after, max_bytes).map(Some))
         })
     }
 }
@@ -169,7 +169,7 @@ impl Published {
     fn segment_after(
         &self,
         after: u64,
-        most_bytes: usize,
+        max_bytes: usize,
     ) -> Result<(SegmentHead, Vec<u8>), StoreError> {
         let newest = self.view.revision;
         let mut builder = Builder::new();
@@ -185,15 +185,17 @@ impl Published {
             digest: Digest::default(),
             without: Vec::new(),
         };
-        let (mut bytes, mut portion) = (0, Portion::default());
-        while head.last < newest && bytes < most_bytes {
+        let (mut bytes, mut batch_size) = (0, ReadBatchSize::default());
+        while head.last < newest && bytes < max_bytes {
             let missing = |next: u64| self.history.missing(format_args!("event {next}"));
             let next = head.last + 1;
-            let events = self.history.next_events(next, newest, portion.versions)?;
+            let events = self
+                .history
+                .next_events(next, newest, batch_size.versions)?;
             if events.is_empty() {
                 return Err(missing(next));
             }
-            let mut ahead = self.bodies_ahead(&events, &mut portion, most_bytes - bytes);
+            let mut ahead = self.bodies_ahead(&events, &mut batch_size, max_bytes - bytes);
             for recorded in events {
                 if recorded.envelope.first != head.last + 1 {
                     return Err(missing(head.last + 1));
@@ -206,7 +208,7 @@ impl Published {
                     (recorded.revision(), recorded.envelope.time, recorded.digest);
                 let archived = self.archived(recorded, &mut ahead, &mut without)?;
                 bytes += builder.add(&archived).map_err(|error| packed(&error))?;
-                if bytes >= most_bytes {
+                if bytes >= max_bytes {
                     break;
                 }
             }
@@ -235,12 +237,12 @@ impl Published {
     fn bodies_ahead(
         &self,
         events: &[Recorded],
-        portion: &mut Portion,
+        batch_size: &mut ReadBatchSize,
         left: usize,
     ) -> Option<IntoIter<Arc<Object>>> {
         let objects = self.history.objects(&self.made_by(events)).ok()?;
         let bytes: usize = objects.iter().map(|object| object.bytes.len()).sum();
-        *portion = portion.after(objects.len(), bytes, left.saturating_sub(bytes));
+        *batch_size = batch_size.after(objects.len(), bytes, left.saturating_sub(bytes));
         Some(objects.into_iter())
     }
 

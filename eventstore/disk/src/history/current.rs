@@ -1,9 +1,8 @@
-//! Which version of each key lives: the records `c`, and the events behind them.
+//! The current revision of each key: the `c` records, plus the events written after them.
 //!
-//! A record written with each change would be a third of all that is inserted, at a random place, and for a key that changes often
-//! nearly all of it in vain. So a key's record is written once the key has cooled: when it has not changed for some thousand
-//! changes. `u` says up to which revision that was done; a start reads the records and then the events after it, of which there are no
-//! more than stay warm. What `u` says may be too low: what an event says of a key is so however often it is read.
+//! Writing a `c` record with every change would add a third to all inserts, mostly for values that are soon replaced. So a key's record is
+//! written once the key is cold, which means unchanged for several thousand changes. `u` holds the revision up to which that is done.
+//! Startup reads the records and then the events after `u`. Applying an event twice is harmless, so `u` may lag.
 
 use crate::StoreError;
 use crate::history::database::History;
@@ -145,11 +144,11 @@ impl Warm {
 pub(crate) fn all_cool(
     history: &History,
     revision: u64,
-    most_warm: usize,
+    max_warm: usize,
 ) -> Result<Option<Warm>, StoreError> {
     let written = written(history, &*history.disk)?;
     Ok((written == Some(revision)).then(|| Warm {
-        most: most_warm,
+        most: max_warm,
         up_to: revision,
         written,
         ..Warm::default()
@@ -176,7 +175,7 @@ pub(crate) fn read(
     history: &History,
     reader: &(impl Reader + ?Sized),
     revision: u64,
-    most_warm: usize,
+    max_warm: usize,
 ) -> Result<Current, StoreError> {
     let mut living = BTreeMap::new();
     for pair in history.pairs(reader, &layout::all_current())? {
@@ -188,7 +187,7 @@ pub(crate) fn read(
     // A database of before has each change's record.
     let up_to = written.unwrap_or(revision);
     let mut warm = Warm {
-        most: most_warm,
+        most: max_warm,
         up_to,
         written,
         ..Warm::default()

@@ -1,7 +1,7 @@
-//! A database of history, read by its own words: versions of objects, events, births, key sets.
+//! Typed reads of the history database: object versions, events, creations and deletions.
 //!
-//! It decides nothing about which revisions may be read: what lies above the published revision is written but not yet true for
-//! readers, and callers bound what they ask for. A record that is damaged or missing is an error that names it.
+//! Records above the published revision are written but not yet visible, so callers bound the revisions that they ask for.
+//! A damaged or missing record is an error that names it.
 
 use crate::StoreError;
 use crate::history::layout::{self, Birth};

@@ -1,13 +1,13 @@
-//! Which keys of a resource lived at a revision, at a cost that follows what lived then.
+//! Which keys of a resource existed at a revision, at a cost proportional to their number.
 //!
-//! A key set is the list of all keys that live at a revision, at an event's end. Births and deaths since then are records of their own,
-//! so what lived at R is the newest set not above R with the births and deaths up to R on top. A set is written again when these
-//! outnumber the living: reading R never costs more than a few times what lived then, and writing costs each birth a constant.
+//! A key set lists all keys at the end of one event. Creations and deletions ("births") are separate records, so the keys at revision R are
+//! the newest set at or before R plus the births up to R. A new set is written when the births outnumber the keys, which bounds the cost
+//! of a read and adds a constant cost to each birth.
 
 use crate::StoreError;
 use crate::history::database::History;
 use crate::history::layout::{self, Name};
-use crate::history::record::{ResourceBooks, seal_coded, unseal_coded};
+use crate::history::record::{ResourceStats, seal_coded, unseal_coded};
 use eventstore::View;
 use seams::{Batch, Order, Range};
 use std::collections::BTreeMap;
@@ -16,8 +16,8 @@ use std::ops::{Bound, RangeBounds};
 /// Names in one piece of a set.
 const PIECE_NAMES: usize = 1_000;
 
-pub(crate) fn due(books: &ResourceBooks, living: usize, few_births: u64) -> bool {
-    books.births > few_births.max(living as u64)
+pub(crate) fn due(stats: &ResourceStats, living: usize, few_births: u64) -> bool {
+    stats.births > few_births.max(living as u64)
 }
 
 /// Writes the set of what lives in this view.

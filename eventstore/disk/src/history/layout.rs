@@ -1,22 +1,22 @@
-//! The database's keys: one letter, then what orders the records of that letter. Numbers are big-endian, so that they sort.
+//! The database's keys: one letter, then the fields that order that letter's records. Numbers are big-endian, so that they sort.
 //!
 //! | key | value |
 //! |---|---|
-//! | `m` | position, clock, chain, and Raft's own metadata: where this database stands |
-//! | `c` key | the revision of the living version, unless a later event says otherwise |
-//! | `u` | up to which revision all records `c` are right |
-//! | `v` key NUL revision | a version of an object, or that it went |
+//! | `m` | the applied position, clock and digest, and Raft's metadata |
+//! | `c` key | the revision of the current version, unless a later event changed the key |
+//! | `u` | the revision up to which all `c` records are written |
+//! | `v` key NUL revision | a version of an object, or a tombstone |
 //! | `e` last revision | an event's digest and envelope |
-//! | `b` resource NUL revision | which key began or ceased to live |
-//! | `k` resource NUL revision first | a piece of the set of keys that lived then; `first` is where the piece begins |
-//! | `q` sequence | the outcomes of one entry's proposals, by the first one's number |
-//! | `o` sequence | the outcome of one proposal, as databases before had each; read, and written no more |
+//! | `b` resource NUL revision | the key that was created or deleted |
+//! | `k` resource NUL revision first | one piece of the set of keys at that revision, starting at `first` |
+//! | `q` sequence | the outcomes of one entry's proposals, under the first one's sequence number |
+//! | `o` sequence | the outcome of one proposal; found in older databases and no longer written |
 //! | `s` node | an agent's session |
-//! | `r` resource | its last change, and its last key set |
-//! | `h` | how far back history reaches, and what holds it |
-//! | `p` | how far what may go is gone |
+//! | `r` resource | its last change, and the number of births since its last key set |
+//! | `h` | retention: the horizons and the holds |
+//! | `p` | the progress of pruning |
 //!
-//! A key is resource NUL namespace NUL name, and none of these holds a NUL.
+//! A key is resource NUL namespace NUL name; none of the three contains a NUL.
 
 use eventstore::{Key, Text};
 use seams::Range;

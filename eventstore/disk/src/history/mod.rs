@@ -1,9 +1,12 @@
-//! The history database: its keys and records, and the reads that need nothing else.
+//! The history database: its keys and records, the published view, reads of the past and pruning.
 
 pub(crate) mod current;
 pub(crate) mod database;
 pub(crate) mod key_sets;
 pub(crate) mod layout;
+pub(crate) mod past;
+pub(crate) mod prune;
+pub(crate) mod published;
 pub(crate) mod read_batch_size;
 pub(crate) mod record;
 pub(crate) mod shutdown_snapshot;

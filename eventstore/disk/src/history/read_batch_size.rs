@@ -1,5 +1,5 @@
-//! How many versions to read at once. A disk that is asked for many gives several at a time; but what they take in memory shows only once
-//! they are there. So it begins with few, and fewer follow large ones.
+//! How many versions to read at once. Large batches are faster, but their size in memory is known only after the read,
+//! so the batch size starts small and adapts to the size of the objects.
 
 use crate::history::database::FETCH_KEYS;
 
@@ -8,26 +8,26 @@ const FIRST: usize = 8;
 const GROWTH: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Portion {
+pub(crate) struct ReadBatchSize {
     pub versions: usize,
 }
 
-impl Default for Portion {
+impl Default for ReadBatchSize {
     fn default() -> Self {
         Self { versions: FIRST }
     }
 }
 
-impl Portion {
-    /// What follows so many versions of so many bytes together, if it is to have no more than `most_bytes`; one version at least.
-    pub fn after(self, versions: usize, bytes: usize, most_bytes: usize) -> Self {
+impl ReadBatchSize {
+    /// What follows so many versions of so many bytes together, if it is to have no more than `max_bytes`; one version at least.
+    pub fn after(self, versions: usize, bytes: usize, max_bytes: usize) -> Self {
         // None tell nothing of the next.
         let Some(each) = bytes.checked_div(versions) else {
             return self;
         };
         let most = FETCH_KEYS.min(GROWTH * self.versions);
         Self {
-            versions: (most_bytes / each.max(1)).clamp(1, most),
+            versions: (max_bytes / each.max(1)).clamp(1, most),
         }
     }
 }
@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn fewer_follow_large_ones() {
         // (versions before, how many there were, their bytes, the most that the next may have) -> versions
-        for (before, versions, bytes, most_bytes, expected) in [
+        for (before, versions, bytes, max_bytes, expected) in [
             (8, 8, 8_000, 1_000_000, 64),
             (64, 64, 64_000, 1_000_000, 512),
             (512, 512, 512_000, 1_000_000, 512),
@@ -52,8 +52,8 @@ mod tests {
             (64, 64, 0, 1_000_000, 512),
             (64, 0, 0, 1_000_000, 64),
         ] {
-            let portion = Portion { versions: before };
-            let next = portion.after(versions, bytes, most_bytes);
+            let batch_size = ReadBatchSize { versions: before };
+            let next = batch_size.after(versions, bytes, max_bytes);
             assert_eq!(next.versions, expected, "after {versions} of {bytes}");
         }
     }

@@ -1,8 +1,7 @@
-//! The database's values, each under a checksum of its own.
+//! The database's values. Each is CRC-32(key ‖ payload) followed by the payload.
 //!
-//! RocksDB checks its blocks and names the file; these name the key and revision, and catch what went wrong above the file, a value
-//! under another's key included: the sum covers the key. A record is CRC-32(key ‖ rest), then the rest. What begins with a format number
-//! is frozen: a new shape gets a new number.
+//! RocksDB's block checksums name a file. These name the key and revision, and also catch a value stored under the wrong key.
+//! A payload that starts with a format number is frozen: a new shape gets a new number.
 
 use crate::history::layout::Birth;
 use bytes::Bytes;
@@ -57,7 +56,7 @@ pub(crate) struct Meta {
 
 /// A resource's books.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ResourceBooks {
+pub(crate) struct ResourceStats {
     pub last_change: u64,
     /// Creations and deletions since the last key set.
     pub births: u64,

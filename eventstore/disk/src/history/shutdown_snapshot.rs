@@ -1,11 +1,8 @@
-//! What lives, in one piece, as a clean stop leaves it for the next start.
+//! The shutdown snapshot: all current objects in one sequential file, written at a clean stop and removed by the next start.
 //!
-//! History has each version where it was written: between others of its time, most of which have been replaced since. To read what lives
-//! from there is to read several times as much. A server that stops has it all in memory, and writes it behind one another.
-//!
-//! It is a copy and nothing else. Where it is whole, and of the event that is the last one, it is all that lives, and nothing more is
-//! read. Otherwise the database tells what lives: a version never changes, so one that is wanted and is here is right, whatever came after
-//! the stop; one that is damaged or missing is read from history. It is taken once, and then removed.
+//! In the database the current versions lie among replaced ones, so loading them from there reads several times as much.
+//! The snapshot is only a cache. If it is complete and matches the last event, startup reads nothing else. Otherwise the database says which
+//! versions are current; versions never change, so those found here are used, and the rest are read from the database.
 
 use crate::StoreError;
 use crate::history::database::History;
@@ -23,19 +20,19 @@ const FOLDER: &str = "living";
 const FILE: &str = "versions";
 /// Written and read at once.
 const PIECE: usize = 1 << 20;
-/// A copy as large as this part of the room that is left is not worth having.
-const PART_OF_ROOM: u64 = 4;
+/// No snapshot is written if it would take more than the free space divided by this.
+const FREE_SPACE_DIVISOR: u64 = 4;
 
 /// Versions by their keys in the database, as they are written there.
 #[derive(Default)]
-pub(crate) struct Living {
-    of: Option<Of>,
+pub(crate) struct ShutdownSnapshot {
+    header: Option<Header>,
     versions: HashMap<Bytes, Bytes>,
 }
 
-/// What it is of: the last event, and how many lived. Written first, under `OF`.
+/// The last event and the number of objects. Written first, under the key `OF`.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Of {
+struct Header {
     revision: u64,
     digest: Digest,
     count: u64,
@@ -43,20 +40,20 @@ struct Of {
 
 const OF: &[u8] = b"of";
 
-/// Writes what lives in a view.
-pub(crate) fn leave(directory: &dyn Directory, view: &View) -> Result<(), StoreError> {
+/// Writes the objects of a view, unless disk space is short.
+pub(crate) fn write(directory: &dyn Directory, view: &View) -> Result<(), StoreError> {
     directory.remove(FOLDER)?;
     let bytes: usize = view.objects().map(|object| object.bytes.len()).sum();
-    if bytes as u64 > directory.room()?.free / PART_OF_ROOM {
+    if bytes as u64 > directory.room()?.free / FREE_SPACE_DIVISOR {
         return Ok(());
     }
-    let of = Of {
+    let header = Header {
         revision: view.revision,
         digest: view.digest,
         count: view.objects().count() as u64,
     };
     let (mut piece, mut written) = (Vec::with_capacity(2 * PIECE), 0);
-    put(&mut piece, OF, &seal_coded(OF, &of));
+    put(&mut piece, OF, &seal_coded(OF, &header));
     let mut append = |piece: &mut Vec<u8>| {
         directory.append_at(FOLDER, FILE, written, piece)?;
         written += piece.len() as u64;
@@ -80,12 +77,12 @@ pub(crate) fn remove(directory: &dyn Directory) -> Result<(), DiskError> {
     directory.remove(FOLDER)
 }
 
-impl Living {
-    /// What the last stop left. It is a copy: what can't be read is as good as not there.
+impl ShutdownSnapshot {
+    /// Reads what the last stop wrote. Unreadable parts are treated as absent.
     pub fn read(directory: &dyn Directory) -> Self {
-        let mut living = Self::default();
-        let _ = living.read_all(directory);
-        living
+        let mut snapshot = Self::default();
+        let _ = snapshot.read_all(directory);
+        snapshot
     }
 
     fn read_all(&mut self, directory: &dyn Directory) -> Result<(), DiskError> {
@@ -101,7 +98,7 @@ impl Living {
             while let Some((key, value, behind)) = next(rest) {
                 let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
                 if key == OF {
-                    self.of = unseal_coded(OF, &value).ok();
+                    self.header = unseal_coded(OF, &value).ok();
                 } else {
                     self.versions.insert(key, value);
                 }
@@ -117,12 +114,12 @@ impl Living {
 
     /// All that lives, in the order of keys, if this is it: of this last event, and whole.
     pub fn all(&self, revision: u64, digest: Digest) -> Option<Vec<Arc<Object>>> {
-        let of = Of {
+        let header = Header {
             revision,
             digest,
             count: self.versions.len() as u64,
         };
-        if self.of.as_ref() != Some(&of) {
+        if self.header.as_ref() != Some(&header) {
             return None;
         }
         let objects = self.versions.iter().map(|(disk_key, value)| {

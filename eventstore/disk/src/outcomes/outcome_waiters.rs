@@ -1,41 +1,58 @@
-//! Outcomes for those who proposed: registered before a proposal is sent, told when it is applied here.
+//! Callers that wait for the outcome of a proposal. They register before it is sent, and are notified when this server applies it.
 
-use crate::{ReadError, Store, StoreError};
+use crate::StoreError;
 use eventstore::{Applied, Event, Outcome, ProposalId};
-use seams::blocking;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-/// What came of a proposal.
-#[derive(Clone, Debug)]
-pub struct Settled {
-    pub outcome: Outcome,
-    /// The event, when it was accepted; also of a repetition, which gets the first one's.
-    pub event: Option<Arc<Event>>,
-}
-
-type Told = (Outcome, Option<Arc<Event>>);
+/// A proposal id, and a number that tells its waiters apart.
+pub(crate) type Place = (ProposalId, u64);
+pub(crate) type Told = (Outcome, Option<Arc<Event>>);
 
 #[derive(Default)]
-pub(crate) struct Outcomes {
+pub(crate) struct OutcomeWaiters {
     waiting: Mutex<Waiting>,
 }
 
 #[derive(Default)]
 struct Waiting {
     next: u64,
-    by_id: BTreeMap<(ProposalId, u64), oneshot::Sender<Told>>,
+    by_id: BTreeMap<Place, oneshot::Sender<Told>>,
 }
 
-impl Outcomes {
+impl OutcomeWaiters {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells those who wait for what a group brought.
-    pub fn settle(&self, group: &[Applied]) {
+    /// Adds a waiter, unless there are `limit` already.
+    pub fn register(
+        &self,
+        id: ProposalId,
+        limit: usize,
+    ) -> Result<(Place, oneshot::Receiver<Told>), StoreError> {
+        let (sender, receiver) = oneshot::channel();
+        let mut waiting = self.lock();
+        if waiting.by_id.len() >= limit {
+            return Err(StoreError::TooMany {
+                what: "proposals",
+                limit,
+            });
+        }
+        waiting.next += 1;
+        let place = (id, waiting.next);
+        waiting.by_id.insert(place, sender);
+        Ok((place, receiver))
+    }
+
+    pub fn unregister(&self, place: Place) {
+        self.lock().by_id.remove(&place);
+    }
+
+    /// Sends the outcomes of an applied group to their waiters.
+    pub fn notify(&self, group: &[Applied]) {
         let mut told = Vec::new();
         let mut waiting = self.lock();
         if waiting.by_id.is_empty() {
@@ -64,8 +81,8 @@ impl Outcomes {
         waiting.by_id.keys().map(|(id, _)| id.uuid).collect()
     }
 
-    /// Tells those who wait for what is known, after another database took this one's place.
-    pub fn settle_known(&self, known: BTreeMap<ProposalId, Outcome>) {
+    /// Sends the outcomes found in an installed snapshot to their waiters.
+    pub fn notify_known(&self, known: BTreeMap<ProposalId, Outcome>) {
         for (id, outcome) in known {
             let senders = self.lock().take(id);
             for sender in senders {
@@ -103,79 +120,5 @@ fn event_of(applied: &Applied, outcome: &Outcome) -> Option<Arc<Event>> {
                 .ok()?;
             Some(applied.events[at].0.clone())
         }
-    }
-}
-
-/// A proposal whose outcome is waited for. Dropping it gives up waiting, which changes nothing about the proposal.
-pub struct Expecting {
-    store: Store,
-    place: (ProposalId, u64),
-    receiver: oneshot::Receiver<Told>,
-    known: Option<Outcome>,
-}
-
-impl Expecting {
-    pub fn id(&self) -> ProposalId {
-        self.place.0
-    }
-
-    /// Waits for the outcome; the caller bounds it. Cancelled, it may be awaited again.
-    pub async fn settled(&mut self) -> Result<Settled, ReadError> {
-        let (outcome, event) = match self.known.clone() {
-            Some(outcome) => (outcome, None),
-            None => match (&mut self.receiver).await {
-                Ok((outcome, event)) => {
-                    self.known = Some(outcome.clone());
-                    (outcome, event)
-                }
-                // The sender goes with the store, which is held here, or by telling.
-                Err(_) => unreachable!("an outcome is told once, and kept from then on"),
-            },
-        };
-        let event = match (&outcome, event) {
-            (Outcome::Accepted { last, .. }, None) => blocking(|| self.store.event_at(*last))?,
-            (_, event) => event,
-        };
-        Ok(Settled { outcome, event })
-    }
-}
-
-impl Drop for Expecting {
-    fn drop(&mut self) {
-        self.store.0.outcomes.lock().by_id.remove(&self.place);
-    }
-}
-
-impl Store {
-    /// Registers for a proposal's outcome; to be called before the proposal is sent. One that is known already is told at once.
-    /// `first_sent` is the proposal's own.
-    pub fn expect_outcome(&self, id: ProposalId, first_sent: u64) -> Result<Expecting, StoreError> {
-        let mut expecting = self.expect_new_outcome(id)?;
-        // Looked up after registering: what is applied in between is told by the one or the other.
-        expecting.known = self.known_outcome(id, first_sent)?;
-        Ok(expecting)
-    }
-
-    /// The same of a proposal that was never sent: nothing can be known of it, and to look would be to wait for the entry that is being
-    /// applied.
-    pub fn expect_new_outcome(&self, id: ProposalId) -> Result<Expecting, StoreError> {
-        let limit = self.0.config.most_waiting;
-        let (sender, receiver) = oneshot::channel();
-        let mut waiting = self.0.outcomes.lock();
-        if waiting.by_id.len() >= limit {
-            return Err(StoreError::TooMany {
-                what: "proposals",
-                limit,
-            });
-        }
-        waiting.next += 1;
-        let place = (id, waiting.next);
-        waiting.by_id.insert(place, sender);
-        Ok(Expecting {
-            store: self.clone(),
-            place,
-            receiver,
-            known: None,
-        })
     }
 }

@@ -1,5 +1,5 @@
-//! Outcomes on disk, one record an entry. A start reads none but the last: what may be asked for again was sent a moment ago, and what
-//! that needs is read when it comes. So neither the time of a start nor its memory follows what was written before.
+//! Outcomes on disk, one record per log entry. Startup reads only the last record; older ones are read when a retried proposal needs them.
+//! Startup time and memory therefore do not depend on how many outcomes are kept.
 
 use crate::StoreError;
 use crate::history::database::History;

@@ -1,34 +1,33 @@
 //! The store of one server: one writer, any number of readers.
 //!
-//! Locks, and why no reader waits for a disk: `writer` is held by apply through its disk write, and by nothing that readers call; `state`
-//! only while one entry is folded or one outcome is looked up; `published` only while a pointer is copied. What is published was written.
+//! No reader waits for a disk write. Apply holds `writer` through its write, and readers never take it. `state` is held while one entry
+//! is folded or one outcome is looked up, and `published` while a pointer is copied. Only what has been written is published.
 
 pub(crate) mod open;
+pub(crate) mod outcomes;
 pub(crate) mod past;
-pub(crate) mod prune;
-pub(crate) mod publish;
+mod prune;
+mod publish;
 pub(crate) mod status;
 pub(crate) mod verify;
 pub(crate) mod wait;
+mod watches;
 pub(crate) mod write;
 
-use crate::history::database::History;
+use crate::history::published::{Latest, Published};
 use crate::history::shutdown_snapshot;
-use crate::outcomes::outcome_waiters::Outcomes;
+use crate::outcomes::outcome_waiters::OutcomeWaiters;
 use crate::outcomes::records;
-use crate::store::status::Counters;
-use crate::store::wait::Waits;
-use crate::store::write::Writer;
-use crate::watch::cache::Ring;
+use crate::watch::source::Source;
 use crate::{StoreConfig, StoreError};
 use bytes::Bytes;
-use eventstore::{Applied, Entry, Outcome, Position, ProposalId, State, View, decode_shared};
-use seams::{Directory, Disk, blocking};
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
+use eventstore::{Applied, Entry, Position, State, View, decode_shared};
+use seams::{Directory, Disk};
+use status::Counters;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::Notify;
-use uuid::Uuid;
+use wait::Waits;
+use write::Writer;
 
 /// Of the oldest outcomes it is known of which entries they are for so many proposals to come at least.
 const OLDEST_AHEAD: usize = 512;
@@ -42,22 +41,14 @@ pub(crate) struct Inner {
     pub config: StoreConfig,
     pub writer: Mutex<Writer>,
     pub state: Mutex<State>,
-    pub published: RwLock<Arc<Published>>,
+    pub published: Arc<Latest>,
     pub flushed: Mutex<Position>,
-    pub ring: Ring,
-    pub outcomes: Outcomes,
+    pub watches: Arc<Source>,
+    pub outcomes: OutcomeWaiters,
     pub revisions: Waits,
     pub indexes: Waits,
     pub moved: Arc<Notify>,
     pub counters: Counters,
-}
-
-/// What readers see: a view, and the database that has its history.
-pub(crate) struct Published {
-    pub view: View,
-    pub history: History,
-    pub events: u64,
-    pub raft: Bytes,
 }
 
 /// A database that another took the place of. It can be removed once no reader holds it.
@@ -81,17 +72,17 @@ impl Store {
     ) -> Result<Self, StoreError> {
         let opened = open::open(&*directory, name, &config)?;
         shutdown_snapshot::remove(&*directory)?;
-        let published = opened.published();
-        let ring = Ring::new(config.ring_events, config.ring_bytes, &published.view);
+        let published = Arc::new(Latest::new(opened.published()));
+        let watches = Arc::new(Source::new(published.clone(), &config));
         Ok(Self(Arc::new(Inner {
             directory,
             config,
-            flushed: Mutex::new(published.view.position),
-            published: RwLock::new(Arc::new(published)),
+            flushed: Mutex::new(opened.state.view().position),
+            published,
             writer: Mutex::new(opened.writer),
             state: Mutex::new(opened.state),
-            ring,
-            outcomes: Outcomes::default(),
+            watches,
+            outcomes: OutcomeWaiters::default(),
             revisions: Waits::default(),
             indexes: Waits::default(),
             moved: Arc::default(),
@@ -255,11 +246,11 @@ impl Store {
         Ok(*flushed)
     }
 
-    /// Leaves what lives for the next start, in one piece: nothing is applied any more.
+    /// Writes the shutdown snapshot, which speeds up the next start. Nothing may be applied afterwards.
     pub fn leave_living(&self) -> Result<(), StoreError> {
         self.writer().cool_all()?;
         self.flush()?;
-        shutdown_snapshot::leave(&*self.0.directory, &self.view())
+        shutdown_snapshot::write(&*self.0.directory, &self.view())
     }
 
     /// What a crash cannot take back: the log is needed only from here on.
@@ -318,72 +309,8 @@ impl Store {
         self.published().view.position
     }
 
-    /// What came of a proposal that was first sent when `first_sent` was applied, as far as it is kept, and published.
-    pub fn known_outcome(
-        &self,
-        id: ProposalId,
-        first_sent: u64,
-    ) -> Result<Option<Outcome>, StoreError> {
-        let mut known = self.outcomes_of(&[id.uuid].into(), first_sent)?;
-        Ok(known.remove(&id))
-    }
-
-    /// What came of all tries of these requests, as far as it is kept, and published. What is not in memory is searched as far back as
-    /// the log index with which they were first sent: all that is kept, where that is not known and 0.
-    pub fn outcomes_of(
-        &self,
-        uuids: &BTreeSet<Uuid>,
-        first_sent: u64,
-    ) -> Result<BTreeMap<ProposalId, Outcome>, StoreError> {
-        if uuids.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        let each = uuids.iter().map(|uuid| *uuid..=*uuid);
-        self.outcomes(each, first_sent, |uuid| uuids.contains(uuid))
-    }
-
-    /// The same of all requests whose ids lie in one of these ranges.
-    pub fn outcomes_among(
-        &self,
-        ranges: &[RangeInclusive<Uuid>],
-    ) -> Result<BTreeMap<ProposalId, Outcome>, StoreError> {
-        self.outcomes(ranges.iter().cloned(), 0, |uuid| {
-            ranges.iter().any(|range| range.contains(uuid))
-        })
-    }
-
-    fn outcomes(
-        &self,
-        ranges: impl Iterator<Item = RangeInclusive<Uuid>>,
-        first_sent: u64,
-        is_asked_for: impl Fn(&Uuid) -> bool,
-    ) -> Result<BTreeMap<ProposalId, Outcome>, StoreError> {
-        let mut known = BTreeMap::new();
-        let published = self.published();
-        let away = {
-            let state = self.state();
-            let outcomes = state.outcomes();
-            for kept in ranges.flat_map(|range| outcomes.of_requests(range)) {
-                if kept.index <= published.view.position.index {
-                    known.insert(kept.id, kept.outcome.clone());
-                }
-            }
-            outcomes.away_for(first_sent)
-        };
-        if let Some(away) = away {
-            let history = &published.history;
-            let found = blocking(|| records::of_requests(history, away, first_sent, is_asked_for))?;
-            known.extend(found.into_values().map(|kept| (kept.id, kept.outcome)));
-        }
-        Ok(known)
-    }
-
     pub(crate) fn published(&self) -> Arc<Published> {
-        self.0
-            .published
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.0.published.get()
     }
 
     // A panic in apply leaves the writer marked as broken, so a poisoned lock tells nothing more.

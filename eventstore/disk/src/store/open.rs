@@ -1,14 +1,14 @@
-//! A start: the state as the disk has it. It reads what lives, and of history the last events only (`current`), so its time follows the
-//! living. What lives it reads from the copy that a clean stop leaves (`living`), and from history what is not there.
+//! Loads the state at startup, in time proportional to the number of current objects.
+//! Objects come from the shutdown snapshot where it has them, and from the database otherwise.
 
 use crate::history::current;
 use crate::history::current::Warm;
 use crate::history::database::History;
 use crate::history::layout;
-use crate::history::record::{Meta, ResourceBooks, unseal_coded};
-use crate::history::shutdown_snapshot::Living;
+use crate::history::published::Published;
+use crate::history::record::{Meta, ResourceStats, unseal_coded};
+use crate::history::shutdown_snapshot::ShutdownSnapshot;
 use crate::outcomes::records;
-use crate::store::Published;
 use crate::store::write::Writer;
 use crate::{StoreConfig, StoreError};
 use eventstore::{Key, LevelTooHigh, Object, Outcomes, Retention, Session, State, Text, View};
@@ -58,7 +58,7 @@ pub(crate) fn open(
     if level > knows {
         return Err(LevelTooHigh { level, knows }.into());
     }
-    let books: BTreeMap<Text, ResourceBooks> =
+    let stats: BTreeMap<Text, ResourceStats> =
         named(&history, &layout::all_resources(), "the books of resource")?;
     let sessions: BTreeMap<Text, Session> =
         named(&history, &layout::all_sessions(), "the session of")?;
@@ -77,15 +77,15 @@ pub(crate) fn open(
     (view.position, view.clock, view.cluster) = (meta.position, meta.clock, meta.cluster);
     (view.level, view.revision, view.digest, view.round) =
         (meta.level, meta.revision, meta.digest, meta.round);
-    let last_changes = books
+    let last_changes = stats
         .iter()
-        .map(|(resource, books)| (resource.clone(), books.last_change));
-    let copies = Living::read(directory);
-    let all_cool = current::all_cool(&history, meta.revision, config.most_warm)?;
-    let left = all_cool.and_then(|warm| Some((copies.all(meta.revision, meta.digest)?, warm)));
+        .map(|(resource, stats)| (resource.clone(), stats.last_change));
+    let snapshot = ShutdownSnapshot::read(directory);
+    let all_cool = current::all_cool(&history, meta.revision, config.max_warm)?;
+    let left = all_cool.and_then(|warm| Some((snapshot.all(meta.revision, meta.digest)?, warm)));
     let (living, warm) = match left {
         Some(left) => left,
-        None => read_living(&history, copies, meta.revision, config.most_warm)?,
+        None => read_living(&history, snapshot, meta.revision, config.max_warm)?,
     };
     let state = State::restore(
         view,
@@ -100,7 +100,7 @@ pub(crate) fn open(
         writer: Writer {
             history,
             meta,
-            books,
+            stats,
             outcomes: VecDeque::new(),
             warm,
             replaced: None,
@@ -113,19 +113,19 @@ pub(crate) fn open(
 /// What lives, as the database says; versions that are among the copies are not read.
 fn read_living(
     history: &History,
-    mut copies: Living,
+    mut snapshot: ShutdownSnapshot,
     revision: u64,
-    most_warm: usize,
+    max_warm: usize,
 ) -> Result<(Vec<Arc<Object>>, Warm), StoreError> {
-    let current = current::read(history, &*history.disk, revision, most_warm)?;
+    let current = current::read(history, &*history.disk, revision, max_warm)?;
     let (mut living, mut wanted) = (Vec::new(), Vec::new());
     for (key, revision) in current.living {
-        match copies.take(history, &key, revision) {
+        match snapshot.take(history, &key, revision) {
             Some(object) => living.push(object),
             None => wanted.push((key, revision)),
         }
     }
-    drop(copies);
+    drop(snapshot);
     if wanted.len() > FEW {
         history.disk.prefetch(newest_bytes(history, &wanted)?);
     }

@@ -1,20 +1,17 @@
-//! Reads of the past: an object, a list, an event, an object's history, as of any revision or time.
+//! Reads of the past: an object, a list, an event or an object's history, as of a revision or a time.
 //!
-//! All of them go by revision. A revision inside an event is a moment that never was for anyone: `event_end` gives the one that was.
-//! These functions read the disk and move other tasks out of their way first.
+//! A revision inside an event was never visible to a client; `event_end` gives the one that was. These methods block on the disk.
 
 use crate::history::database::Recorded;
 use crate::history::key_sets;
 use crate::history::layout::Name;
-use crate::history::record::Versioned;
-use crate::store::Published;
+use crate::history::past::{Bounds, Version, object_of};
+use crate::history::published::Published;
 use crate::{ReadError, Store, StoreError};
 use eventstore::{Envelope, Event, Happened, Key, Object, Text, Time};
 use seams::blocking;
 use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::Arc;
-
-type Bounds = (Bound<Name>, Bound<Name>);
 
 /// Part of a list of the past.
 #[derive(Clone, Debug)]
@@ -22,17 +19,6 @@ pub struct Page {
     pub objects: Vec<Arc<Object>>,
     /// There are more behind the last.
     pub more: bool,
-}
-
-/// One change in an object's history.
-#[derive(Clone, Debug)]
-pub struct Version {
-    pub revision: u64,
-    /// The event that made it.
-    pub event: Recorded,
-    pub before: Option<Arc<Object>>,
-    /// None: it went.
-    pub after: Option<Arc<Object>>,
 }
 
 impl Store {
@@ -282,145 +268,12 @@ impl Store {
     }
 }
 
-impl Published {
-    /// Whether this revision is there, and its past is kept: of one resource, or of all.
-    pub(crate) fn readable(&self, resource: Option<&str>, revision: u64) -> Result<(), ReadError> {
-        let current = self.view.revision;
-        if revision > current {
-            return Err(ReadError::FutureRevision {
-                asked: revision,
-                current,
-            });
-        }
-        self.kept(resource, revision)
-    }
-
-    fn kept(&self, resource: Option<&str>, revision: u64) -> Result<(), ReadError> {
-        let retention = &self.view.retention;
-        let horizon = resource.map_or(retention.horizon(), |resource| {
-            retention.horizon_of(resource)
-        });
-        if revision < horizon {
-            return Err(ReadError::Compacted {
-                asked: revision,
-                horizon,
-            });
-        }
-        Ok(())
-    }
-
-    fn living_at(&self, key: &Key, revision: u64) -> Option<&Arc<Object>> {
-        self.view
-            .get(key)
-            .filter(|object| object.revision() <= revision)
-    }
-
-    pub(crate) fn whole(&self, recorded: Recorded) -> Result<Arc<Event>, StoreError> {
-        let event = self.history.whole(recorded, &self.view.retention)?;
-        Ok(Arc::new(event))
-    }
-
-    fn event_holding(&self, revision: u64) -> Result<Option<Recorded>, StoreError> {
-        if revision == 0 {
-            return Ok(None);
-        }
-        self.history.event_holding(revision, self.view.revision)
-    }
-
-    fn past_list(
-        &self,
-        resource: &str,
-        revision: u64,
-        bounds: &Bounds,
-        limit: usize,
-    ) -> Result<Vec<Arc<Object>>, StoreError> {
-        // Each as it lives still, if it does; the others are in history.
-        let (mut objects, mut replaced) = (Vec::new(), Vec::new());
-        for (namespace, name) in key_sets::living(&self.history, resource, revision, bounds, limit)?
-        {
-            let key = Key::new(resource, namespace, name);
-            let living = self.living_at(&key, revision).cloned();
-            if living.is_none() {
-                replaced.push(key);
-            }
-            objects.push(living);
-        }
-        let mut past = self.history.objects_at(&replaced, revision)?.into_iter();
-        let objects = objects.into_iter();
-        Ok(objects
-            .filter_map(|living| living.or_else(|| past.next()))
-            .collect())
-    }
-
-    fn history_of(&self, key: &Key, newest: u64, limit: usize) -> Result<Vec<Version>, StoreError> {
-        // One more than asked for: each change shows the version before it.
-        let versions = self
-            .history
-            .versions(key, newest, limit.saturating_add(1))?;
-        let versions: Vec<_> = versions
-            .into_iter()
-            .map(|(revision, version)| (revision, object_of(version)))
-            .collect();
-        let before = versions
-            .iter()
-            .skip(1)
-            .map(|(_, object)| object.clone())
-            .chain([None]);
-        let horizon = self.view.retention.horizon_of(&key.resource);
-        let mut history = Vec::new();
-        for ((revision, after), before) in versions.iter().zip(before).take(limit) {
-            // What stands before the horizon is kept only for what it was then; who made it is gone.
-            if *revision < horizon {
-                break;
-            }
-            let missing = || {
-                self.history
-                    .corrupt(format_args!("event {revision}"), "it is missing")
-            };
-            let event = self.event_holding(*revision)?.ok_or_else(missing)?;
-            history.push(Version {
-                revision: *revision,
-                event,
-                before,
-                after: after.clone(),
-            });
-        }
-        Ok(history)
-    }
-
-    /// Events' times only grow, so a search by halves finds it in one seek for each doubling of history. None: before `first`.
-    fn last_stamped(&self, time: Time, first: u64) -> Result<Option<u64>, StoreError> {
-        let (mut low, mut high) = (first - 1, self.view.revision);
-        while low < high {
-            let middle = low + (high - low).div_ceil(2);
-            let missing = || {
-                self.history
-                    .corrupt(format_args!("event {middle}"), "it is missing")
-            };
-            let event = self.event_holding(middle)?.ok_or_else(missing)?.envelope;
-            if event.time <= time {
-                low = event.last;
-            } else {
-                high = event.first.max(first) - 1;
-            }
-        }
-        Ok((low >= first).then_some(low))
-    }
-}
-
 /// Whether the log was raised to the level that can say the next event, a restore, by that restore: it stands where the cluster before may
 /// have gone on, too.
 fn raised_for(event: &Envelope, next: &Envelope) -> bool {
     matches!(event.happened, Happened::LevelRaised { .. })
         && matches!(next.happened, Happened::Restored { .. })
         && event.id.uuid == next.id.uuid
-}
-
-fn object_of(version: Versioned) -> Option<Arc<Object>> {
-    match version {
-        Versioned::Object(object) => Some(object),
-        Versioned::Gone => None,
-    }
 }
 
 /// A range of (namespace, name), narrowed to a namespace.

@@ -1,11 +1,11 @@
-//! What happens once a group is written: readers get the new view, proposers their outcomes, waiters their turn, watches the events.
-//! In this order, so that whoever is told of a change can read it.
+//! Publishes a written group: first the new view, then outcomes, then revision and index waiters, then watches.
+//! In this order, a caller that is notified of a change can read it.
 
 use crate::Store;
-use crate::store::Published;
-use crate::watch::cache::Block;
+use crate::history::published::Published;
+use crate::watch::block::Block;
 use eventstore::{Applied, Event, State};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 /// What was published before, and what has happened since.
 pub(crate) struct Replaced {
@@ -26,16 +26,19 @@ impl Replaced {
 impl Store {
     pub(crate) fn publish(&self, published: Published, applied: &[Applied]) -> Replaced {
         let (revision, index) = (published.view.revision, published.view.position.index);
-        let before = self.swap(published);
+        let before = self.0.published.replace(published);
         self.0.counters.count(applied);
-        self.0.outcomes.settle(applied);
+        self.0.outcomes.notify(applied);
         self.reached(revision, index);
         let events: Vec<_> = applied
             .iter()
             .flat_map(|applied| applied.events.iter().map(|(event, _)| event.clone()))
             .collect();
         if !events.is_empty() {
-            self.0.ring.push(Block::new(revision, events.clone()));
+            self.0
+                .watches
+                .cache
+                .push(Block::new(revision, events.clone()));
         }
         Replaced {
             published: before,
@@ -47,22 +50,12 @@ impl Store {
     pub(crate) fn publish_switched(&self, published: Published) {
         let (revision, index) = (published.view.revision, published.view.position.index);
         let view = published.view.clone();
-        self.swap(published);
-        // One that can't be read is told to nobody: who waits for it asks again, or is told that it is unknown.
+        self.0.published.replace(published);
+        // If the outcomes cannot be read, their waiters retry or report an unknown outcome.
         let known = self.outcomes_of(&self.0.outcomes.requests(), 0);
-        self.0.outcomes.settle_known(known.unwrap_or_default());
+        self.0.outcomes.notify_known(known.unwrap_or_default());
         self.reached(revision, index);
-        self.0.ring.restart(&view);
-    }
-
-    /// What was published before.
-    fn swap(&self, published: Published) -> Arc<Published> {
-        let mut guard = self
-            .0
-            .published
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
-        std::mem::replace(&mut *guard, Arc::new(published))
+        self.0.watches.cache.restart(&view);
     }
 
     fn reached(&self, revision: u64, index: u64) {

@@ -1,4 +1,4 @@
-//! Numbers about a store, for `reckon status` and metrics.
+//! Statistics of a store, for `reckon status` and metrics.
 
 use crate::{Store, StoreError};
 use eventstore::{Applied, Digest, Outcome, Position, Text, Time};
@@ -34,7 +34,7 @@ pub struct Status {
     pub entries: u64,
     pub accepted: u64,
     pub rejected: u64,
-    /// Times that a watch read history, for it had fallen behind the ring.
+    /// How often a watch read history because it had fallen behind the cache.
     pub history_reads: u64,
 }
 
@@ -43,8 +43,6 @@ pub(crate) struct Counters {
     pub entries: AtomicU64,
     pub accepted: AtomicU64,
     pub rejected: AtomicU64,
-    pub watches: AtomicU64,
-    pub history_reads: AtomicU64,
 }
 
 impl Counters {
@@ -67,7 +65,8 @@ impl Store {
     pub fn status(&self) -> Status {
         let published = self.published();
         let view = &published.view;
-        let (ring_events, ring_bytes) = self.0.ring.held();
+        let watches = &self.0.watches;
+        let (ring_events, ring_bytes) = watches.cache.held();
         let counters = &self.0.counters;
         let horizons = view.retention.resources();
         Status {
@@ -86,12 +85,12 @@ impl Store {
             events: published.events,
             ring_events,
             ring_bytes,
-            watches: counters.watches.load(Relaxed),
+            watches: watches.cursors.load(Relaxed),
             expected: self.0.outcomes.waiting(),
             entries: counters.entries.load(Relaxed),
             accepted: counters.accepted.load(Relaxed),
             rejected: counters.rejected.load(Relaxed),
-            history_reads: counters.history_reads.load(Relaxed),
+            history_reads: watches.history_reads.load(Relaxed),
         }
     }
 

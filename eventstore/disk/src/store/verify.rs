@@ -1,16 +1,16 @@
-//! `reckon verify`: is this history what was written, all of it?
+//! `reckon verify`: checks that history is complete and unchanged, and names the first revision that is not.
 //!
-//! Recomputes the chain over the events, checks each version against the event that made it, and each body against its salted hash;
-//! then that what is current is the newest of each key, and that the outcomes kept are whole. It stops at the first revision that is wrong and names it.
+//! It recomputes the digest chain, checks each version against its event and each body against its salted hash, and then checks the
+//! current revisions, the key sets and the retained outcomes.
 
 use crate::history::current;
 use crate::history::database::{FETCH_KEYS, History, OfVersion, Recorded};
 use crate::history::key_sets;
 use crate::history::layout;
-use crate::history::read_batch_size::Portion;
+use crate::history::published::Published;
+use crate::history::read_batch_size::ReadBatchSize;
 use crate::history::record::{Meta, Versioned, unseal_coded};
 use crate::outcomes::records;
-use crate::store::Published;
 use crate::{Store, StoreError};
 use bytes::Bytes;
 use eventstore::{ChangeRecord, Digest, Happened, Key, Object};
@@ -120,12 +120,12 @@ impl Published {
         let to = to.min(newest);
         let first = from.max(self.view.retention.horizon()).max(1);
         (verified.revision, verified.digest) = self.before(first, newest)?;
-        let mut portion = Portion::default();
+        let mut batch_size = ReadBatchSize::default();
         while verified.revision < to {
             let next = verified.revision + 1;
             let chunk = self
                 .history
-                .next_events(next, to, portion.versions)
+                .next_events(next, to, batch_size.versions)
                 .map_err(at(next))?;
             if chunk.is_empty() {
                 // An event that reaches behind the range ends it, unless there is none.
@@ -134,7 +134,7 @@ impl Published {
                 }
                 break;
             }
-            let mut ahead = self.read_ahead(&chunk, &mut portion);
+            let mut ahead = self.read_ahead(&chunk, &mut batch_size);
             for recorded in chunk {
                 self.link(&recorded, verified)?;
                 verified.versions += self.versions_of(&recorded, &mut ahead)?;
@@ -185,7 +185,7 @@ impl Published {
     }
 
     /// What stands for each change of these events. None: some can't be read; whoever comes to it is told.
-    fn read_ahead(&self, events: &[Recorded], portion: &mut Portion) -> Option<Ahead> {
+    fn read_ahead(&self, events: &[Recorded], batch_size: &mut ReadBatchSize) -> Option<Ahead> {
         let records = events
             .iter()
             .flat_map(|event| event.envelope.happened.changes());
@@ -198,7 +198,7 @@ impl Published {
             values.extend(self.history.disk.multi_get(some).ok()?);
         }
         let bytes: usize = values.iter().flatten().map(Bytes::len).sum();
-        *portion = portion.after(values.len(), bytes, CHUNK_BYTES);
+        *batch_size = batch_size.after(values.len(), bytes, CHUNK_BYTES);
         Some(values.into_iter())
     }
 

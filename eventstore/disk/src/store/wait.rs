@@ -1,4 +1,4 @@
-//! Waiting for a revision or an index to be applied. Whoever waits bounds it; giving up costs nothing.
+//! Waiting for a revision or a log index to be applied. The caller sets the timeout; cancelling is free.
 
 use crate::{Store, StoreError};
 use eventstore::View;
@@ -139,7 +139,7 @@ async fn wait(
     store: &Store,
     reached: impl Fn(&View) -> u64,
 ) -> Result<(), StoreError> {
-    let mut waiting = waits.register(at, store.0.config.most_waiting)?;
+    let mut waiting = waits.register(at, store.0.config.max_waiters)?;
     // It may have been reached between the look and the registration.
     if reached(&store.published().view) < at {
         // The sender goes only with the store, which is held here.

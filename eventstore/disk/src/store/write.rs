@@ -1,14 +1,14 @@
-//! One group of entries as one batch: events, versions, what lives, births, outcomes, sessions, and where the database stands then.
+//! Writes a group of entries as one batch: events, versions, current revisions, births, outcomes, sessions and the position.
 
 use crate::StoreError;
 use crate::history::current::Warm;
 use crate::history::database::History;
 use crate::history::key_sets;
 use crate::history::layout;
+use crate::history::published::Published;
 use crate::history::record::{
-    Meta, ResourceBooks, seal_birth, seal_coded, seal_event, seal_gone, seal_object,
+    Meta, ResourceStats, seal_birth, seal_coded, seal_event, seal_gone, seal_object,
 };
-use crate::store::Published;
 use crate::store::publish::Replaced;
 use bytes::Bytes;
 use eventstore::{Applied, Event, Happened, Position, Text, View};
@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub(crate) struct Writer {
     pub history: History,
     pub meta: Meta,
-    pub books: BTreeMap<Text, ResourceBooks>,
+    pub stats: BTreeMap<Text, ResourceStats>,
     pub warm: Warm,
     /// The oldest records of outcomes, as far as they were read: the key of each, and the last sequence number in it.
     pub outcomes: VecDeque<(Bytes, u64)>,
@@ -108,7 +108,7 @@ impl Writer {
         }
         self.warm.cool(&mut batch, view.retention.horizon());
         for resource in resources {
-            self.put_books(&mut batch, view, resource);
+            self.put_stats(&mut batch, view, resource);
         }
         for (node, session) in sessions
             .into_iter()
@@ -159,7 +159,7 @@ impl Writer {
                     folded.after.is_some(),
                 );
                 batch.put(key, value);
-                self.books.entry(resource.clone()).or_default().births += 1;
+                self.stats.entry(resource.clone()).or_default().births += 1;
             }
         }
     }
@@ -182,15 +182,15 @@ impl Writer {
         }
     }
 
-    fn put_books(&mut self, batch: &mut Batch, view: &View, resource: &Text) {
-        let books = self.books.entry(resource.clone()).or_default();
-        books.last_change = view.last_change(resource);
-        if key_sets::due(books, view.count(resource), self.few_births) {
+    fn put_stats(&mut self, batch: &mut Batch, view: &View, resource: &Text) {
+        let stats = self.stats.entry(resource.clone()).or_default();
+        stats.last_change = view.last_change(resource);
+        if key_sets::due(stats, view.count(resource), self.few_births) {
             key_sets::write(batch, view, resource);
-            books.births = 0;
+            stats.births = 0;
         }
         let key = layout::resource(resource);
-        let value = seal_coded(&key, books);
+        let value = seal_coded(&key, stats);
         batch.put(key, value);
     }
 

@@ -25,7 +25,7 @@ fn history(kept: &mut Kept) {
 /// What is current is written with each change.
 fn all_records() -> StoreConfig {
     StoreConfig {
-        most_warm: 0,
+        max_warm: 0,
         ..StoreConfig::default()
     }
 }

@@ -16,10 +16,10 @@ fn change(number: u64) -> Proposal {
 
 #[test]
 fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
-    for (flush_after, most_warm) in [(0, 5), (1, 5), (17, 0), (17, 5), (17, 99), (40, 5)] {
+    for (flush_after, max_warm) in [(0, 5), (1, 5), (17, 0), (17, 5), (17, 99), (40, 5)] {
         let (before, after) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let config = StoreConfig {
-            most_warm,
+            max_warm,
             ..StoreConfig::default()
         };
         let kept = Kept::open(&directory(before.path()), config.clone());

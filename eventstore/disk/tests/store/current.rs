@@ -7,9 +7,9 @@ use eventstore_disk::StoreConfig;
 use seams::{Batch, Directory, DiskOptions, Order, Range, Synced};
 use std::sync::Arc;
 
-fn keeping_warm(most_warm: usize) -> StoreConfig {
+fn keeping_warm(max_warm: usize) -> StoreConfig {
     StoreConfig {
-        most_warm,
+        max_warm,
         ..StoreConfig::default()
     }
 }
@@ -18,13 +18,13 @@ fn keeping_warm(most_warm: usize) -> StoreConfig {
 fn reopened(
     kept: Kept,
     directory: &Arc<dyn Directory>,
-    most_warm: usize,
+    max_warm: usize,
     between: impl FnOnce(&dyn Directory),
 ) -> Kept {
     kept.store.flush().unwrap();
     drop(kept);
     between(&**directory);
-    Kept::open(directory, keeping_warm(most_warm))
+    Kept::open(directory, keeping_warm(max_warm))
 }
 
 fn living(kept: &Kept) -> Vec<Arc<Object>> {

@@ -209,7 +209,7 @@ fn run(script: &Script) {
     let config = StoreConfig {
         ring_events: 7,
         few_births: 5,
-        most_warm: 7,
+        max_warm: 7,
         ..StoreConfig::default()
     };
     let opened = directory(folder.path());

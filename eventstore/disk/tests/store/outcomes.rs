@@ -104,7 +104,7 @@ async fn a_repetition_is_told_of_the_first_event() {
 async fn giving_up_leaves_nothing_behind() {
     let folder = tempfile::tempdir().unwrap();
     let config = StoreConfig {
-        most_waiting: 2,
+        max_waiters: 2,
         ..StoreConfig::default()
     };
     let kept = Kept::open(&directory(folder.path()), config);

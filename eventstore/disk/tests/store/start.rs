@@ -20,7 +20,7 @@ fn read_by_a_start(living: u128, changes: u128) -> BTreeMap<char, u64> {
     let folder = tempfile::tempdir().unwrap();
     let (faults, directory) = faulty(folder.path());
     let config = StoreConfig {
-        most_warm: WARM,
+        max_warm: WARM,
         ..StoreConfig::default()
     };
     let mut kept = Kept::open(&directory, config.clone());

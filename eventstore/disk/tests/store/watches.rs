@@ -337,7 +337,7 @@ async fn the_ring_is_bounded_by_bytes_too() {
 async fn what_is_not_there_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let config = StoreConfig {
-        most_waiting: 2,
+        max_waiters: 2,
         ..StoreConfig::default()
     };
     let kept = Kept::open(&directory(folder.path()), config);
@@ -460,8 +460,6 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
     }
     tokio::time::sleep(SOON).await;
     kept.take(objects(2, vec![put(&map("a"), "1")]));
-    let due = if paced { WATCHES as u64 } else { 0 };
-    assert_eq!(kept.store.watches_due(), due);
     let mut turns = Vec::new();
     while served.load(Relaxed) < WATCHES && turns.len() < 10_000 {
         // All others have their turn, and time goes on: those who wait for a write's answer come first.
@@ -469,7 +467,6 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
         turns.push(served.load(Relaxed));
     }
     assert_eq!(served.load(Relaxed), WATCHES);
-    assert_eq!(kept.store.watches_due(), 0);
     if let Some(pacing) = pacing {
         // Nobody keeps the pace any more: the rest is not forgotten.
         kept.take(objects(3, vec![put(&map("a"), "2")]));

@@ -1,0 +1,136 @@
+//! Reads of the past within one published view. The caller checks that the revision is still retained.
+
+use crate::StoreError;
+use crate::history::database::Recorded;
+use crate::history::key_sets;
+use crate::history::layout::Name;
+use crate::history::published::Published;
+use crate::history::record::Versioned;
+use eventstore::{Event, Key, Object, Time};
+use std::ops::Bound;
+use std::sync::Arc;
+
+pub(crate) type Bounds = (Bound<Name>, Bound<Name>);
+
+/// One change in an object's history.
+#[derive(Clone, Debug)]
+pub struct Version {
+    pub revision: u64,
+    /// The event that made it.
+    pub event: Recorded,
+    pub before: Option<Arc<Object>>,
+    /// None: it went.
+    pub after: Option<Arc<Object>>,
+}
+
+impl Published {
+    pub fn living_at(&self, key: &Key, revision: u64) -> Option<&Arc<Object>> {
+        self.view
+            .get(key)
+            .filter(|object| object.revision() <= revision)
+    }
+
+    pub fn whole(&self, recorded: Recorded) -> Result<Arc<Event>, StoreError> {
+        let event = self.history.whole(recorded, &self.view.retention)?;
+        Ok(Arc::new(event))
+    }
+
+    pub fn event_holding(&self, revision: u64) -> Result<Option<Recorded>, StoreError> {
+        if revision == 0 {
+            return Ok(None);
+        }
+        self.history.event_holding(revision, self.view.revision)
+    }
+
+    pub fn past_list(
+        &self,
+        resource: &str,
+        revision: u64,
+        bounds: &Bounds,
+        limit: usize,
+    ) -> Result<Vec<Arc<Object>>, StoreError> {
+        // Each as it lives still, if it does; the others are in history.
+        let (mut objects, mut replaced) = (Vec::new(), Vec::new());
+        for (namespace, name) in key_sets::living(&self.history, resource, revision, bounds, limit)?
+        {
+            let key = Key::new(resource, namespace, name);
+            let living = self.living_at(&key, revision).cloned();
+            if living.is_none() {
+                replaced.push(key);
+            }
+            objects.push(living);
+        }
+        let mut past = self.history.objects_at(&replaced, revision)?.into_iter();
+        let objects = objects.into_iter();
+        Ok(objects
+            .filter_map(|living| living.or_else(|| past.next()))
+            .collect())
+    }
+
+    pub fn history_of(
+        &self,
+        key: &Key,
+        newest: u64,
+        limit: usize,
+    ) -> Result<Vec<Version>, StoreError> {
+        // One more than asked for: each change shows the version before it.
+        let versions = self
+            .history
+            .versions(key, newest, limit.saturating_add(1))?;
+        let versions: Vec<_> = versions
+            .into_iter()
+            .map(|(revision, version)| (revision, object_of(version)))
+            .collect();
+        let before = versions
+            .iter()
+            .skip(1)
+            .map(|(_, object)| object.clone())
+            .chain([None]);
+        let horizon = self.view.retention.horizon_of(&key.resource);
+        let mut history = Vec::new();
+        for ((revision, after), before) in versions.iter().zip(before).take(limit) {
+            // What stands before the horizon is kept only for what it was then; who made it is gone.
+            if *revision < horizon {
+                break;
+            }
+            let missing = || {
+                self.history
+                    .corrupt(format_args!("event {revision}"), "it is missing")
+            };
+            let event = self.event_holding(*revision)?.ok_or_else(missing)?;
+            history.push(Version {
+                revision: *revision,
+                event,
+                before,
+                after: after.clone(),
+            });
+        }
+        Ok(history)
+    }
+
+    /// Events' times only grow, so a search by halves finds it in one seek for each doubling of history. None: before `first`.
+    pub fn last_stamped(&self, time: Time, first: u64) -> Result<Option<u64>, StoreError> {
+        let (mut low, mut high) = (first - 1, self.view.revision);
+        while low < high {
+            let middle = low + (high - low).div_ceil(2);
+            let missing = || {
+                self.history
+                    .corrupt(format_args!("event {middle}"), "it is missing")
+            };
+            let event = self.event_holding(middle)?.ok_or_else(missing)?.envelope;
+            if event.time <= time {
+                low = event.last;
+            } else {
+                high = event.first.max(first) - 1;
+            }
+        }
+        Ok((low >= first).then_some(low))
+    }
+}
+
+pub(crate) fn object_of(version: Versioned) -> Option<Arc<Object>> {
+    match version {
+        Versioned::Object(object) => Some(object),
+        Versioned::Gone => None,
+    }
+}

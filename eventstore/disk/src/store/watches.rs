@@ -1,0 +1,35 @@
+//! Opening watches, and running their dispatcher.
+
+use crate::watch::cursor::{Watch, WatchRequest};
+use crate::watch::events::Events;
+use crate::{ReadError, Store};
+
+impl Store {
+    /// Watches a resource from a revision on.
+    pub fn watch(&self, request: WatchRequest) -> Result<Watch, ReadError> {
+        self.reaches(Some(&request.resource), request.from)?;
+        // A client at such a revision may have seen changes that no later event undoes.
+        self.not_lost(request.from)?;
+        Ok(Watch::new(&self.0.watches, request)?)
+    }
+
+    /// Whole events after a revision, and as they come. A revision inside an event gets that event whole.
+    pub fn all_events(&self, from: u64) -> Result<Events, ReadError> {
+        self.reaches(None, from)?;
+        Ok(Events::new(&self.0.watches, from)?)
+    }
+
+    /// Runs the dispatcher, which wakes watches in small batches between writes. Without it all watches are woken at once.
+    /// `logged_after` tells whether this server's log has entries after an index.
+    pub async fn pace_watches(&self, logged_after: impl Fn(u64) -> bool) {
+        let writing = || self.0.outcomes.waiting() > 0 || logged_after(self.position().index);
+        self.0.watches.cache.dispatcher.run(writing).await;
+    }
+
+    /// Whether history can be read from a revision on: a resource's, or everything.
+    fn reaches(&self, resource: Option<&str>, from: u64) -> Result<(), ReadError> {
+        let published = self.published();
+        published.readable(None, from)?;
+        published.reached_back(resource, from)
+    }
+}

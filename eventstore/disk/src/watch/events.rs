@@ -1,0 +1,80 @@
+//! A cursor over whole events of all resources, for projections.
+
+use super::block::Block;
+use super::cache::Next;
+use super::source::{Open, Source};
+use crate::{ReadError, StoreError};
+use eventstore::Event;
+use seams::blocking;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+
+/// A cursor over whole events, for projections.
+pub struct Events {
+    cursor: u64,
+    loaded: Option<Arc<Block>>,
+    open: Open,
+}
+
+impl Events {
+    pub(crate) fn new(source: &Arc<Source>, from: u64) -> Result<Self, StoreError> {
+        Ok(Self {
+            cursor: from,
+            loaded: None,
+            open: Open::new(source, None)?,
+        })
+    }
+
+    /// The next events, one at least and at most `max`; waits until there are some. Cancelling it loses nothing.
+    pub async fn next_batch(&mut self, max: usize) -> Result<Vec<Arc<Event>>, ReadError> {
+        poll_fn(|context| match self.step(max, Some(context.waker())) {
+            Ok(events) if events.is_empty() => Poll::Pending,
+            other => Poll::Ready(other),
+        })
+        .await
+    }
+
+    /// What there is, without waiting.
+    pub fn ready(&mut self, max: usize) -> Result<Vec<Arc<Event>>, ReadError> {
+        self.step(max, None)
+    }
+
+    fn step(&mut self, max: usize, waker: Option<&Waker>) -> Result<Vec<Arc<Event>>, ReadError> {
+        let mut events = Vec::new();
+        let mut read_history = false;
+        while events.len() < max.max(1) {
+            let block = match self.loaded.take().filter(|block| block.last > self.cursor) {
+                Some(block) => block,
+                None => match self
+                    .open
+                    .next(self.cursor, waker.filter(|_| events.is_empty()))
+                {
+                    Next::Block(block) => block,
+                    Next::Behind if !read_history => {
+                        read_history = true;
+                        blocking(|| self.open.source.read_block(self.cursor, None))?
+                    }
+                    Next::Nothing(_) | Next::Behind => break,
+                },
+            };
+            let from = block
+                .events
+                .partition_point(|event| event.revision() <= self.cursor);
+            let room = max.max(1) - events.len();
+            events.extend(block.events[from..].iter().take(room).cloned());
+            self.cursor = events
+                .last()
+                .map_or(block.last, |event: &Arc<Event>| event.revision());
+            if block.last > self.cursor {
+                self.loaded = Some(block);
+            }
+        }
+        Ok(events)
+    }
+
+    /// All events up to this revision were delivered.
+    pub fn cursor(&self) -> u64 {
+        self.cursor
+    }
+}

@@ -1,0 +1,132 @@
+//! Where cursors read from: the cache, and history for what the cache has evicted.
+
+use super::block::Block;
+use super::cache::{Next, WatchCache};
+use crate::history::published::Latest;
+use crate::{ReadError, StoreConfig, StoreError};
+use eventstore::{Happened, Text};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Waker;
+
+/// Events and bytes of objects read from the disk at once by a watch that has fallen behind.
+const CATCH_UP_EVENTS: usize = 128;
+const CATCH_UP_BYTES: usize = 1 << 20;
+
+/// Shared by a store and all its cursors.
+pub(crate) struct Source {
+    pub published: Arc<Latest>,
+    pub cache: WatchCache,
+    /// How many cursors are open.
+    pub cursors: AtomicU64,
+    max_cursors: usize,
+    /// How many blocks were read from history.
+    pub history_reads: AtomicU64,
+}
+
+impl Source {
+    pub fn new(published: Arc<Latest>, config: &StoreConfig) -> Self {
+        Self {
+            cache: WatchCache::new(config.ring_events, config.ring_bytes, &published.get().view),
+            published,
+            cursors: AtomicU64::new(0),
+            max_cursors: config.max_waiters,
+            history_reads: AtomicU64::new(0),
+        }
+    }
+
+    /// Reads the events behind a revision. Of events that change nothing of the resource only the range is passed over; the block has those
+    /// that do, whole.
+    pub fn read_block(&self, after: u64, resource: Option<&str>) -> Result<Arc<Block>, ReadError> {
+        let published = self.published.get();
+        self.history_reads.fetch_add(1, Relaxed);
+        published.reached_back(resource, after)?;
+        let history = &published.history;
+        let mut last = after;
+        let mut bytes = 0;
+        let mut events = Vec::new();
+        let read = history.recorded(after + 1, published.view.revision, CATCH_UP_EVENTS);
+        // As for any read of the past: what went meanwhile is told apart from what is missing.
+        self.published.get().reached_back(resource, after)?;
+        for recorded in read? {
+            if recorded.envelope.first > last + 1 {
+                break;
+            }
+            let wanted =
+                resource.is_none_or(|resource| touches(&recorded.envelope.happened, resource));
+            last = recorded.revision();
+            if wanted {
+                let event = published.whole(recorded);
+                self.published.get().reached_back(resource, after)?;
+                let event = event?;
+                let bodies = event
+                    .objects
+                    .iter()
+                    .filter_map(|folded| folded.after.as_ref());
+                bytes += bodies.map(|object| object.bytes.len()).sum::<usize>();
+                events.push(event);
+            }
+            if bytes > CATCH_UP_BYTES {
+                break;
+            }
+        }
+        if last == after {
+            let missing = history.corrupt(
+                format_args!("the event after revision {after}"),
+                "it is missing",
+            );
+            return Err(missing.into());
+        }
+        Ok(Arc::new(Block::new(last, events)))
+    }
+}
+
+fn touches(happened: &Happened, resource: &str) -> bool {
+    happened
+        .changes()
+        .iter()
+        .any(|record| &*record.key.resource == resource)
+}
+
+/// An open cursor: counted against the limit and registered in the cache until it is dropped.
+pub(super) struct Open {
+    pub source: Arc<Source>,
+    resource: Option<Text>,
+    pub number: u64,
+}
+
+impl Open {
+    pub fn new(source: &Arc<Source>, resource: Option<Text>) -> Result<Self, StoreError> {
+        let limit = source.max_cursors;
+        let open = Self {
+            source: source.clone(),
+            number: source.cache.begin(resource.as_ref()),
+            resource,
+        };
+        // Counted first and looked at after: its drop takes it off again.
+        if source.cursors.fetch_add(1, Relaxed) >= limit as u64 {
+            return Err(StoreError::TooMany {
+                what: "watches",
+                limit,
+            });
+        }
+        Ok(open)
+    }
+
+    /// What the cache has after a revision; if it is nothing, `waker` is woken once there may be something.
+    pub fn next(&self, after: u64, waker: Option<&Waker>) -> Next {
+        let (cache, resource) = (&self.source.cache, self.resource.as_ref());
+        match waker {
+            Some(waker) => cache.next_or_wait(resource, after, self.number, waker),
+            None => cache.next(resource, after),
+        }
+    }
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.source.cursors.fetch_sub(1, Relaxed);
+        self.source.cache.end(self.resource.as_ref(), self.number);
+    }
+}
