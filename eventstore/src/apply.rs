@@ -30,7 +30,7 @@ pub struct Applied {
 /// The entry speaks a higher level than this program knows: it must not be applied here.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
-    "the log is at level {level}, this program knows level {knows}: upgrade this server; its data is untouched and it will go on from here"
+    "the log format version is {level}, but this binary supports versions up to {knows}: upgrade this server; its data is unchanged, and it will resume where it stopped"
 )]
 pub struct LevelTooHigh {
     pub level: u32,

@@ -25,7 +25,7 @@ pub enum CodecError {
     Format(u8),
     #[error("empty")]
     Empty,
-    #[error("cannot be decoded: {0}")]
+    #[error("failed to decode: {0}")]
     Decode(#[from] bincode::error::DecodeError),
     #[error("{0} bytes follow the end")]
     Trailing(usize),

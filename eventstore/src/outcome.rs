@@ -1,4 +1,4 @@
-//! What came of a proposal. Kept for the last 200,000 client proposals, so that a repetition gets the first answer.
+//! The outcome of a proposal. The last 200,000 are retained, so that a retried proposal gets the same answer as the first try.
 
 use crate::{Expected, Key, ProposalId};
 use serde::{Deserialize, Serialize};
@@ -18,24 +18,34 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     /// An expectation did not hold. `current`: the key's revision now, None when it is absent.
-    #[error("expected {key} to be {expected:?}; its revision is {current:?}")]
+    #[error("expected {key} to be {expected}, but {}", describe(*current))]
     Expectation {
         key: Key,
         expected: Expected,
         current: Option<u64>,
     },
     /// First sent before the oldest outcome kept: whether it was done can't be told here.
-    #[error("first sent at index {first_sent}, before the oldest outcome kept")]
+    #[error(
+        "outcome unknown: the proposal was first sent at log index {first_sent}, before the oldest retained outcome"
+    )]
     TooOld { first_sent: u64 },
     /// A reconciler's proposal of another term.
-    #[error("decided in term {decided}, applied in term {applied}")]
+    #[error("the leader changed: decided in term {decided}, applied in term {applied}")]
     OtherTerm { decided: u64, applied: u64 },
     /// The agent's session was superseded or lost.
-    #[error("the session of {node} with epoch {epoch} is not open")]
+    #[error("the session of node {node} with epoch {epoch} is not open")]
     Fenced { node: String, epoch: u64 },
-    /// The cluster is founded already, the session is not the one named, the level is not higher.
+    /// The command does not fit the current state, for example a second bootstrap. The text is stored with the outcome by every
+    /// server, so it is part of apply and must be the same in all releases.
     #[error("{0}")]
     NotNow(String),
+}
+
+fn describe(current: Option<u64>) -> String {
+    match current {
+        Some(revision) => format!("it is at revision {revision}"),
+        None => "it does not exist".to_owned(),
+    }
 }
 
 /// One outcome as it is kept on disk, under its sequence number.
@@ -160,7 +170,8 @@ impl Outcomes {
             self.entries.front().map(|entry| entry.index)
         };
         self.oldest += 1;
-        self.forgotten_up_to = index.expect("who applies tells of which entries the oldest are");
+        self.forgotten_up_to =
+            index.expect("the caller of apply supplies the log indexes of the oldest outcomes");
         Forgotten {
             sequence,
             index: self.forgotten_up_to,

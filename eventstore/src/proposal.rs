@@ -1,4 +1,4 @@
-//! What someone asks the log to accept: who, why, what for, what must hold, what changes.
+//! A proposal: a request to append one event, with its actor, cause, intent, preconditions and changes.
 
 use crate::{Act, Key, Salt, Text};
 use serde::{Deserialize, Serialize};
@@ -181,4 +181,16 @@ pub enum Expected {
     Uid(Uuid),
     /// Present and not being deleted, as a namespace must be.
     Living,
+}
+
+/// Completes the sentence "expected KEY to be ...".
+impl fmt::Display for Expected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Absent => f.write_str("absent"),
+            Self::Revision(revision) => write!(f, "at revision {revision}"),
+            Self::Uid(uid) => write!(f, "present with uid {uid}"),
+            Self::Living => f.write_str("present and not terminating"),
+        }
+    }
 }

@@ -1,8 +1,7 @@
-//! Replay: an event as an archive has it goes into a state as it went in when it was accepted, without its proposal.
+//! Replays archived events into a state, without their proposals.
 //!
-//! Apply decides and stamps; here all that was decided and stamped is read from the envelope, and each body is checked against the hash
-//! that the chain covers. How far back history was kept is not replayed, for an archive may reach back further than its cluster did; what
-//! was held is, for it is to stay.
+//! Everything that apply decided is read from the envelope, and each body is checked against the hash in it. Holds are replayed. Pruning is
+//! not, because an archive may reach further back than its cluster did.
 
 use crate::codec::decode;
 use crate::{
@@ -17,11 +16,13 @@ pub type Bodies = Vec<Option<(Salt, Body)>>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    #[error("event {revision} cannot be read: {error}")]
+    #[error("failed to read event {revision}: {error}")]
     Unreadable { revision: u64, error: CodecError },
-    #[error("after revision {after} comes an event that begins at {first}")]
+    #[error(
+        "gap in history: revision {after} is followed by an event that starts at revision {first}"
+    )]
     Gap { after: u64, first: u64 },
-    #[error("{key} at revision {revision} is not what the event says")]
+    #[error("{key} at revision {revision} does not match the hash in its event")]
     Hash { key: Key, revision: u64 },
     #[error("{key} at revision {revision} is missing")]
     Missing { key: Key, revision: u64 },

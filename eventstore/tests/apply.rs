@@ -90,7 +90,7 @@ fn expectations() {
         "absent, and is not",
         made(),
         ask(Expected::Absent),
-        "expected configmaps/default/a to be Absent; its revision is Some(2)",
+        "expected configmaps/default/a to be absent, but it is at revision 2",
     );
     check(
         "at its revision",
@@ -102,13 +102,13 @@ fn expectations() {
         "at another revision",
         made(),
         ask(Expected::Revision(1)),
-        "expected configmaps/default/a to be Revision(1); its revision is Some(2)",
+        "expected configmaps/default/a to be at revision 1, but it is at revision 2",
     );
     check(
         "at a revision, and absent",
         vec![],
         ask(Expected::Revision(1)),
-        "expected configmaps/default/a to be Revision(1); its revision is None",
+        "expected configmaps/default/a to be at revision 1, but it does not exist",
     );
     check(
         "with its uid",
@@ -120,26 +120,28 @@ fn expectations() {
         "with another uid",
         made(),
         ask(Expected::Uid(CLUSTER)),
-        &format!("expected configmaps/default/a to be Uid({CLUSTER}); its revision is Some(2)"),
+        &format!(
+            "expected configmaps/default/a to be present with uid {CLUSTER}, but it is at revision 2"
+        ),
     );
     check("living", made(), ask(Expected::Living), "accepted 3..=3");
     check(
         "living, and being deleted",
         deleting(),
         ask(Expected::Living),
-        "expected configmaps/default/a to be Living; its revision is Some(3)",
+        "expected configmaps/default/a to be present and not terminating, but it is at revision 3",
     );
     check(
         "living, and absent",
         vec![],
         ask(Expected::Living),
-        "expected configmaps/default/a to be Living; its revision is None",
+        "expected configmaps/default/a to be present and not terminating, but it does not exist",
     );
     check(
         "the second of two",
         made(),
         expecting(ask(Expected::Living), &b, Expected::Living),
-        "expected configmaps/default/b to be Living; its revision is None",
+        "expected configmaps/default/b to be present and not terminating, but it does not exist",
     );
     let claim = Key::new("~cluster-ips", "", "10.0.0.1");
     let service = |number| {
@@ -154,7 +156,7 @@ fn expectations() {
         "a claim that is taken",
         vec![service(2)],
         service(3),
-        "expected ~cluster-ips/10.0.0.1 to be Absent; its revision is Some(3)",
+        "expected ~cluster-ips/10.0.0.1 to be absent, but it is at revision 3",
     );
 }
 
@@ -384,13 +386,13 @@ fn fences() {
         "of a term before",
         vec![],
         by(2, reconciler(0)),
-        "decided in term 0, applied in term 1",
+        "the leader changed: decided in term 0, applied in term 1",
     );
     check(
         "of a term to come",
         vec![],
         by(2, reconciler(2)),
-        "decided in term 2, applied in term 1",
+        "the leader changed: decided in term 2, applied in term 1",
     );
     let open = |number| {
         of(
@@ -430,19 +432,19 @@ fn fences() {
         "with a session superseded",
         vec![open(2), open(3)],
         by(4, agent(2)),
-        "the session of n with epoch 2 is not open",
+        "the session of node n with epoch 2 is not open",
     );
     check(
         "with a session lost",
         vec![open(2), lose(3, 2)],
         by(4, agent(2)),
-        "the session of n with epoch 2 is not open",
+        "the session of node n with epoch 2 is not open",
     );
     check(
         "with no session",
         vec![],
         by(2, agent(1)),
-        "the session of n with epoch 1 is not open",
+        "the session of node n with epoch 1 is not open",
     );
 }
 
@@ -545,7 +547,7 @@ fn what_may_have_been_forgotten_is_refused() {
         (
             2_000_000,
             1,
-            "first sent at index 1, before the oldest outcome kept",
+            "outcome unknown: the proposal was first sent at log index 1, before the oldest retained outcome",
         ),
         (2_000_001, 2, "accepted 2..=2"),
         (2_000_002, 3, "accepted 3..=3"),

@@ -74,7 +74,7 @@ fn server_by_server_to_the_next_level() {
     let said = said_by(&old);
     assert!(
         !old.status.success()
-            && said.contains(&format!("the log is at level {LEVEL}"))
+            && said.contains(&format!("the log format version is {LEVEL}"))
             && said.contains("upgrade this server"),
         "{said}"
     );

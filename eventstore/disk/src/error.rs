@@ -16,19 +16,19 @@ pub enum StoreError {
         detail: String,
     },
     /// A committed entry that this program cannot read.
-    #[error("entry {}.{}: {error}", position.term, position.index)]
+    #[error("failed to decode log entry {}.{}: {error}", position.term, position.index)]
     Entry {
         position: Position,
         error: CodecError,
     },
     #[error(transparent)]
     Level(#[from] LevelTooHigh),
-    #[error("given position {}.{}, while {}.{} is applied", given.term, given.index, applied.term, applied.index)]
+    #[error("log position {}.{} is out of order: position {}.{} is already applied", given.term, given.index, applied.term, applied.index)]
     OutOfOrder { applied: Position, given: Position },
     /// An earlier write failed or was cut short; whether it happened is open. The store reads on, and writes once it is opened again.
-    #[error("an earlier write did not end well ({0}); the store must be opened again")]
+    #[error("the store is read-only because an earlier write failed ({0}); restart the server")]
     Broken(String),
-    #[error("more than {limit} {what} wait already")]
+    #[error("too many waiting {what} (limit {limit}); retry later")]
     TooMany { what: &'static str, limit: usize },
 }
 
@@ -50,17 +50,17 @@ impl StoreError {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// History before the horizon was removed: what is asked for would start with a change that is gone.
-    #[error("revision {asked} is before the horizon {horizon}: its history was removed")]
+    #[error("revision {asked} has been compacted: history starts at revision {horizon}")]
     Compacted { asked: u64, horizon: u64 },
     /// A cluster that this one was made of may have given it out, and what this one was made of lacks it: what was so then is not known here.
     #[error(
-        "revision {asked} is of what the cluster before may have had beyond what this one was made of, which ends at revision {ends}: it is lost"
+        "revision {asked} was lost in a restore: the history of the previous cluster ends at revision {ends}"
     )]
     Lost { asked: u64, ends: u64 },
     /// What follows from there on would begin with half an event.
     #[error("revision {asked} is inside an event, which ends at revision {ends}")]
     Inside { asked: u64, ends: u64 },
-    #[error("revision {asked} is in the future: this server is at {current}")]
+    #[error("revision {asked} is in the future: this server is at revision {current}")]
     FutureRevision { asked: u64, current: u64 },
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -222,7 +222,7 @@ fn begun_at(stage: &Stage) -> Option<u32> {
 
 fn check_upgrade_said(said: &str) {
     let upgrade = format!(
-        "the log is at level {LEVEL}, this program knows level {OLD}: upgrade this server; its data is untouched"
+        "the log format version is {LEVEL}, but this binary supports versions up to {OLD}: upgrade this server; its data is unchanged"
     );
     assert!(said.contains(&upgrade), "{said}");
 }

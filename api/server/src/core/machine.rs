@@ -228,7 +228,7 @@ pub(crate) mod tests {
         };
         let raise = Act::RaiseLevel { level: LEVEL + 1 };
         let upgrade = format!(
-            "the log is at level {}, this program knows level {LEVEL}: upgrade this server",
+            "the log format version is {}, but this binary supports versions up to {LEVEL}: upgrade this server",
             LEVEL + 1
         );
         let encoded = |index, act| Bytes::from(encode(&entry(index, act)));

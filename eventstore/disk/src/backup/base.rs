@@ -100,7 +100,7 @@ impl Store {
         let retention = published.view.retention.clone();
         let missing = || {
             let what = format_args!("event {}", at.revision).to_string();
-            published.history.corrupt(what, "it is missing")
+            published.history.corrupt(what, "record is missing")
         };
         let event = self.recorded_at(at.revision)?.ok_or_else(missing)?;
         let mut builder = Builder::new();
@@ -175,5 +175,5 @@ impl Store {
 
 /// Packing into memory fails only if memory does.
 fn packed(error: &FileError) -> StoreError {
-    StoreError::Broken(format!("a base cannot be made: {error}"))
+    StoreError::Broken(format!("failed to encode a backup base: {error}"))
 }

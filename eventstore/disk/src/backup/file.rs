@@ -17,17 +17,17 @@ const MAX_ITEM_BYTES: usize = eventstore::DECODE_LIMIT;
 /// Why a file is not what was written.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    #[error("it is no {0}")]
+    #[error("wrong file type: expected `{0}`")]
     Kind(&'static str),
-    #[error("it is cut short")]
+    #[error("file is truncated")]
     Short,
-    #[error("its checksum is wrong")]
+    #[error("checksum mismatch")]
     Sum,
     #[error("{0}")]
     Codec(#[from] CodecError),
-    #[error("it cannot be unpacked: {0}")]
+    #[error("failed to decompress: {0}")]
     Packed(#[from] std::io::Error),
-    #[error("its head says {0}")]
+    #[error("the contents do not match the header, which declares {0}")]
     Head(String),
 }
 

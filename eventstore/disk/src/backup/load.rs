@@ -45,9 +45,7 @@ impl Loader {
         left_out: impl IntoIterator<Item = Text>,
     ) -> Result<Self, LoadError> {
         if directory.exists(name).map_err(StoreError::from)? {
-            return Err(LoadError::Wrong(format!(
-                "there is a database {name} already"
-            )));
+            return Err(LoadError::Wrong(format!("database {name} already exists")));
         }
         let opened = open::open(directory, name, config)?;
         Ok(Self {
@@ -76,7 +74,7 @@ impl Loader {
             self.state = State::begin(beginning.clone());
         } else if page.head.page == 0 || self.view().digest != beginning.digest {
             return Err(LoadError::Wrong(
-                "the pages of the base are not of one moment".to_owned(),
+                "the pages of the base belong to different revisions".to_owned(),
             ));
         }
         let mut batch = Batch::new();
@@ -135,7 +133,7 @@ impl Loader {
         let mut known = head.first <= self.view().revision;
         if !known && head.before != self.view().digest {
             return Err(LoadError::Wrong(format!(
-                "the events from {} on do not follow from those before: their digests differ",
+                "digest mismatch: the events from revision {} on do not continue the earlier events",
                 head.first
             )));
         }
@@ -165,7 +163,7 @@ impl Loader {
         self.write(group)?;
         if known {
             return Err(LoadError::Wrong(format!(
-                "what was loaded before is of no event up to {}: it is another history",
+                "the segment that ends at revision {} belongs to a different history than the data already loaded",
                 head.last
             )));
         }
@@ -219,7 +217,7 @@ impl Loader {
 fn check_level(level: u32) -> Result<(), LoadError> {
     if level > LEVEL {
         return Err(LoadError::Wrong(format!(
-            "the archive is of level {level}, this program knows {LEVEL}: take a newer one"
+            "the archive has log format version {level}, but this binary supports versions up to {LEVEL}: use a newer release of reckon"
         )));
     }
     Ok(())

@@ -226,7 +226,7 @@ impl Published {
         }
         let missing = || {
             self.history
-                .corrupt(format_args!("event {event_end}"), "it is missing")
+                .corrupt(format_args!("event {event_end}"), "record is missing")
         };
         let event = self.history.recorded(event_end, event_end, 1)?.pop();
         Ok(event.ok_or_else(missing)?.digest)
@@ -294,5 +294,5 @@ impl Published {
 
 /// Packing into memory fails only if memory does.
 fn packed(error: &FileError) -> StoreError {
-    StoreError::Broken(format!("a segment cannot be made: {error}"))
+    StoreError::Broken(format!("failed to encode a backup segment: {error}"))
 }

@@ -160,7 +160,7 @@ fn written(history: &History, reader: &(impl Reader + ?Sized)) -> Result<Option<
     written
         .map(|value| unseal_number(layout::CURRENT_UP_TO, &value))
         .transpose()
-        .map_err(|damage| history.corrupt("up to where what is current was written", damage))
+        .map_err(|damage| history.corrupt("checkpoint of the current-revision index", damage))
 }
 
 /// What lives, as a database says.
@@ -212,12 +212,12 @@ pub(crate) fn read(
 fn read_record(history: &History, record: &Bytes, value: &Bytes) -> Result<(Key, u64), StoreError> {
     let key = layout::current_key(record).ok_or_else(|| {
         history.corrupt(
-            format_args!("current {}", record.escape_ascii()),
-            "it names no object",
+            format_args!("current-revision index entry {}", record.escape_ascii()),
+            "invalid object key",
         )
     })?;
     let revision = unseal_number(record, value)
-        .map_err(|damage| history.corrupt(format_args!("the current revision of {key}"), damage))?;
+        .map_err(|damage| history.corrupt(format_args!("current revision of {key}"), damage))?;
     Ok((key, revision))
 }
 

@@ -14,7 +14,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-const MISSING: &str = "it is missing";
+const MISSING: &str = "record is missing";
 /// Versions fetched at once.
 pub(crate) const FETCH_KEYS: usize = 512;
 /// Who looks for what was at a revision, and how many objects one of them takes at least: as the disk's own readers (`seams`).
@@ -183,8 +183,10 @@ impl History {
                 match version {
                     Versioned::Object(object) => objects.push(object),
                     Versioned::Gone => {
-                        return Err(self
-                            .corrupt(OfVersion(key, *revision), "a deletion stands in its place"));
+                        return Err(self.corrupt(
+                            OfVersion(key, *revision),
+                            "expected an object, found a tombstone",
+                        ));
                     }
                 }
             }
@@ -218,9 +220,9 @@ impl History {
         let damaged = |damage| self.corrupt(OfVersion(key, revision), damage);
         let version = unseal_version(disk_key, key, value).map_err(damaged)?;
         match &version {
-            Versioned::Object(object) if object.revision() != revision => {
-                Err(damaged(Damage::Sense("it names another revision")))
-            }
+            Versioned::Object(object) if object.revision() != revision => Err(damaged(
+                Damage::Sense("the object's revision does not match the key"),
+            )),
             Versioned::Object(_) | Versioned::Gone => Ok((revision, version)),
         }
     }
@@ -289,7 +291,9 @@ impl History {
         let (digest, encoded) = unseal_event(disk_key, value).map_err(damaged)?;
         let envelope: Envelope = decode(&encoded).map_err(|error| damaged(error.into()))?;
         if envelope.last != last || envelope.first > last {
-            return Err(damaged(Damage::Sense("it names other revisions")));
+            return Err(damaged(Damage::Sense(
+                "the event's revisions do not match the key",
+            )));
         }
         Ok(Recorded {
             envelope,
@@ -343,13 +347,15 @@ impl History {
             .iterate(&layout::births(resource, after, to), Order::Ascending)?
         {
             let (disk_key, value) = pair.map_err(|error| {
-                let what = format_args!("births of {resource} from revision {after} to {to}");
+                let what = format_args!(
+                    "creations and deletions of {resource} from revision {after} to {to}"
+                );
                 self.unread(what, error)
             })?;
             births.push(unseal_birth(&disk_key, &value).map_err(|damage| {
                 let revision = layout::last_number(&disk_key).unwrap_or_default();
                 self.corrupt(
-                    format_args!("a birth of {resource} at revision {revision}"),
+                    format_args!("creation or deletion of {resource} at revision {revision}"),
                     damage,
                 )
             })?);

@@ -69,7 +69,7 @@ pub(crate) fn living(
             let (key, value) = pair?;
             let names: Vec<Name> = unseal_coded(&key, &value).map_err(|damage| {
                 history.corrupt(
-                    format_args!("the keys of {resource} at revision {set}"),
+                    format_args!("key index of {resource} at revision {set}"),
                     damage,
                 )
             })?;

@@ -95,7 +95,7 @@ impl Published {
             }
             let missing = || {
                 self.history
-                    .corrupt(format_args!("event {revision}"), "it is missing")
+                    .corrupt(format_args!("event {revision}"), "record is missing")
             };
             let event = self.event_holding(*revision)?.ok_or_else(missing)?;
             history.push(Version {
@@ -115,7 +115,7 @@ impl Published {
             let middle = low + (high - low).div_ceil(2);
             let missing = || {
                 self.history
-                    .corrupt(format_args!("event {middle}"), "it is missing")
+                    .corrupt(format_args!("event {middle}"), "record is missing")
             };
             let event = self.event_holding(middle)?.ok_or_else(missing)?.envelope;
             if event.time <= time {

@@ -70,7 +70,7 @@ impl<'a> Step<'a> {
         let history = &published.history;
         let progress = match history.disk.get(layout::PRUNED)? {
             Some(value) => unseal_coded(layout::PRUNED, &value)
-                .map_err(|damage| history.corrupt("how far history was pruned", damage))?,
+                .map_err(|damage| history.corrupt("pruning progress", damage))?,
             None => Progress::default(),
         };
         Ok(Self {

@@ -20,13 +20,13 @@ const EVENT_1: u8 = 1;
 /// Why a value is not what was written; the reader says of what.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Damage {
-    #[error("its checksum is wrong")]
+    #[error("checksum mismatch")]
     Sum,
-    #[error("it is too short")]
+    #[error("record is truncated")]
     Short,
-    #[error("it has the unknown format {0}")]
+    #[error("unknown record format {0}")]
     Format(u8),
-    #[error("it makes no sense: {0}")]
+    #[error("invalid record: {0}")]
     Sense(&'static str),
     #[error("{0}")]
     Codec(#[from] CodecError),
@@ -131,7 +131,7 @@ pub(crate) fn unseal_birth(key: &[u8], value: &Bytes) -> Result<Birth, Damage> {
     let names = std::str::from_utf8(names).map_err(|_| Damage::Sense("names are not UTF-8"))?;
     let (namespace, name) = names
         .split_once('\0')
-        .ok_or(Damage::Sense("a name is missing"))?;
+        .ok_or(Damage::Sense("the object name is missing"))?;
     Ok(((namespace.into(), name.into()), *lives == 1))
 }
 
@@ -211,7 +211,7 @@ pub(crate) fn unseal_version(
     let hash = Digest(fields.take()?);
     let bytes = rest.slice(OBJECT_HEAD_BYTES..);
     if cut.0 > cut.1 || cut.1 as usize > bytes.len() {
-        return Err(Damage::Sense("the stamps lie outside the object"));
+        return Err(Damage::Sense("the metadata offsets are outside the object"));
     }
     let stamps = Stamps {
         uid,

@@ -35,13 +35,13 @@ impl Record {
         };
         let kept = kept.map_err(|damage| corrupt(history, first, damage))?;
         if kept.is_empty() {
-            return Err(corrupt(history, first, "its record is empty"));
+            return Err(corrupt(history, first, "record is empty"));
         }
         let gapless = (first..)
             .zip(&kept)
             .all(|(number, kept)| kept.sequence == number);
         if !gapless {
-            let damage = Damage::Sense("its record holds others");
+            let damage = Damage::Sense("the sequence numbers do not match the key");
             return Err(corrupt(history, first, damage));
         }
         Ok(Self { key, kept })
@@ -65,7 +65,7 @@ fn corrupt(history: &History, sequence: u64, why: impl Display) -> StoreError {
 }
 
 fn missing(history: &History, sequence: u64) -> StoreError {
-    corrupt(history, sequence, "it is missing")
+    corrupt(history, sequence, "record is missing")
 }
 
 fn records<'a>(
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn they_come_from_the_records_of_entries_and_from_those_of_before() {
-        let two = "outcome 2: corrupt: it is missing";
+        let two = "outcome 2: corrupt: record is missing";
         // alone; of entries; which are asked for; and first sent at; those recalled, and what was left; how many records the oldest are in
         let cases: [Case; 11] = [
             (&[], &[], 1..1, 0, Ok((&[], 0)), Ok(0)),
@@ -397,7 +397,7 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(
-            error.ends_with("outcome 8: corrupt: it is missing"),
+            error.ends_with("outcome 8: corrupt: record is missing"),
             "{error}"
         );
     }

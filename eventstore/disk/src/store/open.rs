@@ -44,7 +44,7 @@ pub(crate) fn open(
     let history = History::open(directory, name, &config.disk)?;
     let meta = match history.disk.get(layout::META)? {
         Some(value) => unseal_coded(layout::META, &value)
-            .map_err(|damage| history.corrupt("where it stands", damage))?,
+            .map_err(|damage| history.corrupt("store metadata", damage))?,
         None if history
             .disk
             .scan(&Range::all(), Order::Ascending, 1)?
@@ -52,16 +52,16 @@ pub(crate) fn open(
         {
             Meta::default()
         }
-        None => return Err(history.corrupt("where it stands", "it is missing")),
+        None => return Err(history.corrupt("store metadata", "record is missing")),
     };
     let (level, knows) = (meta.level, config.most_level);
     if level > knows {
         return Err(LevelTooHigh { level, knows }.into());
     }
     let stats: BTreeMap<Text, ResourceStats> =
-        named(&history, &layout::all_resources(), "the books of resource")?;
+        named(&history, &layout::all_resources(), "statistics of resource")?;
     let sessions: BTreeMap<Text, Session> =
-        named(&history, &layout::all_sessions(), "the session of")?;
+        named(&history, &layout::all_sessions(), "session of node")?;
     let kept = Outcomes::away(
         records::numbers(&history, &*history.disk, meta.outcomes_from)?,
         meta.position.index,
@@ -69,7 +69,7 @@ pub(crate) fn open(
     );
     let retention = match history.disk.get(layout::RETENTION)? {
         Some(value) => unseal_coded::<Retention>(layout::RETENTION, &value)
-            .map_err(|damage| history.corrupt("how far history reaches back", damage))?,
+            .map_err(|damage| history.corrupt("retention state", damage))?,
         None => Retention::default(),
     };
     let mut view = View::default();
@@ -169,7 +169,7 @@ fn named<T: DeserializeOwned>(
         let name = layout::name_of(&key).ok_or_else(|| {
             history.corrupt(
                 format_args!("{what} {}", key.escape_ascii()),
-                "its name is not UTF-8",
+                "the name is not UTF-8",
             )
         })?;
         let value = unseal_coded(&key, &value)

@@ -42,7 +42,7 @@ impl Expecting {
                     (outcome, event)
                 }
                 // The sender goes with the store, which is held here, or by telling.
-                Err(_) => unreachable!("an outcome is told once, and kept from then on"),
+                Err(_) => unreachable!("an outcome is sent once and remembered afterwards"),
             },
         };
         let event = match (&outcome, event) {

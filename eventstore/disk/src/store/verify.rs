@@ -39,10 +39,10 @@ type Ahead = IntoIter<Option<Bytes>>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
-    #[error("revision {revision} is wrong: {what}")]
+    #[error("verification failed at revision {revision}: {what}")]
     Wrong { revision: u64, what: String },
     /// Whoever asked wants no more of it.
-    #[error("the check was broken off")]
+    #[error("verification was cancelled")]
     BrokenOff,
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -130,7 +130,7 @@ impl Published {
             if chunk.is_empty() {
                 // An event that reaches behind the range ends it, unless there is none.
                 if to == newest {
-                    return Err(wrong(next, "its event is missing"));
+                    return Err(wrong(next, "the event is missing"));
                 }
                 break;
             }
@@ -145,7 +145,10 @@ impl Published {
         }
         if to == newest {
             if verified.revision != newest || verified.digest != self.view.digest {
-                return Err(wrong(newest, "the state's digest is not the last event's"));
+                return Err(wrong(
+                    newest,
+                    "the state's digest does not match the last event's digest",
+                ));
             }
             self.current(go_on)?;
             self.living(go_on)?;
@@ -166,19 +169,19 @@ impl Published {
         }
         match self.history.event_holding(end, newest).map_err(at(end))? {
             Some(event) if event.revision() == end => Ok((end, event.digest)),
-            Some(_) | None => Err(wrong(end, "its event is missing")),
+            Some(_) | None => Err(wrong(end, "the event is missing")),
         }
     }
 
     fn link(&self, recorded: &Recorded, before: &Verified) -> Result<(), VerifyError> {
         let envelope = &recorded.envelope;
         if envelope.first != before.revision + 1 {
-            return Err(wrong(before.revision + 1, "its event is missing"));
+            return Err(wrong(before.revision + 1, "the event is missing"));
         }
         if before.digest.chain(&recorded.encoded) != recorded.digest {
             return Err(wrong(
                 envelope.last,
-                "its digest does not follow from the one before",
+                "the event's digest does not match the digest chain",
             ));
         }
         Ok(())
@@ -218,13 +221,16 @@ impl Published {
         if last - first + 1 != numbers {
             return Err(wrong(
                 last,
-                "its event has another number of changes than of revisions",
+                "the event's number of changes does not match its revision range",
             ));
         }
         for (number, record) in records.iter().enumerate() {
             let revision = first + number as u64;
             if record.revision != revision {
-                return Err(wrong(revision, "its event numbers its changes otherwise"));
+                return Err(wrong(
+                    revision,
+                    "the event's changes are not numbered consecutively",
+                ));
             }
             let key = layout::version(&record.key, revision);
             let value = match ahead {
@@ -267,18 +273,18 @@ impl Published {
         };
         match (&version, record.hash) {
             (Versioned::Gone, None) => Ok(()),
-            (Versioned::Gone, Some(_)) => says("a deletion stands in its place"),
-            (Versioned::Object(_), None) => says("it stands where a deletion should"),
+            (Versioned::Gone, Some(_)) => says("expected an object, found a tombstone"),
+            (Versioned::Object(_), None) => says("expected a tombstone, found an object"),
             (Versioned::Object(object), Some(hash)) => {
                 if Digest::of_body(object.salt, &object.body()) != hash || object.hash != hash {
-                    return says("its body is not the one that the chain covers");
+                    return says("the body does not match the hash in the event");
                 }
                 let stamps = &object.stamps;
                 let stamped = (stamps.uid, stamps.created, stamps.deletion)
                     == (record.uid, record.created, record.deletion);
                 let written = &object.bytes[object.cut.0 as usize..object.cut.1 as usize];
                 if !stamped || written != stamps.to_json().as_bytes() {
-                    return says("its stamps are not the event's");
+                    return says("the uid, revision or timestamps do not match the event");
                 }
                 Ok(())
             }
@@ -309,7 +315,7 @@ impl Published {
             if in_memory != Some(revision) && revision <= self.view.revision {
                 return Err(wrong(
                     revision,
-                    format!("{key} is current on the disk and not in memory"),
+                    format!("{key} is current on disk but not in memory"),
                 ));
             }
         }
@@ -324,7 +330,7 @@ impl Published {
     fn meta_at(&self, moment: &dyn Reader) -> Result<Meta, StoreError> {
         Ok(match moment.get(layout::META)? {
             Some(value) => unseal_coded::<Meta>(layout::META, &value)
-                .map_err(|damage| self.history.corrupt("where it stands", damage))?,
+                .map_err(|damage| self.history.corrupt("store metadata", damage))?,
             None => Meta::default(),
         })
     }
@@ -354,7 +360,7 @@ impl Published {
                 if named.next_if(|key| *key == object.key).is_none() {
                     return Err(wrong(
                         object.revision(),
-                        format!("{} is current and was never born", object.key),
+                        format!("{} exists but is missing from the key index", object.key),
                     ));
                 }
             }
@@ -369,17 +375,17 @@ impl Published {
         let newest = newest_version(&self.history, &*self.history.disk, key)?;
         Err(wrong(
             newest.unwrap_or_default(),
-            format!("{key} lives and is not current"),
+            format!("{key} is in the key index but does not exist"),
         ))
     }
 
-    /// What lives in memory and not on the disk must have gone since.
+    /// What exists in memory but not on disk must have gone since.
     fn went(&self, moment: &dyn Reader, object: &Object) -> Result<(), VerifyError> {
         match newest_version(&self.history, moment, &object.key)? {
             Some(revision) if revision > self.view.revision => Ok(()),
             Some(_) | None => Err(wrong(
                 object.revision(),
-                format!("{} lives in memory and not on the disk", object.key),
+                format!("{} exists in memory but not on disk", object.key),
             )),
         }
     }

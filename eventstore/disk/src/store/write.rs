@@ -41,7 +41,7 @@ impl Writer {
 
     /// From here to the end of `write` the fold is ahead of the disk: what cuts it short leaves the store unusable for writing.
     pub fn begin(&mut self) {
-        self.broken = Some("it was cut short".to_owned());
+        self.broken = Some("the write was interrupted".to_owned());
     }
 
     pub fn write(

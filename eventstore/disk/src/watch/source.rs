@@ -74,7 +74,7 @@ impl Source {
         if last == after {
             let missing = history.corrupt(
                 format_args!("the event after revision {after}"),
-                "it is missing",
+                "record is missing",
             );
             return Err(missing.into());
         }

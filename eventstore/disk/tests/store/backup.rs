@@ -328,36 +328,36 @@ fn what_is_wrong_is_named() {
             &format!("flipped-{at}"),
             &|files| files.segments[1][at] ^= 1,
             if at < 16 {
-                "it is no reckon events 1"
+                "wrong file type: expected `reckon events 1`"
             } else {
-                "its checksum is wrong"
+                "checksum mismatch"
             },
         );
     }
     check(
         "cut",
         &|files| files.segments[1].truncate(200),
-        "its checksum is wrong",
+        "checksum mismatch",
     );
     check(
         "empty",
         &|files| files.segments[1].clear(),
-        "it is cut short",
+        "file is truncated",
     );
     check(
         "missing",
         &|files| drop(files.segments.remove(1)),
-        "do not follow from those before",
+        "do not continue the earlier events",
     );
     check(
         "first-missing",
         &|files| drop(files.segments.remove(0)),
-        "do not follow",
+        "do not continue the earlier events",
     );
     check(
         "another-kind",
         &|files| files.base.push(files.segments[0].clone()),
-        "it is no reckon base 1",
+        "wrong file type: expected `reckon base 1`",
     );
     // Another history from some event on.
     let elsewhere = tempfile::tempdir().unwrap();
@@ -377,7 +377,7 @@ fn what_is_wrong_is_named() {
     check(
         "another",
         &|files| files.segments.push(file.clone()),
-        "do not follow",
+        "do not continue the earlier events",
     );
     // Whose checksum is right, for it was written so.
     let written = |name: &str, change: &dyn Fn(&mut Segment), expected: &str| {
@@ -400,7 +400,7 @@ fn what_is_wrong_is_named() {
     written(
         "another-event",
         &|segment| segment.events[1].envelope = flipped(&segment.events[1].envelope),
-        "its head says digest",
+        "the contents do not match the header, which declares digest",
     );
     written(
         "another-body",
@@ -408,7 +408,7 @@ fn what_is_wrong_is_named() {
             let (_, body) = segment.events[1].bodies[0].as_mut().unwrap();
             body.tail = flipped(&body.tail);
         },
-        "is not what the event says",
+        "does not match the hash in its event",
     );
     written(
         "no-body",
@@ -433,9 +433,9 @@ fn every_flip_is_seen(files: &Files) {
             bad[bit / 8] ^= 1 << (bit % 8);
             let error = Base::read(&bad).unwrap_err().to_string();
             let expected = if bit / 8 < "reckon base 1\n".len() {
-                "it is no reckon base 1"
+                "wrong file type: expected `reckon base 1`"
             } else {
-                "its checksum is wrong"
+                "checksum mismatch"
             };
             assert!(error.contains(expected), "page {page}, bit {bit}: {error}");
         }

@@ -67,7 +67,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
         assert!(!good.contains("corrupt"), "{what}: {good}");
         assert_eq!(
             bad,
-            format!("database state: {want}: corrupt: its checksum is wrong"),
+            format!("database state: {want}: corrupt: checksum mismatch"),
             "{what}"
         );
         assert_eq!(read(), good, "{what}: nothing bad is remembered");
@@ -107,7 +107,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
         "a birth",
         b"b",
         &list,
-        "a birth of configmaps at revision 2",
+        "creation or deletion of configmaps at revision 2",
     );
     check(
         "an object in a list",
@@ -149,16 +149,16 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
         Err(error) => error.to_string(),
     };
     for (what, prefix, want) in [
-        ("the position", b"m".to_vec(), "where it stands"),
+        ("the position", b"m".to_vec(), "store metadata"),
         (
             "what is current",
             bytes(&[b"c", &a.to_bytes()]),
-            "the current revision of configmaps/default/a",
+            "current revision of configmaps/default/a",
         ),
         (
             "how far that is so",
             b"u".to_vec(),
-            "up to where what is current was written",
+            "checkpoint of the current-revision index",
         ),
         (
             "the current version",
@@ -166,11 +166,11 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
             "object configmaps/default/a at revision 7",
         ),
         ("the last outcome", outcome(7), "outcome 7"),
-        ("a session", b"sn1".to_vec(), "the session of n1"),
+        ("a session", b"sn1".to_vec(), "session of node n1"),
         (
             "a resource",
             b"rconfigmaps".to_vec(),
-            "the books of resource configmaps",
+            "statistics of resource configmaps",
         ),
     ] {
         check(what, &prefix, &open, want);
@@ -220,7 +220,7 @@ fn verify_finds_what_no_checksum_can() {
         (
             "a body",
             Some(Tamper::Value(version(&a, 3), last)),
-            "revision 3 is wrong: object configmaps/default/a at revision 3: its body is not the one that the chain covers",
+            "verification failed at revision 3: object configmaps/default/a at revision 3: the body does not match the hash in the event",
         ),
         // Behind the checksum, format, uid and revision: the seconds of the creation.
         (
@@ -228,52 +228,52 @@ fn verify_finds_what_no_checksum_can() {
             Some(Tamper::Value(version(&b, 5), |value| {
                 value[4 + 1 + 16 + 8 + 7] ^= 1
             })),
-            "revision 5 is wrong: object configmaps/default/b at revision 5: its stamps are not the event's",
+            "verification failed at revision 5: object configmaps/default/b at revision 5: the uid, revision or timestamps do not match the event",
         ),
         (
             "an envelope",
             Some(Tamper::Value(event(4), last)),
-            "revision 4 is wrong: its digest does not follow from the one before",
+            "verification failed at revision 4: the event's digest does not match the digest chain",
         ),
         (
             "a digest",
             Some(Tamper::Value(event(3), |value| value[5] ^= 1)),
-            "revision 3 is wrong: its digest does not follow from the one before",
+            "verification failed at revision 3: the event's digest does not match the digest chain",
         ),
         (
             "a lost event",
             Some(Tamper::Lose(event(6))),
-            "revision 5 is wrong: its event is missing",
+            "verification failed at revision 5: the event is missing",
         ),
         (
             "a lost version",
             Some(Tamper::Lose(version(&c, 6))),
-            "revision 6 is wrong: object configmaps/default/c at revision 6 is missing",
+            "verification failed at revision 6: object configmaps/default/c at revision 6 is missing",
         ),
         (
             "an older version in its place",
             Some(Tamper::Copy(version(&a, 2), version(&a, 3))),
-            "revision 3 is wrong: database state: object configmaps/default/a at revision 3: corrupt: its checksum is wrong",
+            "verification failed at revision 3: database state: object configmaps/default/a at revision 3: corrupt: checksum mismatch",
         ),
         (
             "a body before the chain's break",
             Some(Tamper::Value(version(&a, 2), last)),
-            "revision 2 is wrong: object configmaps/default/a at revision 2: its body is not the one that the chain covers",
+            "verification failed at revision 2: object configmaps/default/a at revision 2: the body does not match the hash in the event",
         ),
         (
             "current, and older than the newest",
             Some(Tamper::Value(current(&a), |value| value[11] = 3)),
-            "revision 3 is wrong: configmaps/default/a has newer versions than the current one",
+            "verification failed at revision 3: configmaps/default/a has newer versions than the current one",
         ),
         (
             "current is lost",
             Some(Tamper::Lose(current(&b))),
-            "revision 5 is wrong: configmaps/default/b lives and is not current",
+            "verification failed at revision 5: configmaps/default/b is in the key index but does not exist",
         ),
         (
             "a lost outcome",
             Some(Tamper::Lose(outcome(4))),
-            "database state: outcome 4: corrupt: it is missing",
+            "database state: outcome 4: corrupt: record is missing",
         ),
     ] {
         let folder = tempfile::tempdir().unwrap();
@@ -314,7 +314,9 @@ fn what_can_not_be_read_is_named_where_it_lies() {
         let verified = kept.store.verify(0..=u64::MAX, |_| {});
         assert_eq!(
             verified.unwrap_err().to_string(),
-            format!("revision {revision} is wrong: reading a block: corrupt: as the test wants")
+            format!(
+                "verification failed at revision {revision}: reading a block: corrupt: as the test wants"
+            )
         );
         // A file for each event, from one's end to the next's.
         for (after, end) in [(0, 1), (1, 2), (2, 3), (3, 4), (4, 6), (6, 7), (7, 8)] {
@@ -334,7 +336,10 @@ fn what_can_not_be_read_is_named_where_it_lies() {
     faults.flip(Some(&version(&map("a"), 3)));
     let verified = kept.store.verify(0..=u64::MAX, |_| {});
     let error = verified.unwrap_err().to_string();
-    assert!(error.starts_with("revision 3 is wrong"), "{error}");
+    assert!(
+        error.starts_with("verification failed at revision 3"),
+        "{error}"
+    );
 }
 
 /// The history of these tests without the event that ends at a revision.
@@ -354,7 +359,7 @@ fn a_backup_neither_waits_for_an_event_that_is_lost_nor_passes_over_it() {
         let folder = tempfile::tempdir().unwrap();
         let store = without(folder.path(), lost);
         let error = store.segment_after(after, 1 << 20).unwrap_err();
-        let missing = format!("database state: event {named}: corrupt: it is missing");
+        let missing = format!("database state: event {named}: corrupt: record is missing");
         assert_eq!(error.to_string(), missing, "{lost} after {after}");
     }
 }
@@ -380,7 +385,7 @@ async fn a_watch_does_not_pass_over_an_event_that_is_lost() {
     assert_eq!(seen, [2, 3]);
     assert_eq!(
         error.to_string(),
-        "database state: the event after revision 4: corrupt: it is missing"
+        "database state: the event after revision 4: corrupt: record is missing"
     );
 }
 
@@ -456,6 +461,6 @@ fn a_database_without_its_position_is_not_opened() {
         .unwrap();
     assert_eq!(
         error.to_string(),
-        "database state: where it stands: corrupt: it is missing"
+        "database state: store metadata: corrupt: record is missing"
     );
 }

@@ -224,6 +224,6 @@ fn what_must_not_be_applied_is_refused_before_anything_is() {
     let error = Store::read_entry(at(3, 9), &"{}".into()).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "entry 3.9: not written by this program: first byte 0x7b"
+        "failed to decode log entry 3.9: not written by this program: first byte 0x7b"
     );
 }

@@ -209,7 +209,7 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
     let error = kept.try_apply(vec![vec![repeated(2)]]).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "database state: outcome 30: corrupt: its checksum is wrong"
+        "database state: outcome 30: corrupt: checksum mismatch"
     );
     assert!(kept.store.expect_outcome(id(2), 0).is_err());
     assert!(kept.store.expect_outcome(id(2), 45).is_ok());

@@ -299,7 +299,7 @@ async fn damage_is_told_to_each_watch_and_not_kept() {
     for watch in &mut watches {
         assert_eq!(
             watch.next().await.unwrap_err().to_string(),
-            "database state: event 3: corrupt: its checksum is wrong"
+            "database state: event 3: corrupt: checksum mismatch"
         );
     }
     faults.flip(None);

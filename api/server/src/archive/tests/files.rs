@@ -146,7 +146,10 @@ async fn what_is_behind_a_missing_or_damaged_file() {
         let named = format!("{}: ", file.name);
         rows.push((Some(bad), named));
     }
-    rows.push((Some(Vec::new()), format!("{}: it is cut short", file.name)));
+    rows.push((
+        Some(Vec::new()),
+        format!("{}: file is truncated", file.name),
+    ));
     for (content, said) in rows {
         match content {
             None => fs::remove_file(&path).unwrap(),
@@ -204,7 +207,7 @@ async fn what_is_behind_a_missing_or_damaged_file() {
         (head.first - 1, head.first)
     );
     scene
-        .refuses(None, &[&*file.name.to_string(), "its checksum is wrong"])
+        .refuses(None, &[&*file.name.to_string(), "checksum mismatch"])
         .await;
     // Who archives would wait for ever until there is more than that.
     scene.archive().await;

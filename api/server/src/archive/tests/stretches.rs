@@ -386,7 +386,7 @@ async fn what_a_restore_passed_over_is_no_moment() {
         let made = restored(&second, &to, Some(&at.to_string()), GAP).await;
         match made {
             Ok((made, _)) => assert_eq!((made.at, lost), (at, false)),
-            Err(error) => assert!(lost && error.contains("it is lost"), "{at}: {error}"),
+            Err(error) => assert!(lost && error.contains("lost in a restore"), "{at}: {error}"),
         }
     }
 }
