@@ -12,7 +12,7 @@ use crate::controllers::pod_gc::PodGc;
 use crate::controllers::replica_set::{Admission, ReplicaSets};
 use crate::controllers::service_account::ServiceAccounts;
 use crate::controllers::taint_eviction::TaintEviction;
-use crate::runtime::Reconciler;
+use crate::runtime::{Reconciler, Reconcilers};
 use crate::scheduler::Scheduler;
 use ipnet::Ipv4Net;
 
@@ -60,7 +60,7 @@ impl Default for Config {
 }
 
 /// Every reconciler, in the order that `WorkQueue` numbers them by.
-pub fn all(config: &Config) -> Vec<Box<dyn Reconciler>> {
+pub fn all(config: &Config) -> Reconcilers {
     let admission = Admission {
         not_ready_toleration_s: config.default_not_ready_toleration_s,
         unreachable_toleration_s: config.default_unreachable_toleration_s,
@@ -95,5 +95,5 @@ pub fn all(config: &Config) -> Vec<Box<dyn Reconciler>> {
             server_port: config.server_port,
         }));
     }
-    all
+    Reconcilers::new(all)
 }

@@ -12,17 +12,17 @@ mod world;
 
 pub use config::{Config, all};
 pub use controllers::garbage_collector::ServedKind;
-pub use runtime::change::MAX_GRACE_S;
+pub use runtime::change::{self, MAX_GRACE_S};
 pub use runtime::{
-    Decided, Decision, Draft, LOGIC, Limits, Reconciler, RoundOutcome, RoundState, Waiting,
-    WorkKeys, WorkQueue, run_round,
+    Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, RoundOutcome, RoundState,
+    Triggers, Waiting, WorkQueue, run_round,
 };
 pub use world::{
-    CachedObject, CidrHolder, Delta, Deployment, EndpointSlice, EventView, HostPort, IntOrPercent,
-    Meta, Namespace, Node, NodeReadiness, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodCidrs,
-    PodPhase, PodTerm, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector,
-    Service, ServicePort, Spread, Strategy, Taint, TargetPort, Toleration, Topology, TypedView,
-    World,
+    CachedObject, Delta, Deployment, EndpointSlice, EventView, HostPort, Index, IntOrPercent, Meta,
+    Namespace, Node, NodeReadiness, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodPhase,
+    PodTerm, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector, Service,
+    ServicePort, Spread, Strategy, Taint, TargetPort, Toleration, Topology, TypedView, World,
+    WorldChange, resource,
 };
 
 // Former names that api/server still uses.
@@ -36,13 +36,13 @@ impl World {
 }
 
 impl WorkQueue {
-    pub fn everything(&mut self, reconcilers: &[Box<dyn Reconciler>], world: &World) {
+    pub fn everything(&mut self, reconcilers: &Reconcilers, world: &World) {
         self.enqueue_all(reconcilers, world);
     }
 
     pub fn again(
         &mut self,
-        reconcilers: &[Box<dyn Reconciler>],
+        reconcilers: &Reconcilers,
         name: &str,
         key: &eventstore::Key,
         woken_by: u64,

@@ -139,7 +139,7 @@ fn decides_alike_from_the_same_world() {
     bed.round();
     bed.round();
     let decide = || {
-        let world = reconcilers::World::from_view(bed.state.view());
+        let world = reconcilers::World::from_view(bed.state.view(), bed.reconcilers.indexes());
         let mut queue = reconcilers::WorkQueue::default();
         queue.enqueue_all(&bed.reconcilers, &world);
         let limits = reconcilers::Limits::default();

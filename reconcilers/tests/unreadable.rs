@@ -8,7 +8,8 @@ mod testbed;
 
 use eventstore::{Key, Time};
 use reconcilers::{
-    Decision, Delta, Limits, Reconciler, RoundState, WorkKeys, WorkQueue, World, run_round,
+    Decision, Limits, Reconciler, Reconcilers, RoundState, Triggers, WorkQueue, World, resource,
+    run_round,
 };
 use serde_json::json;
 use testbed::{Bed, deployment, node, pod};
@@ -41,7 +42,7 @@ fn skips_what_it_cannot_read() {
         Key::new("apps/deployments", "default", "odd"),
     )];
     assert!(
-        waiting.starts_with("cannot be read: invalid type: string \"many\""),
+        waiting.starts_with("failed to decode the object: invalid type: string \"many\""),
         "{waiting}"
     );
     // Mended, it is decided like any other.
@@ -61,11 +62,9 @@ impl Reconciler for Panics {
         "panics"
     }
 
-    fn enqueue_for(&self, _: &Delta, _: &World, _: &mut WorkKeys) {}
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        let objects = world.list("pods", None).chain(world.list("events", None));
-        objects.for_each(|cached| out.push(cached.object.key.clone()));
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::ANY)
+            .only(|cached, _| matches!(&*cached.object.key.resource, "pods" | "events"))
     }
 
     fn decide(&self, _: &World, _: &Key, _: &mut RoundState, _: Time) -> Decision {
@@ -80,7 +79,7 @@ fn a_panic_is_told_by_one_event() {
         &Key::new("pods", "default", "a"),
         &pod("a", &json!({}), "1"),
     );
-    let reconcilers: [Box<dyn Reconciler>; 1] = [Box::new(Panics)];
+    let reconcilers = Reconcilers::new(vec![Box::new(Panics)]);
     // decisions that panic, and what they propose: the second time there is the Event too
     for expected in [(1, 1), (2, 0)] {
         let mut queue = WorkQueue::default();
@@ -107,7 +106,7 @@ fn a_panic_is_told_by_one_event() {
     );
     let message = event["message"].as_str().unwrap();
     assert!(
-        message.starts_with("its decision panicked: no luck é"),
+        message.starts_with("the controller panicked: no luck é"),
         "{message}"
     );
     assert_eq!(message.len(), 1_023);

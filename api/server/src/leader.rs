@@ -9,7 +9,7 @@ use eventstore::{Act, Actor, Cause, Event, Intent, Proposal, ProposalId, Round, 
 use eventstore_disk::Events;
 use kinds::resources::KINDS;
 use reconcilers::{
-    Config, Due, LOGIC, Limits, Reconciler, RoundOutcome, ServedKind, Waiting, World, run_round,
+    Config, Due, LOGIC, Limits, Reconcilers, RoundOutcome, ServedKind, Waiting, World, run_round,
 };
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -70,7 +70,7 @@ pub enum LeaderError {
 /// The loop's state on one server.
 struct Leader {
     core: Core,
-    reconcilers: Arc<Vec<Box<dyn Reconciler>>>,
+    reconcilers: Arc<Reconcilers>,
     worker: Box<dyn seams::Worker>,
     world: World,
     due: Due,
@@ -107,10 +107,11 @@ pub async fn run(core: Core, config: Config, broken: BrokenDecisions) -> Result<
     let worker = core.seams().runtime.worker("rounds")?;
     let view = core.view();
     let mut events = core.store().all_events(view.revision)?;
+    let reconcilers = Arc::new(reconcilers::all(&config));
     let mut leader = Leader {
-        reconcilers: Arc::new(reconcilers::all(&config)),
+        world: World::from_view(&view, reconcilers.indexes()),
+        reconcilers,
         worker,
-        world: World::from_view(&view),
         due: Due::default(),
         deciding: None,
         must_hold: 0,
@@ -149,7 +150,7 @@ impl Leader {
                     tracing::warn!(%error, "the reconcilers' world is read anew");
                     let view = self.core.view();
                     *events = self.core.store().all_events(view.revision)?;
-                    self.world = World::from_view(&view);
+                    self.world = World::from_view(&view, self.reconcilers.indexes());
                     self.deciding = None;
                 }
             },

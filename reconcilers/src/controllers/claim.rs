@@ -1,63 +1,121 @@
-//! What a controller's selector lays hold of: orphans that match are adopted, its own that no longer match are released.
+//! Adoption and release: a controller adopts the orphans that match its selector, and releases its dependents that no longer match.
 //!
-//! Shared by ReplicaSet (pods) and Deployment (replica sets).
+//! A workload controller describes this relation in one `Ownership`, which also gives it the indexes and the trigger that adoption needs.
 
+use super::selector_index;
 use crate::runtime::Draft;
 use crate::runtime::change::{controller_reference, expect, map_at, put, unchanged};
-use crate::world::{CachedObject, Selector, TypedView, World};
-use eventstore::{Expected, Intent};
+use crate::world::{CachedObject, Delta, Index, Selector, TypedView, World};
+use eventstore::{Expected, Intent, Key, Text};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// What it holds now, in the order of keys, and what to propose so that this is so.
+/// How many adoptions, and how many releases, one decision proposes.
+const MAX_CLAIMS: usize = 200;
+
+/// The relation between a resource with a `spec.selector` and the resource that it manages.
+#[derive(Clone, Copy, Debug)]
+pub struct Ownership {
+    pub owners: &'static str,
+    pub dependents: &'static str,
+    /// Whether an orphan that matches the selector may be adopted.
+    pub adoptable: fn(&CachedObject) -> bool,
+}
+
+/// A controller's matching dependents in the order of keys, and the adoptions and releases that it must propose.
 #[derive(Debug, Default)]
 pub struct Claim {
     pub held: Vec<Arc<CachedObject>>,
     pub drafts: Vec<Draft>,
 }
 
-/// How many adoptions and releases one decision proposes.
-const MAX_CLAIMS: usize = 200;
+impl Ownership {
+    /// The indexes that `adopters` and `claim` look up.
+    pub fn indexes(self) -> Vec<Index> {
+        vec![self.owners_by_selector(), self.orphans_by_namespace()]
+    }
 
-pub fn claim(
-    world: &World,
-    controller: &CachedObject,
-    resource: &str,
-    selector: &Selector,
-) -> Claim {
-    let key = &controller.object.key;
-    let mut claim = Claim::default();
-    for cached in world.controlled(controller.object.uid(), resource) {
-        if cached.object.key.namespace != key.namespace {
-            continue;
+    /// The mapping for a trigger on the dependents: the owners whose selectors match a version of the object that has no controller.
+    pub fn adopters(self, delta: &Delta, world: &World) -> Vec<Key> {
+        let mut keys = Vec::new();
+        for orphan in delta.versions().filter(|cached| is_orphan(cached)) {
+            for owner in selector_index::lookup(world, &self.owners_by_selector(), orphan) {
+                // The index covers only `matchLabels`.
+                if selector_of(owner).is_some_and(|selector| selector.matches(&orphan.meta.labels))
+                {
+                    keys.push(owner.object.key.clone());
+                }
+            }
         }
-        if selector.matches(&cached.meta.labels) {
-            claim.held.push(cached.clone());
-        } else if controller.object.living()
-            && cached.object.living()
-            && claim.drafts.len() < MAX_CLAIMS
-        {
-            claim.drafts.push(release(controller, cached));
-        }
+        keys
     }
-    if controller.object.living() && !selector.is_empty() {
-        let orphans = world.orphans(resource, &key.namespace);
-        let wanted = orphans
-            .filter(|cached| selector.matches(&cached.meta.labels) && may_be_adopted(cached));
-        claim.drafts.extend(
-            wanted
+
+    pub fn claim(self, world: &World, controller: &CachedObject, selector: &Selector) -> Claim {
+        let key = &controller.object.key;
+        let mut claim = Claim::default();
+        for cached in world.controlled(controller.object.uid(), self.dependents) {
+            if cached.object.key.namespace != key.namespace {
+                continue;
+            }
+            if selector.matches(&cached.meta.labels) {
+                claim.held.push(cached.clone());
+            } else if controller.object.living()
+                && cached.object.living()
+                && claim.drafts.len() < MAX_CLAIMS
+            {
+                claim.drafts.push(release(controller, cached));
+            }
+        }
+        if controller.object.living() && !selector.is_empty() {
+            let adoptions = world
+                .lookup(&self.orphans_by_namespace(), &key.namespace)
+                .filter(|cached| selector.matches(&cached.meta.labels) && (self.adoptable)(cached))
                 .take(MAX_CLAIMS)
-                .map(|cached| adopt(controller, cached)),
-        );
+                .map(|cached| adopt(controller, cached));
+            claim.drafts.extend(adoptions);
+        }
+        claim
     }
-    claim
+
+    fn owners_by_selector(self) -> Index {
+        Index {
+            resource: self.owners,
+            name: "match-labels",
+            keys: |owner| Vec::from_iter(match_labels_key(owner)),
+        }
+    }
+
+    fn orphans_by_namespace(self) -> Index {
+        Index {
+            resource: self.dependents,
+            name: "orphans",
+            keys: |cached| {
+                Vec::from_iter(is_orphan(cached).then(|| cached.object.key.namespace.clone()))
+            },
+        }
+    }
 }
 
-fn may_be_adopted(cached: &CachedObject) -> bool {
-    match &cached.view {
-        TypedView::Pod(pod) => pod.active(cached),
-        _ => cached.object.living(),
+fn is_orphan(cached: &CachedObject) -> bool {
+    cached.meta.controller().is_none() && !matches!(cached.view, TypedView::Unreadable(_))
+}
+
+fn selector_of(owner: &CachedObject) -> Option<Selector> {
+    match &owner.view {
+        TypedView::ReplicaSet(set) => Some(set.selector.clone()),
+        TypedView::Deployment(deployment) => Some(deployment.selector.clone()),
+        _ => None,
     }
+}
+
+/// None for an empty selector, which adopts nothing.
+fn match_labels_key(owner: &CachedObject) -> Option<Text> {
+    let selector = selector_of(owner).filter(|selector| !selector.is_empty())?;
+    let labels = selector.match_labels.iter();
+    Some(selector_index::index_key(
+        owner,
+        labels.map(|(name, value)| (&**name, &**value)),
+    ))
 }
 
 fn adopt(controller: &CachedObject, cached: &CachedObject) -> Draft {

@@ -1,8 +1,8 @@
 //! Event objects go some time after they were last seen, so that they stay few. In etcd's place a lease does this.
 
 use crate::runtime::change::{remove, unchanged};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, WorkKeys};
-use crate::world::{Delta, TypedView, World, resource};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
+use crate::world::{TypedView, World, resource};
 use eventstore::{Intent, Key, Time};
 
 pub const NAME: &str = "event-retention";
@@ -17,21 +17,9 @@ impl Reconciler for EventRetention {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, _: &World, out: &mut WorkKeys) {
-        // One that is seen again is looked at when its first time comes, and waits on.
-        if let Delta::Object {
-            key, before: None, ..
-        } = delta
-            && &*key.resource == resource::EVENTS
-        {
-            out.push(key.clone());
-        }
-    }
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        world
-            .list(resource::EVENTS, None)
-            .for_each(|cached| out.push(cached.object.key.clone()));
+    fn triggers(&self) -> Triggers {
+        // An Event that is seen again is not enqueued: its timer fires at the old expiry, and is then set anew.
+        Triggers::for_resource(resource::EVENTS).when(|delta, _| delta.before.is_none())
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {

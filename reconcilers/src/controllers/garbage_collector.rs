@@ -6,8 +6,8 @@
 //! Source: Kubernetes' documentation, "Garbage Collection"; pkg/controller/garbagecollector.
 
 use crate::runtime::change::{bump_generation, delete, put, put_deleted, remove, unchanged};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
-use crate::world::{CachedObject, Delta, Owner, TypedView, World};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Delta, Owner, TypedView, World, resource};
 use eventstore::{Change, Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -38,60 +38,12 @@ impl Reconciler for GarbageCollector {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        let Delta::Object {
-            key, before, after, ..
-        } = delta
-        else {
-            return;
-        };
-        // Its owners may be waiting for it, or for one owner less to hold it.
-        for owner in before.iter().flat_map(|before| before.meta.owner_uids()) {
-            if let Some(owner) = world.of_uid(owner).filter(|owner| !owner.object.living()) {
-                out.push(owner.object.key.clone());
-            }
-        }
-        match (before, after) {
-            (_, None) => {
-                let Some(before) = before else { return };
-                world
-                    .dependents(before.object.uid())
-                    .for_each(|dependent| out.push(dependent.object.key.clone()));
-            }
-            (before, Some(after)) => {
-                let shape = |cached: &CachedObject| {
-                    (
-                        cached.object.uid(),
-                        cached.meta.owners.clone(),
-                        cached.meta.finalizers.clone(),
-                        cached.object.living(),
-                    )
-                };
-                let same = before
-                    .as_ref()
-                    .is_some_and(|before| shape(before) == shape(after));
-                if !same && (!after.meta.owners.is_empty() || !after.object.living()) {
-                    out.push(key.clone());
-                }
-                let gone = before.as_ref().is_some_and(|before| {
-                    before.object.uid() != after.object.uid() || before.object.living()
-                });
-                if gone && !after.object.living() {
-                    world
-                        .dependents(after.object.uid())
-                        .for_each(|dependent| out.push(dependent.object.key.clone()));
-                }
-            }
-        }
-    }
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        for cached in world
-            .objects()
-            .filter(|cached| !cached.meta.owners.is_empty() || !cached.object.living())
-        {
-            out.push(cached.object.key.clone());
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::ANY)
+            .only(|cached, _| !cached.meta.owners.is_empty() || !cached.object.living())
+            .when(|delta, _| ownership_changed(delta))
+            .watches(resource::ANY, terminating_owners)
+            .watches(resource::ANY, dependents_of_deleted)
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {
@@ -111,6 +63,46 @@ impl Reconciler for GarbageCollector {
     }
 }
 
+/// False for an update that changes nothing that the collector reads.
+fn ownership_changed(delta: &Delta) -> bool {
+    delta.update().is_none_or(|(before, after)| {
+        before.object.uid() != after.object.uid()
+            || before.meta.owners != after.meta.owners
+            || before.meta.finalizers != after.meta.finalizers
+            || before.object.living() != after.object.living()
+    })
+}
+
+/// Terminating owners may be waiting for this dependent to be removed or to drop its reference.
+fn terminating_owners(delta: &Delta, world: &World) -> Vec<Key> {
+    let uids = delta
+        .before
+        .iter()
+        .flat_map(|before| before.meta.owner_uids());
+    uids.filter_map(|uid| world.of_uid(uid))
+        .filter(|owner| !owner.object.living())
+        .map(|owner| owner.object.key.clone())
+        .collect()
+}
+
+/// The dependents of an object that was removed or has just become terminating.
+fn dependents_of_deleted(delta: &Delta, world: &World) -> Vec<Key> {
+    let deleted = match (&delta.before, &delta.after) {
+        (Some(before), None) => before,
+        (Some(before), Some(after))
+            if !after.object.living()
+                && (before.object.living() || before.object.uid() != after.object.uid()) =>
+        {
+            after
+        }
+        _ => return Vec::new(),
+    };
+    let dependents = world.dependents(deleted.object.uid());
+    dependents
+        .map(|dependent| dependent.object.key.clone())
+        .collect()
+}
+
 /// What there is of an owner that a reference names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -128,7 +120,7 @@ fn state(world: &World, kinds: &[ServedKind], dependent: &CachedObject, owner: &
     };
     let cluster_scoped = dependent.object.key.namespace.is_empty();
     match world.of_uid(uid) {
-        Some(found) if may_own(found, dependent) => {
+        Some(found) if found.may_own(dependent) => {
             if !found.object.living() && found.meta.has_finalizer(FOREGROUND) {
                 State::Waits
             } else {
@@ -148,12 +140,6 @@ fn state(world: &World, kinds: &[ServedKind], dependent: &CachedObject, owner: &
             }
         }
     }
-}
-
-/// An owner is cluster-scoped or in its dependent's namespace.
-fn may_own(owner: &CachedObject, dependent: &CachedObject) -> bool {
-    let namespace = &owner.object.key.namespace;
-    namespace.is_empty() || *namespace == dependent.object.key.namespace
 }
 
 fn hold_or_collect(world: &World, kinds: &[ServedKind], cached: &Arc<CachedObject>) -> Decision {
@@ -271,9 +257,7 @@ fn wait_for_dependents(world: &World, owner: &Arc<CachedObject>) -> Decision {
             .any(|reference| reference.uid == Some(uid) && reference.block_owner_deletion)
     };
     // A dependent with an invalid reference may never be collected, so it must not block.
-    let dependents = world
-        .dependents(uid)
-        .filter(|cached| may_own(owner, cached));
+    let dependents = world.dependents(uid).filter(|cached| owner.may_own(cached));
     let left = dependents.filter(blocks).count();
     if left > 0 {
         return Decision::wait(Waiting::Dependents { left });

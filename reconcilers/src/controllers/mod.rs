@@ -1,4 +1,4 @@
-//! The controllers, one file or folder each. `claim` holds the adoption rules that the workload controllers share.
+//! The controllers, one file or folder each. `claim` and `selector_index` are shared by those that have label selectors.
 
 mod claim;
 pub mod deployment;
@@ -11,5 +11,6 @@ pub mod node_health;
 pub mod node_ipam;
 pub mod pod_gc;
 pub mod replica_set;
+mod selector_index;
 pub mod service_account;
 pub mod taint_eviction;

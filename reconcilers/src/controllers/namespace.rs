@@ -5,8 +5,8 @@
 
 use crate::runtime::change::{delete, put, remove, unchanged};
 use crate::runtime::conditions::{self, Condition};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
-use crate::world::{CachedObject, Delta, Namespace, TypedView, World, resource};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Namespace, TypedView, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -28,22 +28,16 @@ impl Reconciler for Namespaces {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        let Delta::Object { key, .. } = delta else {
-            return;
-        };
-        if &*key.resource == resource::NAMESPACES {
-            out.push(key.clone());
-        } else if !key.namespace.is_empty() && !world.namespace_is_active(&key.namespace) {
-            out.push(Key::namespace_object(key.namespace.clone()));
-        }
-    }
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        let ending = world
-            .list(resource::NAMESPACES, None)
-            .filter(|cached| !cached.object.living());
-        ending.for_each(|cached| out.push(cached.object.key.clone()));
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::NAMESPACES)
+            .only(|namespace, _| !namespace.object.living())
+            .watches(resource::ANY, |delta, _| {
+                vec![Key::namespace_object(delta.key.namespace.clone())]
+            })
+            .when(|delta, world| {
+                let namespace = &delta.key.namespace;
+                !namespace.is_empty() && !world.namespace_is_active(namespace)
+            })
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
@@ -56,7 +50,7 @@ impl Reconciler for Namespaces {
         if cached.object.living() {
             return Decision::nothing();
         }
-        let contents: Vec<&Arc<CachedObject>> = world.contents(&key.name).collect();
+        let contents: Vec<&Arc<CachedObject>> = world.in_namespace(&key.name).collect();
         if contents.is_empty() {
             return finish(cached, namespace);
         }

@@ -9,7 +9,7 @@
 use crate::runtime::change::{put, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::events::{Severity, Tale, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, WorkKeys};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::world::{CachedObject, Delta, Node, Taint, TypedView, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
@@ -48,6 +48,14 @@ fn affected(node: &Node, outage: bool) -> bool {
     unready && evicts == outage
 }
 
+/// An outage depends on which nodes exist, on their condition Ready, and on the label that excludes a node from the count.
+fn may_change_outage(delta: &Delta) -> bool {
+    delta.labels_changed()
+        || delta.update().is_none_or(|(before, after)| {
+            before.node().map(|node| &node.ready) != after.node().map(|node| &node.ready)
+        })
+}
+
 impl Reconciler for NodeHealth {
     fn name(&self) -> &'static str {
         NAME
@@ -57,30 +65,13 @@ impl Reconciler for NodeHealth {
         true
     }
 
-    fn enqueue_for(&self, delta: &Delta, _: &World, out: &mut WorkKeys) {
-        match delta {
-            Delta::Session { node, .. } => {
-                out.push(Key::new(resource::NODES, "", node.clone()));
-                out.push(all_affected());
-            }
-            Delta::Object {
-                key, before, after, ..
-            } if &*key.resource == resource::NODES => {
-                out.push(key.clone());
-                let same = before
-                    .as_ref()
-                    .zip(after.as_ref())
-                    .is_some_and(|(before, after)| {
-                        before.meta.labels == after.meta.labels
-                            && before.node().map(|node| &node.ready)
-                                == after.node().map(|node| &node.ready)
-                    });
-                if !same {
-                    out.push(all_affected());
-                }
-            }
-            Delta::Object { .. } => {}
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::NODES)
+            .watches(resource::NODES, |_, _| vec![all_affected()])
+            .when(|delta, _| may_change_outage(delta))
+            .watches_sessions(|node, _| {
+                vec![Key::new(resource::NODES, "", node.clone()), all_affected()]
+            })
     }
 
     fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
@@ -89,12 +80,6 @@ impl Reconciler for NodeHealth {
             let nodes = world.nodes().filter(|(_, node)| affected(node, outage));
             nodes.map(|(cached, _)| cached.object.key.clone()).collect()
         })
-    }
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        world
-            .list(resource::NODES, None)
-            .for_each(|cached| out.push(cached.object.key.clone()));
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {

@@ -6,8 +6,8 @@
 
 use crate::runtime::change::{put, put_deleted, remove, unchanged};
 use crate::runtime::conditions::{self, Condition};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
-use crate::world::{CachedObject, Delta, Pod, PodPhase, TypedView, World, resource};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Pod, PodPhase, World, resource};
 use eventstore::{Intent, Key, LEVEL_LATE_GRACE, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -28,33 +28,14 @@ impl Reconciler for PodGc {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        match delta {
-            Delta::Session { node, .. } => wake_pods(node, world, out),
-            Delta::Object { key, after, .. } if &*key.resource == resource::NODES => {
-                if after.is_none() {
-                    wake_pods(&key.name, world, out);
-                }
-            }
-            Delta::Object {
-                key,
-                after: Some(after),
-                ..
-            } => {
-                if matches!(&after.view, TypedView::Pod(pod) if concerns(world, after, pod)) {
-                    out.push(key.clone());
-                }
-            }
-            Delta::Object { after: None, .. } => {}
-        }
-    }
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        let pods = world.list(resource::PODS, None);
-        let wanted = pods.filter(
-            |cached| matches!(&cached.view, TypedView::Pod(pod) if concerns(world, cached, pod)),
-        );
-        wanted.for_each(|cached| out.push(cached.object.key.clone()));
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::PODS)
+            .only(|cached, world| cached.pod().is_some_and(|pod| concerns(world, cached, pod)))
+            .watches(resource::NODES, |delta, world| {
+                world.pod_keys_on(&delta.key.name)
+            })
+            .when(|delta, _| delta.after.is_none())
+            .watches_sessions(|node, world| world.pod_keys_on(node))
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
@@ -94,12 +75,6 @@ impl Reconciler for PodGc {
         }
         go(world, cached, pod, "its node is no more", now)
     }
-}
-
-fn wake_pods(node: &str, world: &World, out: &mut WorkKeys) {
-    world
-        .pods_on(node)
-        .for_each(|(cached, _)| out.push(cached.object.key.clone()));
 }
 
 /// Unbound and being deleted, bound to a node that is not there, or finished while its grace period runs.

@@ -2,7 +2,7 @@
 //! Both come back when they are deleted, and the second is put right when it is changed.
 
 use crate::runtime::change::{absent, active_namespace, put, unchanged};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, WorkKeys};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::world::{Delta, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::json;
@@ -23,23 +23,14 @@ impl Reconciler for ServiceAccounts {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, _: &World, out: &mut WorkKeys) {
-        let Delta::Object { key, .. } = delta else {
-            return;
-        };
-        match (&*key.resource, &*key.name) {
-            (resource::NAMESPACES, _) => out.push(key.clone()),
-            (resource::SERVICE_ACCOUNTS, ACCOUNT) | (resource::CONFIG_MAPS, AUTHORITY) => {
-                out.push(Key::namespace_object(key.namespace.clone()));
-            }
-            _ => {}
-        }
-    }
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        world
-            .list(resource::NAMESPACES, None)
-            .for_each(|cached| out.push(cached.object.key.clone()));
+    fn triggers(&self) -> Triggers {
+        let namespace =
+            |delta: &Delta, _: &World| vec![Key::namespace_object(delta.key.namespace.clone())];
+        Triggers::for_resource(resource::NAMESPACES)
+            .watches(resource::SERVICE_ACCOUNTS, namespace)
+            .when(|delta, _| delta.key.name == ACCOUNT)
+            .watches(resource::CONFIG_MAPS, namespace)
+            .when(|delta, _| delta.key.name == AUTHORITY)
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {

@@ -7,9 +7,9 @@ use crate::controllers::node_health::{NO_EXECUTE, NO_SCHEDULE, is_health_taint};
 use crate::runtime::change::{delete_with, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::events::{Severity, Tale, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::scheduler::first_toleration;
-use crate::world::{CachedObject, Delta, Node, Pod, Taint, TypedView, World, resource};
+use crate::world::{CachedObject, Node, Pod, Taint, Toleration, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -34,56 +34,14 @@ impl Reconciler for TaintEviction {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        let Delta::Object {
-            key, before, after, ..
-        } = delta
-        else {
-            return;
-        };
-        match &*key.resource {
-            resource::PODS => {
-                // A pod matters here from its binding on; its deadline depends on its tolerations alone.
-                let bound = |cached: &Option<Arc<CachedObject>>| match cached
-                    .as_ref()
-                    .map(|cached| &cached.view)
-                {
-                    Some(TypedView::Pod(pod)) => {
-                        pod.node.clone().map(|node| (node, pod.tolerations.clone()))
-                    }
-                    _ => None,
-                };
-                if after.is_some() && bound(before) != bound(after) {
-                    out.push(key.clone());
-                }
-            }
-            resource::NODES => {
-                let taints = |cached: &Option<Arc<CachedObject>>| match cached
-                    .as_ref()
-                    .map(|cached| &cached.view)
-                {
-                    Some(TypedView::Node(node)) => node.taints.clone(),
-                    _ => Vec::new(),
-                };
-                if taints(before) != taints(after) {
-                    world
-                        .pods_on(&key.name)
-                        .for_each(|(cached, _)| out.push(cached.object.key.clone()));
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        for cached in world.list(resource::NODES, None) {
-            if matches!(&cached.view, TypedView::Node(node) if node.taints.iter().any(|taint| &*taint.effect == NO_EXECUTE))
-            {
-                world
-                    .pods_on(&cached.object.key.name)
-                    .for_each(|(cached, _)| out.push(cached.object.key.clone()));
-            }
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::PODS)
+            .only(on_evicting_node)
+            .when(|delta, _| binding(delta.before.as_deref()) != binding(delta.after.as_deref()))
+            .watches(resource::NODES, |delta, world| {
+                world.pod_keys_on(&delta.key.name)
+            })
+            .when(|delta, _| taints(delta.before.as_deref()) != taints(delta.after.as_deref()))
     }
 
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
@@ -131,6 +89,23 @@ impl Reconciler for TaintEviction {
             Some(_) => evict(world, cached, cached_node, now),
         }
     }
+}
+
+fn on_evicting_node(cached: &CachedObject, world: &World) -> bool {
+    let node = cached.pod().and_then(|pod| world.node(pod.node.as_ref()?));
+    node.is_some_and(|(_, node)| node.taints.iter().any(|taint| &*taint.effect == NO_EXECUTE))
+}
+
+/// The fields of a bound pod that its deadline depends on: its node and its tolerations.
+fn binding(cached: Option<&CachedObject>) -> Option<(&str, &[Toleration])> {
+    let pod = cached?.pod()?;
+    Some((pod.node.as_deref()?, &pod.tolerations))
+}
+
+fn taints(cached: Option<&CachedObject>) -> &[Taint] {
+    cached
+        .and_then(CachedObject::node)
+        .map_or(&[], |node| &node.taints)
 }
 
 /// When the newest session of a ready node was opened. Computed once a round.

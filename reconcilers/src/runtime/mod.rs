@@ -1,4 +1,4 @@
-//! What every controller runs on: the `Reconciler` trait, the work queue, the round, and the builders of changes.
+//! What every controller runs on: the `Reconciler` trait, triggers, the work queue, the round, and the builders of changes.
 //!
 //! Nothing here imports a controller.
 
@@ -6,11 +6,17 @@ pub mod change;
 pub mod conditions;
 pub mod events;
 mod reconciler;
+mod registry;
 mod round;
 mod round_state;
+mod triggers;
+mod waiting;
 mod work_queue;
 
-pub use reconciler::{Decision, Draft, Reconciler, Waiting, WorkKeys};
+pub use reconciler::{Decision, Draft, Reconciler};
+pub use registry::Reconcilers;
 pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
 pub use round_state::RoundState;
+pub use triggers::Triggers;
+pub use waiting::Waiting;
 pub use work_queue::WorkQueue;

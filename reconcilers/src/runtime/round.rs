@@ -1,11 +1,11 @@
-//! One round: what is due is decided over one immutable world. A pure function; the shell proposes what comes of it.
+//! One round: the queued keys are decided over one immutable world. The controller loop proposes the result.
 //!
-//! Bounded in keys, proposals and bytes; what is left keeps its turn. A decision that panics is caught for its key and set aside, for
-//! it would kill each leader in turn. It must never look at anything but its arguments: `replay` runs it again years later.
+//! A round is bounded in keys, proposals and bytes; keys that do not fit keep their position. A panic is caught for its key, because it
+//! would otherwise crash each leader in turn. A round reads nothing but its arguments, so that it can be replayed.
 
 use super::work_queue::WorkItem;
 use crate::runtime::events::{Severity, Tale, record_event_once};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkQueue};
+use crate::runtime::{Decision, Draft, Reconciler, Reconcilers, RoundState, Waiting, WorkQueue};
 use crate::world::{World, resource};
 use eventstore::{Intent, Key, Time, What};
 use std::collections::VecDeque;
@@ -58,7 +58,7 @@ pub struct Decided {
 }
 
 pub fn run_round(
-    reconcilers: &[Box<dyn Reconciler>],
+    reconcilers: &Reconcilers,
     world: &World,
     queue: &mut WorkQueue,
     now: Time,
@@ -79,7 +79,7 @@ pub fn run_round(
         let Some(reconciler) = reconcilers.get(index) else {
             continue;
         };
-        let decision = decide(reconciler.as_ref(), world, &key, &mut state, now);
+        let decision = decide(reconciler, world, &key, &mut state, now);
         match decision.requeue_at {
             // Never sooner than the next millisecond: a decision that asks for the past would spin the loop.
             Some(at) => queue.set_timer((index, key.clone()), at.max(now.plus_ms(1)), woken_by),
@@ -107,11 +107,7 @@ pub fn run_round(
 }
 
 /// The turns as they came, but each reconciler's own keys among themselves in the order that it wants them decided in.
-fn in_order(
-    reconcilers: &[Box<dyn Reconciler>],
-    world: &World,
-    mut taken: Vec<WorkItem>,
-) -> Vec<WorkItem> {
+fn in_order(reconcilers: &Reconcilers, world: &World, mut taken: Vec<WorkItem>) -> Vec<WorkItem> {
     for (index, reconciler) in reconcilers.iter().enumerate() {
         let places: Vec<usize> = (0..taken.len())
             .filter(|place| taken[*place].queue_key.0 == index)
@@ -200,8 +196,7 @@ fn size(draft: &Draft) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::{RoundState, WorkKeys};
-    use crate::world::Delta;
+    use crate::runtime::Triggers;
     use eventstore::Expectation;
 
     /// Decides by the name of its key: `panics`, `proposes`, anything else does nothing.
@@ -219,12 +214,8 @@ mod tests {
             self.first
         }
 
-        fn enqueue_for(&self, _: &Delta, _: &World, _: &mut WorkKeys) {}
-
-        fn keys(&self, _: &World, out: &mut WorkKeys) {
-            for name in ["b", "panics", "proposes", "a"] {
-                out.push(Key::new("things", "", name));
-            }
+        fn triggers(&self) -> Triggers {
+            Triggers::for_resource("things")
         }
 
         fn decide(&self, _: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {
@@ -240,8 +231,9 @@ mod tests {
         }
     }
 
-    fn both() -> Vec<Box<dyn Reconciler>> {
-        vec![
+    /// Two reconcilers, and a world with four objects for them.
+    fn setup() -> (Reconcilers, World, WorkQueue) {
+        let reconcilers = Reconcilers::new(vec![
             Box::new(Scripted {
                 name: "late",
                 first: false,
@@ -250,20 +242,25 @@ mod tests {
                 name: "early",
                 first: true,
             }),
-        ]
+        ]);
+        let objects = ["a", "panics", "proposes", "z"].map(|name| {
+            let object = serde_json::json!({ "metadata": { "name": name } });
+            (Key::new("things", "", name), object)
+        });
+        (reconcilers, World::of(&objects, &[]), WorkQueue::default())
     }
 
     #[test]
-    fn keeps_turns() {
+    fn keys_that_do_not_fit_keep_their_position() {
         let all = [
-            "early b",
+            "early a",
             "early panics",
             "early proposes",
-            "early a",
-            "late b",
+            "early z",
+            "late a",
             "late panics",
             "late proposes",
-            "late a",
+            "late z",
         ];
         for (limits, rounds) in [
             (Limits::default(), vec![&all[..]]),
@@ -287,7 +284,7 @@ mod tests {
     }
 
     fn check_turns(limits: Limits, rounds: &[&[&str]]) {
-        let (reconcilers, world, mut queue) = (both(), World::default(), WorkQueue::default());
+        let (reconcilers, world, mut queue) = setup();
         queue.enqueue_all(&reconcilers, &world);
         for expected in rounds {
             let outcome = run_round(&reconcilers, &world, &mut queue, Time::default(), limits);
@@ -302,8 +299,8 @@ mod tests {
     }
 
     #[test]
-    fn sets_a_panic_aside() {
-        let (reconcilers, world, mut queue) = (both(), World::default(), WorkQueue::default());
+    fn a_panic_affects_only_its_key() {
+        let (reconcilers, world, mut queue) = setup();
         queue.enqueue_all(&reconcilers, &world);
         let outcome = run_round(
             &reconcilers,
@@ -335,8 +332,8 @@ mod tests {
     }
 
     #[test]
-    fn rings_in_time() {
-        let (reconcilers, world, mut queue) = (both(), World::default(), WorkQueue::default());
+    fn a_timer_fires_at_its_time() {
+        let (reconcilers, world, mut queue) = setup();
         let key = Key::new("things", "", "proposes");
         queue.requeue(&reconcilers, "late", &key, 7, Time::from_s(10));
         assert_eq!(

@@ -1,64 +1,103 @@
-//! Which keys have to be decided, in which order, and what woke them.
+//! The work queue: which keys must be decided, in which order, and which change enqueued each.
 //!
-//! Kept by the leader beside its world: `fold` after each event, `everything` when it begins to lead. A key waits once, keeps its turn
-//! until it is decided, and is decided in the order of turns, so that a busy key can't starve another; node health goes first.
-//! Bounded by the world: one entry for each key of each reconciler at most.
+//! The leader calls `enqueue_all` when it starts to lead and `fold` for each event. A key is queued at most once and keeps its position
+//! until it is decided, so a busy key cannot starve another. The queue is bounded by the world: one entry for each key of each reconciler.
 
-use super::{Reconciler, WorkKeys};
-use crate::world::World;
+use super::Reconcilers;
+use crate::world::{CachedObject, Delta, World, WorldChange};
 use eventstore::{Event, Happened, Key, Time};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
 pub struct WorkQueue {
-    turns: BTreeMap<Turn, QueueKey>,
-    waiting: BTreeMap<QueueKey, (Turn, WakeCause)>,
+    order: BTreeMap<Position, QueueKey>,
+    queued: BTreeMap<QueueKey, (Position, WakeCause)>,
     timers: BTreeSet<(Time, QueueKey)>,
+    /// (when the timer fires, the revision that woke the key before).
     timer_of: BTreeMap<QueueKey, (Time, u64)>,
-    last_turn: u64,
+    last_sequence: u64,
 }
 
-/// (the reconciler's index, its key).
-pub(crate) type QueueKey = (usize, Key);
+/// (the reconciler's number, its key).
+pub(super) type QueueKey = (usize, Key);
 
-/// (goes after those that go first, number).
-type Turn = (bool, u64);
+/// (is of normal priority, sequence number), so that high priority sorts first.
+type Position = (bool, u64);
 
-/// A key that is to be decided now.
+/// A key that was taken from the queue to be decided.
 #[derive(Debug)]
-pub(crate) struct WorkItem {
-    pub(crate) queue_key: QueueKey,
-    turn: Turn,
+pub(super) struct WorkItem {
+    pub(super) queue_key: QueueKey,
+    position: Position,
     cause: WakeCause,
 }
 
 impl WorkItem {
-    /// The revision that woke it.
-    pub(crate) fn woken_by(&self) -> u64 {
+    /// The revision that enqueued the key.
+    pub(super) fn woken_by(&self) -> u64 {
         self.cause.revision
     }
 }
 
-/// What woke a key: the change that says most about why. `weight`: see `weight`.
+/// The change that is recorded as the cause of a key's decision.
 #[derive(Clone, Copy, Debug)]
 struct WakeCause {
     revision: u64,
-    weight: u8,
+    relevance: Relevance,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Relevance {
+    /// Another object changed, or a timer fired.
+    Indirect,
+    OwnObject,
+    /// The key's object was created or deleted, or got a new generation.
+    OwnSpec,
+}
+
+impl WakeCause {
+    fn indirect(revision: u64) -> Self {
+        Self {
+            revision,
+            relevance: Relevance::Indirect,
+        }
+    }
+
+    fn of(delta: &Delta, enqueued: &Key) -> Self {
+        let desired = |version: &Option<Arc<CachedObject>>| {
+            let version = version.as_ref();
+            version.map(|cached| (cached.meta.generation, cached.object.living()))
+        };
+        let relevance = if delta.key != *enqueued {
+            Relevance::Indirect
+        } else if desired(&delta.before) == desired(&delta.after) {
+            Relevance::OwnObject
+        } else {
+            Relevance::OwnSpec
+        };
+        Self {
+            revision: delta.revision,
+            relevance,
+        }
+    }
 }
 
 impl WorkQueue {
-    /// Folds an event into the world and wakes the keys that it touches.
-    pub fn fold(&mut self, reconcilers: &[Box<dyn Reconciler>], world: &mut World, event: &Event) {
-        for delta in world.fold(event) {
-            for (index, reconciler) in reconcilers.iter().enumerate() {
-                let mut out = WorkKeys::default();
-                reconciler.enqueue_for(&delta, world, &mut out);
-                for key in out.into_keys() {
-                    let cause = WakeCause {
-                        revision: delta.revision(),
-                        weight: delta.weight_for(&key),
-                    };
-                    self.wake((index, key), !reconciler.high_priority(), cause);
+    /// Folds an event into the world, and enqueues the keys that the reconcilers' triggers name for its changes.
+    pub fn fold(&mut self, reconcilers: &Reconcilers, world: &mut World, event: &Event) {
+        for change in world.fold(event) {
+            match change {
+                WorldChange::Object(delta) => {
+                    for queue_key in reconcilers.keys_for(&delta, world) {
+                        let cause = WakeCause::of(&delta, &queue_key.1);
+                        self.enqueue(reconcilers, queue_key, cause);
+                    }
+                }
+                WorldChange::Session { node, revision } => {
+                    for queue_key in reconcilers.keys_for_session(&node, world) {
+                        self.enqueue(reconcilers, queue_key, WakeCause::indirect(revision));
+                    }
                 }
             }
         }
@@ -68,113 +107,88 @@ impl WorkQueue {
         }
     }
 
-    /// Wakes every key of every reconciler: a new leader has no turns and no timers, and finds both again by deciding.
-    pub fn enqueue_all(&mut self, reconcilers: &[Box<dyn Reconciler>], world: &World) {
-        for (index, reconciler) in reconcilers.iter().enumerate() {
-            let mut out = WorkKeys::default();
-            reconciler.keys(world, &mut out);
-            for key in out.into_keys() {
-                let revision = world.get(&key).map_or(0, |cached| cached.object.revision());
-                self.wake(
-                    (index, key),
-                    !reconciler.high_priority(),
-                    WakeCause {
-                        revision,
-                        weight: 0,
-                    },
-                );
-            }
+    /// Enqueues every reconciler's initial keys. A new leader has an empty queue and no timers; deciding these keys restores both.
+    pub fn enqueue_all(&mut self, reconcilers: &Reconcilers, world: &World) {
+        for queue_key in reconcilers.initial_keys(world) {
+            let cached = world.get(&queue_key.1);
+            let revision = cached.map_or(0, |cached| cached.object.revision());
+            self.enqueue(reconcilers, queue_key, WakeCause::indirect(revision));
         }
     }
 
-    /// Looks at a key again at `at`: for a draft that was rejected or did not fit, by the name its reconciler goes by.
+    /// Enqueues a key of the named reconciler at `at`, because its draft was rejected or could not be proposed.
     pub fn requeue(
         &mut self,
-        reconcilers: &[Box<dyn Reconciler>],
+        reconcilers: &Reconcilers,
         name: &str,
         key: &Key,
         woken_by: u64,
         at: Time,
     ) {
-        if let Some(index) = reconcilers
-            .iter()
-            .position(|reconciler| reconciler.name() == name)
-        {
-            self.set_timer((index, key.clone()), at, woken_by);
+        if let Some(number) = reconcilers.iter().position(|each| each.name() == name) {
+            self.set_timer((number, key.clone()), at, woken_by);
         }
     }
 
     /// Whether there is anything to decide at `now`.
     pub fn ready(&self, now: Time) -> bool {
-        !self.turns.is_empty() || self.timers.first().is_some_and(|(at, _)| *at <= now)
+        !self.order.is_empty() || self.next_at().is_some_and(|at| at <= now)
     }
 
-    /// The next timer: when to run a round though no event comes.
+    /// When the next timer fires.
     pub fn next_at(&self) -> Option<Time> {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// How many keys wait for their turn.
+    /// How many keys are queued, not counting timers.
     pub fn len(&self) -> usize {
-        self.turns.len()
+        self.order.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.turns.is_empty()
+        self.order.is_empty()
     }
 
-    /// Moves what the time has come for to the end of the turns.
-    pub(crate) fn fire_timers(&mut self, reconcilers: &[Box<dyn Reconciler>], now: Time) {
-        while let Some((at, queue_key)) = self.timers.first().filter(|(at, _)| *at <= now).cloned()
-        {
-            self.timers.remove(&(at, queue_key.clone()));
-            let revision = self
-                .timer_of
-                .remove(&queue_key)
-                .map_or(0, |(_, revision)| revision);
-            let last = reconcilers
-                .get(queue_key.0)
-                .is_none_or(|reconciler| !reconciler.high_priority());
-            self.wake(
-                queue_key,
-                last,
-                WakeCause {
-                    revision,
-                    weight: 0,
-                },
-            );
+    /// Enqueues the keys whose timers have expired.
+    pub(super) fn fire_timers(&mut self, reconcilers: &Reconcilers, now: Time) {
+        while let Some(timer) = self.timers.first().filter(|(at, _)| *at <= now).cloned() {
+            self.timers.remove(&timer);
+            let (_, queue_key) = timer;
+            let timer = self.timer_of.remove(&queue_key);
+            let revision = timer.map_or(0, |(_, revision)| revision);
+            self.enqueue(reconcilers, queue_key, WakeCause::indirect(revision));
         }
     }
 
-    /// Takes the next keys, in the order of their turns, at most `most`. A key that stands for others gives them its turn.
-    pub(crate) fn take(
+    /// Takes up to `max` keys in order. A group key is replaced by its members, which join the end of the queue.
+    pub(super) fn take(
         &mut self,
-        reconcilers: &[Box<dyn Reconciler>],
+        reconcilers: &Reconcilers,
         world: &World,
-        most: usize,
+        max: usize,
     ) -> Vec<WorkItem> {
         let mut taken = Vec::new();
         let mut seen = BTreeSet::new();
-        while taken.len() < most {
-            let Some((turn, queue_key)) = self.turns.pop_first() else {
+        while taken.len() < max {
+            let Some((position, queue_key)) = self.order.pop_first() else {
                 break;
             };
             let (_, cause) = self
-                .waiting
+                .queued
                 .remove(&queue_key)
-                .expect("a turn and its key are put in and taken out together");
+                .expect("a key and its position are inserted and removed together");
             let Some(reconciler) = reconcilers.get(queue_key.0) else {
                 continue;
             };
             match reconciler.expand(world, &queue_key.1) {
-                Some(keys) => keys
+                Some(members) => members
                     .into_iter()
-                    .for_each(|key| self.wake((queue_key.0, key), turn.0, cause)),
-                // Taken already, then woken once more by a key that stood for it: one decision a round.
+                    .for_each(|key| self.enqueue(reconcilers, (queue_key.0, key), cause)),
+                // A group key enqueued it again after it was taken. A key is decided once a round.
                 None if !seen.insert(queue_key.clone()) => {}
                 None => taken.push(WorkItem {
                     queue_key,
-                    turn,
+                    position,
                     cause,
                 }),
             }
@@ -182,44 +196,40 @@ impl WorkQueue {
         taken
     }
 
-    /// Gives back what a round had no room for, at the turn it had.
-    pub(crate) fn put_back(&mut self, left: impl IntoIterator<Item = WorkItem>) {
-        for WorkItem {
-            queue_key,
-            turn,
-            cause,
-        } in left
-        {
-            self.turns.insert(turn, queue_key.clone());
-            self.waiting.insert(queue_key, (turn, cause));
+    /// Returns the keys that did not fit into the round to their former positions.
+    pub(super) fn put_back(&mut self, left: impl IntoIterator<Item = WorkItem>) {
+        for item in left {
+            self.order.insert(item.position, item.queue_key.clone());
+            self.queued
+                .insert(item.queue_key, (item.position, item.cause));
         }
     }
 
-    pub(crate) fn set_timer(&mut self, queue_key: QueueKey, at: Time, revision: u64) {
-        if let Some((before, _)) = self.timer_of.get(&queue_key).copied() {
-            self.timers.remove(&(before, queue_key.clone()));
-        }
+    pub(super) fn set_timer(&mut self, queue_key: QueueKey, at: Time, revision: u64) {
+        self.clear_timer(&queue_key);
         self.timers.insert((at, queue_key.clone()));
         self.timer_of.insert(queue_key, (at, revision));
     }
 
-    pub(crate) fn clear_timer(&mut self, queue_key: &QueueKey) {
+    pub(super) fn clear_timer(&mut self, queue_key: &QueueKey) {
         if let Some((at, _)) = self.timer_of.remove(queue_key) {
             self.timers.remove(&(at, queue_key.clone()));
         }
     }
 
-    fn wake(&mut self, queue_key: QueueKey, last: bool, cause: WakeCause) {
-        if let Some((_, before)) = self.waiting.get_mut(&queue_key) {
-            // The first of what says most: a later report of a pod must not hide the user's act that the key waits for.
-            if cause.weight > before.weight {
-                *before = cause;
+    fn enqueue(&mut self, reconcilers: &Reconcilers, queue_key: QueueKey, cause: WakeCause) {
+        if let Some((_, earlier)) = self.queued.get_mut(&queue_key) {
+            // Keep the first of the most relevant causes, so that a pod's later status report does not hide the user's change.
+            if cause.relevance > earlier.relevance {
+                *earlier = cause;
             }
             return;
         }
-        self.last_turn += 1;
-        let turn = (last, self.last_turn);
-        self.turns.insert(turn, queue_key.clone());
-        self.waiting.insert(queue_key, (turn, cause));
+        let reconciler = reconcilers.get(queue_key.0);
+        let normal_priority = reconciler.is_none_or(|reconciler| !reconciler.high_priority());
+        self.last_sequence += 1;
+        let position = (normal_priority, self.last_sequence);
+        self.order.insert(position, queue_key.clone());
+        self.queued.insert(queue_key, (position, cause));
     }
 }

@@ -11,14 +11,15 @@
 
 mod candidates;
 mod filter;
+mod indexes;
 mod neighbours;
 mod score;
 
 use crate::runtime::change::{absent, expect, put, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::events::{Severity, Tale, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
-use crate::world::{CachedObject, Delta, Pod, TypedView, World, resource};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Delta, Index, Pod, TypedView, World, resource};
 use candidates::{Candidate, Candidates};
 use eventstore::{Expected, Intent, Key, Time};
 use serde_json::{Value, json};
@@ -48,50 +49,27 @@ impl Reconciler for Scheduler {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, _: &World, out: &mut WorkKeys) {
-        let Delta::Object {
-            key, before, after, ..
-        } = delta
-        else {
-            return;
-        };
-        if &*key.resource == resource::NODES {
-            if !same_node(before.as_ref(), after.as_ref()) {
-                out.push(all_pending());
-            }
-            return;
-        }
-        let relabelled = before
-            .as_ref()
-            .zip(after.as_ref())
-            .is_some_and(|(before, after)| before.meta.labels != after.meta.labels);
-        // Affinity terms select namespaces by label, and compare with the labels of their own pod.
-        let anti_affine = delta.pods().any(|(_, pod)| !pod.anti_affinity().is_empty());
-        if relabelled && (anti_affine || &*key.resource == resource::NAMESPACES) {
-            out.push(all_pending());
-        }
-        if &*key.resource != resource::PODS {
-            return;
-        }
-        if after.as_ref().is_some_and(|after| pending(after)) {
-            out.push(key.clone());
-        }
-        if leaves_room(before.as_ref(), after.as_ref()) {
-            out.push(all_pending());
-        } else if relabelled || placement(before.as_ref()) != placement(after.as_ref()) {
-            out.push(all_constrained());
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::PODS)
+            .only(|cached, _| pending(cached))
+            .watches(resource::PODS, |delta, _| {
+                Vec::from_iter(helped_by_pod(delta))
+            })
+            .watches(resource::NODES, |_, _| vec![all_pending()])
+            .when(|delta, _| !same_node(delta.before.as_ref(), delta.after.as_ref()))
+            // Affinity terms select namespaces by label.
+            .watches(resource::NAMESPACES, |_, _| vec![all_pending()])
+            .when(|delta, _| delta.labels_changed())
     }
 
-    fn keys(&self, _: &World, out: &mut WorkKeys) {
-        out.push(all_pending());
+    fn indexes(&self) -> Vec<Index> {
+        indexes::ALL.into()
     }
 
     fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
         let all = *key == all_pending();
         (all || *key == all_constrained()).then(|| {
-            world
-                .unbound()
+            indexes::unbound(world)
                 .filter(|(cached, pod)| pending(cached) && (all || pod.topology.is_some()))
                 .map(|(cached, _)| cached.object.key.clone())
                 .collect()
@@ -161,6 +139,19 @@ fn same_node(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObject
         }
         _ => false,
     }
+}
+
+/// The group of pending pods that another pod's change may make schedulable.
+fn helped_by_pod(delta: &Delta) -> Option<Key> {
+    let (before, after) = (delta.before.as_ref(), delta.after.as_ref());
+    let relabelled = delta.labels_changed();
+    // Anti-affinity terms compare with the labels of their own pod, and keep away pods that have no constraints themselves.
+    let mut pods = delta.versions().filter_map(|cached| cached.pod());
+    if leaves_room(before, after) || (relabelled && pods.any(|pod| !pod.anti_affinity().is_empty()))
+    {
+        return Some(all_pending());
+    }
+    (relabelled || placement(before) != placement(after)).then(all_constrained)
 }
 
 /// A bound pod went, finished, or asks for less than it did.

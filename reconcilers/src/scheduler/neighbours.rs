@@ -3,6 +3,7 @@
 //! The placed pods are read once for all pods of an owner that look alike; what the round binds afterwards is added to that.
 
 use super::filter::{PodAffinity, TopologySpread};
+use super::indexes;
 use crate::world::{CachedObject, Pod, PodTerm, World, resource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +44,7 @@ impl Neighbours {
     ) -> Option<impl Fn(&CachedObject) -> Option<&'static str> + 'a> {
         if pod.topology.is_none()
             && !self.placed_anti_affine
-            && world.anti_affine().next().is_none()
+            && indexes::anti_affine(world).next().is_none()
         {
             return None;
         }
@@ -89,7 +90,7 @@ impl Counted {
             spread: TopologySpread::new(world, pod),
         };
         let own = (&**cached, pod);
-        for (other, _) in world.anti_affine() {
+        for (other, _) in indexes::anti_affine(world) {
             if let Some(node) = node_of(world, other) {
                 counted.affinity.add(world, own, other, node);
             }

@@ -32,6 +32,8 @@ pub enum TypedView {
 
 /// The resources that reconcilers know by name.
 pub mod resource {
+    /// In a trigger: every resource.
+    pub const ANY: &str = "*";
     pub const CONFIG_MAPS: &str = "configmaps";
     pub const DEPLOYMENTS: &str = "apps/deployments";
     pub const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
@@ -58,6 +60,12 @@ impl CachedObject {
                 view: TypedView::Unreadable(why),
             },
         }
+    }
+
+    /// An owner must be cluster-scoped or in its dependent's namespace.
+    pub fn may_own(&self, dependent: &Self) -> bool {
+        let namespace = &self.object.key.namespace;
+        namespace.is_empty() || *namespace == dependent.object.key.namespace
     }
 
     pub fn node(&self) -> Option<&Node> {

@@ -1,67 +1,42 @@
-//! What an event touched, with the typed views before and after: what `Reconciler::enqueue_for` looks at.
+//! What folding an event changed in the world. Triggers map these changes to the keys that must be reconciled.
 
-use super::{CachedObject, Pod, TypedView};
+use super::CachedObject;
 use eventstore::{Key, Text};
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]
-pub enum Delta {
-    Object {
-        key: Key,
+pub enum WorldChange {
+    Object(Delta),
+    /// A node's session was opened or lost.
+    Session {
+        node: Text,
         revision: u64,
-        before: Option<Arc<CachedObject>>,
-        after: Option<Arc<CachedObject>>,
     },
-    /// A session was opened or lost.
-    Session { node: Text, revision: u64 },
+}
+
+/// One object's change. `before` is None for a creation, and `after` is None for a removal.
+#[derive(Clone, Debug)]
+pub struct Delta {
+    pub key: Key,
+    pub revision: u64,
+    pub before: Option<Arc<CachedObject>>,
+    pub after: Option<Arc<CachedObject>>,
 }
 
 impl Delta {
-    pub fn revision(&self) -> u64 {
-        match self {
-            Self::Object { revision, .. } | Self::Session { revision, .. } => *revision,
-        }
-    }
-
-    /// How much this change says about why `key` is decided: what was asked for > any change of the key itself > what lies around it.
-    pub(crate) fn weight_for(&self, cause: &Key) -> u8 {
-        match self {
-            Self::Object {
-                key, before, after, ..
-            } if key == cause => {
-                let wish = |cached: &Option<Arc<CachedObject>>| {
-                    cached
-                        .as_ref()
-                        .map(|cached| (cached.meta.generation, cached.object.living()))
-                };
-                if wish(before) == wish(after) { 1 } else { 2 }
-            }
-            Self::Object { .. } | Self::Session { .. } => 0,
-        }
-    }
-
-    /// The versions before and after, those that there are.
+    /// The versions that exist, the older one first.
     pub fn versions(&self) -> impl Iterator<Item = &Arc<CachedObject>> {
-        let (before, after) = match self {
-            Self::Object { before, after, .. } => (before.as_ref(), after.as_ref()),
-            Self::Session { .. } => (None, None),
-        };
-        before.into_iter().chain(after)
+        self.before.iter().chain(&self.after)
     }
 
-    /// The changed object's key, if it is of this resource.
-    pub fn of(&self, resource: &str) -> Option<&Key> {
-        match self {
-            Self::Object { key, .. } => (&*key.resource == resource).then_some(key),
-            Self::Session { .. } => None,
-        }
+    /// Both versions, if this is an update.
+    pub fn update(&self) -> Option<(&CachedObject, &CachedObject)> {
+        self.before.as_deref().zip(self.after.as_deref())
     }
 
-    /// The pod's versions before and after.
-    pub fn pods(&self) -> impl Iterator<Item = (&Arc<CachedObject>, &Pod)> {
-        self.versions().filter_map(|cached| match &cached.view {
-            TypedView::Pod(pod) => Some((cached, &**pod)),
-            _ => None,
-        })
+    /// Whether this is an update that changed the object's labels.
+    pub fn labels_changed(&self) -> bool {
+        self.update()
+            .is_some_and(|(before, after)| before.meta.labels != after.meta.labels)
     }
 }

@@ -10,6 +10,7 @@ mod delta;
 mod deployment;
 mod endpoint_slice;
 mod event;
+mod index;
 mod json;
 mod meta;
 mod namespace;
@@ -17,7 +18,6 @@ mod node;
 mod node_readiness;
 mod node_use;
 mod pod;
-mod pod_cidrs;
 mod quantity;
 mod replica_set;
 mod selector;
@@ -26,10 +26,11 @@ pub mod template;
 mod topology;
 
 pub use cached_object::{CachedObject, TypedView, resource};
-pub use delta::Delta;
+pub use delta::{Delta, WorldChange};
 pub use deployment::{Deployment, IntOrPercent, Strategy};
 pub use endpoint_slice::EndpointSlice;
 pub use event::Event as EventView;
+pub use index::Index;
 pub use json::rfc3339;
 pub use meta::{Meta, Owner};
 pub use namespace::{Namespace, Phase};
@@ -37,7 +38,6 @@ pub use node::{Node, Taint};
 pub use node_readiness::NodeReadiness;
 pub use node_use::{NodeUse, PortUse, weight_of};
 pub use pod::{HostPort, NodeTerm, Pod, PodPhase, PreferredTerm, Toleration};
-pub use pod_cidrs::{CidrHolder, PodCidrs};
 pub use quantity::Resources;
 pub use replica_set::ReplicaSet;
 pub use selector::{Operator, Requirement, Selector};
@@ -46,6 +46,7 @@ pub use topology::{PodTerm, Spread, Topology};
 
 use eventstore::{Event, Happened, Key, Object, Session, Text, View};
 use imbl::{OrdMap, OrdSet};
+use index::Indexes;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -60,22 +61,14 @@ pub struct World {
     by_uid: OrdMap<Uuid, Key>,
     /// (owner's uid, dependent), for every owner reference.
     dependents: OrdSet<(Uuid, Key)>,
-    /// (namespace, what lies in it).
-    contents: OrdSet<(Text, Key)>,
     /// (node, pod): bound pods, finished ones too.
     bound: OrdSet<(Text, Key)>,
-    /// Bound pods with required anti-affinity, which every other pod has to respect.
-    anti_affine: OrdSet<Key>,
-    /// Pods without a node.
-    unbound: OrdSet<Key>,
-    /// Pods and replica sets without a controller: what a selector may adopt.
-    orphans: OrdSet<Key>,
     /// What the pods bound to a node ask of it.
     uses: OrdMap<Text, NodeUse>,
     /// The revision of a node's `~binds` key: see `binds_key`.
     binds: OrdMap<Text, u64>,
-    pod_cidrs: PodCidrs,
     readiness: NodeReadiness,
+    declared: Indexes,
 }
 
 /// The hidden resource with one key a node, written by every bind that is not the scheduler's: by the server, in the proposal that
@@ -84,8 +77,8 @@ pub struct World {
 const BINDS: &str = "~binds";
 
 impl World {
-    /// The world at a view: what a server starts with.
-    pub fn from_view(view: &View) -> Self {
+    /// The world at a view, with the declared indexes that it maintains from then on.
+    pub fn from_view(view: &View, indexes: &[Index]) -> Self {
         let mut world = Self {
             revision: view.revision,
             level: view.level,
@@ -93,6 +86,7 @@ impl World {
                 .sessions()
                 .map(|(node, session)| (node.clone(), session.clone()))
                 .collect(),
+            declared: Indexes::new(indexes),
             ..Self::default()
         };
         for object in view.objects() {
@@ -105,18 +99,18 @@ impl World {
         world
     }
 
-    /// Folds an event and says what it touched, in order.
-    pub fn fold(&mut self, event: &Event) -> Vec<Delta> {
-        let delta = self.fold_state(event);
-        for delta in &delta {
-            if let Delta::Session { node, .. } = delta {
+    /// Folds an event and returns its changes in order.
+    pub fn fold(&mut self, event: &Event) -> Vec<WorldChange> {
+        let changes = self.fold_state(event);
+        for change in &changes {
+            if let WorldChange::Session { node, .. } = change {
                 self.update_readiness(node);
             }
         }
-        delta
+        changes
     }
 
-    fn fold_state(&mut self, event: &Event) -> Vec<Delta> {
+    fn fold_state(&mut self, event: &Event) -> Vec<WorldChange> {
         self.revision = event.revision();
         match &event.envelope.happened {
             Happened::Objects(_) => {
@@ -124,16 +118,16 @@ impl World {
                     self.set_hidden(&folded.key, folded.after.as_ref());
                 }
                 let objects = event.objects.iter().filter(|folded| !folded.key.hidden());
-                let delta = objects.map(|folded| {
+                let changes = objects.map(|folded| {
                     let (before, after) = self.set(&folded.key, folded.after.as_ref());
-                    Delta::Object {
+                    WorldChange::Object(Delta {
                         key: folded.key.clone(),
                         revision: folded.revision,
                         before,
                         after,
-                    }
+                    })
                 });
-                delta.collect()
+                changes.collect()
             }
             Happened::SessionOpened { node, server } => {
                 let session = Session {
@@ -143,7 +137,7 @@ impl World {
                     lost: None,
                 };
                 self.sessions.insert(node.clone(), session);
-                vec![Delta::Session {
+                vec![WorldChange::Session {
                     node: node.clone(),
                     revision: event.revision(),
                 }]
@@ -156,18 +150,18 @@ impl World {
                 {
                     session.lost = Some(event.envelope.time);
                 }
-                vec![Delta::Session {
+                vec![WorldChange::Session {
                     node: node.clone(),
                     revision: event.revision(),
                 }]
             }
             Happened::Restored { .. } => {
                 let ended = std::mem::take(&mut self.sessions).into_iter();
-                let delta = ended.map(|(node, _)| Delta::Session {
+                let changes = ended.map(|(node, _)| WorldChange::Session {
                     node,
                     revision: event.revision(),
                 });
-                delta.collect()
+                changes.collect()
             }
             Happened::Founded { level, .. } | Happened::LevelRaised { level } => {
                 self.level = *level;
@@ -210,6 +204,56 @@ impl World {
         self.objects.get(self.by_uid.get(&uid)?)
     }
 
+    /// The controlling owner of an object, if it exists and is cluster-scoped or in the object's namespace.
+    pub fn controller_of(&self, dependent: &CachedObject) -> Option<&Arc<CachedObject>> {
+        self.of_uid(dependent.meta.controller_uid()?)
+            .filter(|owner| owner.may_own(dependent))
+    }
+
+    /// The objects that have this key in a declared index, in the order of their keys.
+    ///
+    /// # Panics
+    /// If the world was built without the index.
+    pub fn lookup<'a>(
+        &'a self,
+        index: &Index,
+        index_key: &str,
+    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + use<'a> {
+        let wanted = Text::from(index_key);
+        self.declared
+            .range(index, wanted.clone())
+            .take_while(move |(index_key, _)| *index_key == wanted)
+            .filter_map(|(_, key)| self.objects.get(key))
+    }
+
+    /// Like `lookup`, for every index key that starts with `prefix`. Yields (index key, object) in that order.
+    pub fn lookup_prefix<'a>(
+        &'a self,
+        index: &Index,
+        prefix: &str,
+    ) -> impl Iterator<Item = (&'a Text, &'a Arc<CachedObject>)> + use<'a> {
+        let prefix = Text::from(prefix);
+        self.declared
+            .range(index, prefix.clone())
+            .take_while(move |(index_key, _)| index_key.starts_with(&*prefix))
+            .filter_map(|(index_key, key)| Some((index_key, self.objects.get(key)?)))
+    }
+
+    /// Every object in a namespace, in the order of keys. Costs two seeks for each resource that has objects.
+    pub fn in_namespace<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + 'a {
+        let resource_after = |resource: &str| {
+            // No resource name contains NUL, so this key sorts between one resource and the next.
+            let from = Key::new(format!("{resource}\0"), "", "");
+            let (key, _) = self.objects.range(from..).next()?;
+            Some(&*key.resource)
+        };
+        std::iter::successors(resource_after(""), move |resource| resource_after(resource))
+            .flat_map(move |resource| self.list(resource, Some(namespace)))
+    }
+
     pub fn session(&self, node: &str) -> Option<&Session> {
         self.sessions.get(node)
     }
@@ -235,15 +279,10 @@ impl World {
             .filter(move |cached| cached.meta.controller_uid() == Some(owner))
     }
 
-    /// What lies in a namespace.
-    pub fn contents<'a>(
-        &'a self,
-        namespace: &'a str,
-    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + 'a {
-        self.contents
-            .range((Text::from(namespace), Key::new("", "", ""))..)
-            .take_while(move |(lies_in, _)| &**lies_in == namespace)
-            .filter_map(|(_, key)| self.objects.get(key))
+    /// The keys of the pods bound to a node.
+    pub fn pod_keys_on(&self, node: &str) -> Vec<Key> {
+        let pods = self.pods_on(node);
+        pods.map(|(cached, _)| cached.object.key.clone()).collect()
     }
 
     /// The pods bound to a node.
@@ -255,28 +294,6 @@ impl World {
             .range((Text::from(node), Key::new("", "", ""))..)
             .take_while(move |(bound_to, _)| &**bound_to == node)
             .filter_map(|(_, key)| self.pod(key))
-    }
-
-    /// The bound pods with required anti-affinity.
-    pub fn anti_affine(&self) -> impl Iterator<Item = (&Arc<CachedObject>, &Pod)> {
-        self.anti_affine.iter().filter_map(|key| self.pod(key))
-    }
-
-    /// The pods without a node.
-    pub fn unbound(&self) -> impl Iterator<Item = (&Arc<CachedObject>, &Pod)> {
-        self.unbound.iter().filter_map(|key| self.pod(key))
-    }
-
-    /// Pods or replica sets of a namespace that have no controller.
-    pub fn orphans<'a>(
-        &'a self,
-        resource: &'a str,
-        namespace: &'a str,
-    ) -> impl Iterator<Item = &'a Arc<CachedObject>> + 'a {
-        self.orphans
-            .range(Key::new(resource, namespace, "")..)
-            .take_while(move |key| &*key.resource == resource && &*key.namespace == namespace)
-            .filter_map(|key| self.objects.get(key))
     }
 
     /// What the pods bound to a node ask of it; None when there are none.
@@ -305,10 +322,6 @@ impl World {
 
     pub fn readiness(&self) -> &NodeReadiness {
         &self.readiness
-    }
-
-    pub fn pod_cidrs(&self) -> &PodCidrs {
-        &self.pod_cidrs
     }
 
     /// The key that every bind by others writes, for a node.
@@ -348,6 +361,7 @@ impl World {
                 self.objects.remove(key);
             }
         }
+        self.declared.update(key, after.as_deref());
         if &*key.resource == resource::NODES {
             self.update_readiness(&key.name);
         }
@@ -375,32 +389,15 @@ impl World {
     fn index(&mut self, cached: &Arc<CachedObject>) {
         let key = &cached.object.key;
         self.by_uid.insert(cached.object.uid(), key.clone());
-        self.pod_cidrs.add(cached);
         for owner in cached.meta.owner_uids() {
             self.dependents.insert((owner, key.clone()));
         }
-        if !key.namespace.is_empty() {
-            self.contents.insert((key.namespace.clone(), key.clone()));
-        }
-        if matches!(cached.view, TypedView::Pod(_) | TypedView::ReplicaSet(_))
-            && cached.meta.controller().is_none()
+        if let Some(pod) = cached.pod()
+            && let Some(node) = &pod.node
         {
-            self.orphans.insert(key.clone());
-        }
-        if let TypedView::Pod(pod) = &cached.view {
-            match &pod.node {
-                Some(node) => {
-                    self.bound.insert((node.clone(), key.clone()));
-                    if !pod.anti_affinity().is_empty() {
-                        self.anti_affine.insert(key.clone());
-                    }
-                    if !pod.finished() {
-                        self.uses.entry(node.clone()).or_default().add(cached, pod);
-                    }
-                }
-                None => {
-                    self.unbound.insert(key.clone());
-                }
+            self.bound.insert((node.clone(), key.clone()));
+            if !pod.finished() {
+                self.uses.entry(node.clone()).or_default().add(cached, pod);
             }
         }
     }
@@ -408,14 +405,9 @@ impl World {
     fn unindex(&mut self, cached: &Arc<CachedObject>) {
         let key = &cached.object.key;
         self.by_uid.remove(&cached.object.uid());
-        self.pod_cidrs.remove(cached);
         for owner in cached.meta.owner_uids() {
             self.dependents.remove(&(owner, key.clone()));
         }
-        self.contents.remove(&(key.namespace.clone(), key.clone()));
-        self.orphans.remove(key);
-        self.unbound.remove(key);
-        self.anti_affine.remove(key);
         if let TypedView::Pod(pod) = &cached.view
             && let Some(node) = &pod.node
         {
@@ -432,5 +424,25 @@ impl World {
                 self.uses.remove(node);
             }
         }
+    }
+}
+
+#[cfg(test)]
+impl World {
+    /// A world of these objects, for unit tests.
+    pub(crate) fn of(objects: &[(Key, serde_json::Value)], indexes: &[Index]) -> Self {
+        let mut world = Self::from_view(&View::default(), indexes);
+        for ((key, json), revision) in objects.iter().zip(1..) {
+            let stamps = eventstore::Stamps {
+                uid: Uuid::from_u128(revision.into()),
+                revision,
+                created: eventstore::Time::default(),
+                deletion: None,
+            };
+            let body = eventstore::Body::cut(json).unwrap();
+            let object = Object::stamp(key.clone(), &body, stamps, eventstore::Salt::default());
+            world.set(key, Some(&Arc::new(object)));
+        }
+        world
     }
 }

@@ -10,7 +10,7 @@ use eventstore::{
     Position, Proposal, ProposalId, Salt, State, Time, What,
 };
 use reconcilers::{
-    Config, Decided, Draft, Limits, Reconciler, RoundOutcome, RoundState, ServedKind, WorkQueue,
+    Config, Decided, Draft, Limits, Reconcilers, RoundOutcome, RoundState, ServedKind, WorkQueue,
     World, all, run_round,
 };
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ pub struct Bed {
     pub world: World,
     pub queue: WorkQueue,
     pub config: Config,
-    pub reconcilers: Vec<Box<dyn Reconciler>>,
+    pub reconcilers: Reconcilers,
     pub now: Time,
     pub waiting: BTreeMap<(String, Key), String>,
     /// What reconcilers did since it was last taken: `actor key: intent`.
@@ -66,11 +66,12 @@ impl Bed {
             server_port: Some(6443),
             ..Config::default()
         };
+        let (state, reconcilers) = (State::default(), all(&config));
         let mut bed = Self {
-            state: State::default(),
-            world: World::default(),
+            world: World::from_view(state.view(), reconcilers.indexes()),
+            state,
             queue: WorkQueue::default(),
-            reconcilers: all(&config),
+            reconcilers,
             config,
             now: Time::parse("2026-11-21T08:00:00Z").unwrap(),
             waiting: BTreeMap::new(),
@@ -91,7 +92,13 @@ impl Bed {
     /// A leader with another configuration takes over.
     pub fn configure(&mut self, change: impl FnOnce(&mut Config)) {
         change(&mut self.config);
-        self.reconcilers = all(&self.config);
+        self.take_over(all(&self.config));
+    }
+
+    /// A leader with these reconcilers takes over.
+    pub fn take_over(&mut self, reconcilers: Reconcilers) {
+        self.world = World::from_view(self.state.view(), reconcilers.indexes());
+        self.reconcilers = reconcilers;
         self.queue = WorkQueue::default();
         self.queue.enqueue_all(&self.reconcilers, &self.world);
     }
@@ -494,7 +501,7 @@ impl Bed {
     }
 
     fn assert_at_rest(&self) {
-        let fresh = World::from_view(self.state.view());
+        let fresh = World::from_view(self.state.view(), self.reconcilers.indexes());
         assert!(
             self.world == fresh,
             "the folded world is not the one of the view"

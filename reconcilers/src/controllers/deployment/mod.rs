@@ -10,12 +10,12 @@ mod status;
 mod version;
 mod written;
 
-use crate::controllers::claim::claim;
+use crate::controllers::claim::Ownership;
 use crate::runtime::change::{delete, put, unchanged};
 use crate::runtime::events::{Severity, Tale, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{
-    CachedObject, Delta, Deployment, ReplicaSet, Strategy, TypedView, World, resource,
+    CachedObject, Delta, Deployment, Index, ReplicaSet, Strategy, TypedView, World, resource,
 };
 use eventstore::{Change, Expectation, Intent, Key, Time};
 use serde_json::{Value, json};
@@ -25,6 +25,12 @@ use written::Written;
 
 pub const NAME: &str = "deployment-controller";
 
+const REPLICA_SETS: Ownership = Ownership {
+    owners: resource::DEPLOYMENTS,
+    dependents: resource::REPLICA_SETS,
+    adoptable: |set| set.object.living(),
+};
+
 #[derive(Debug)]
 pub struct Deployments;
 
@@ -33,38 +39,17 @@ impl Reconciler for Deployments {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        if let Some(key) = delta.of(resource::DEPLOYMENTS) {
-            out.push(key.clone());
-        }
-        for cached in delta.versions() {
-            match &cached.view {
-                TypedView::ReplicaSet(_) => wake_owner(cached, world, out),
-                TypedView::Pod(_) => {
-                    let owner = cached
-                        .meta
-                        .controller()
-                        .filter(|owner| &*owner.kind == "ReplicaSet");
-                    let set = owner.map(|owner| {
-                        Key::new(
-                            resource::REPLICA_SETS,
-                            cached.object.key.namespace.clone(),
-                            owner.name.clone(),
-                        )
-                    });
-                    if let Some(set) = set.and_then(|key| world.get(&key)) {
-                        wake_owner(set, world, out);
-                    }
-                }
-                _ => {}
-            }
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::DEPLOYMENTS)
+            .owns(resource::REPLICA_SETS)
+            .watches(resource::REPLICA_SETS, |delta, world| {
+                REPLICA_SETS.adopters(delta, world)
+            })
+            .watches(resource::PODS, deployments_of_pod)
     }
 
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        world
-            .list(resource::DEPLOYMENTS, None)
-            .for_each(|cached| out.push(cached.object.key.clone()));
+    fn indexes(&self) -> Vec<Index> {
+        REPLICA_SETS.indexes()
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
@@ -79,25 +64,18 @@ impl Reconciler for Deployments {
     }
 }
 
-/// The Deployment of a ReplicaSet, or those that might adopt it.
-fn wake_owner(set: &CachedObject, world: &World, out: &mut WorkKeys) {
-    let namespace = &set.object.key.namespace;
-    match set.meta.controller() {
-        Some(owner) if &*owner.kind == "Deployment" => out.push(Key::new(
-            resource::DEPLOYMENTS,
-            namespace.clone(),
-            owner.name.clone(),
-        )),
-        Some(_) => {}
-        None => {
-            for candidate in world.list(resource::DEPLOYMENTS, Some(namespace)) {
-                if matches!(&candidate.view, TypedView::Deployment(deployment) if deployment.selector.matches(&set.meta.labels))
-                {
-                    out.push(candidate.object.key.clone());
-                }
-            }
-        }
-    }
+/// The Deployment that controls a pod's ReplicaSet. A rollout counts pods itself, because a ReplicaSet's status may lag.
+fn deployments_of_pod(delta: &Delta, world: &World) -> Vec<Key> {
+    let controller = |cached: &CachedObject, resource: &str| {
+        let owner = world.controller_of(cached)?;
+        (owner.object.key.resource == resource).then_some(owner)
+    };
+    delta
+        .versions()
+        .filter_map(|pod| controller(pod, resource::REPLICA_SETS))
+        .filter_map(|set| controller(set, resource::DEPLOYMENTS))
+        .map(|deployment| deployment.object.key.clone())
+        .collect()
 }
 
 /// A ReplicaSet of the Deployment, as it was read and as it is to be.
@@ -163,7 +141,7 @@ fn decide(
         // It would select every pod there is: Kubernetes only takes note of it.
         return status::observe_only(cached);
     }
-    let claim = claim(world, cached, resource::REPLICA_SETS, &deployment.selector);
+    let claim = REPLICA_SETS.claim(world, cached, &deployment.selector);
     if !claim.drafts.is_empty() {
         return Decision {
             drafts: claim.drafts,

@@ -5,12 +5,13 @@
 
 mod endpoints;
 
+use super::selector_index;
 use crate::runtime::change::{
     absent, active_namespace, bump_generation, controller_reference, delete, map_at, put, unchanged,
 };
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::template::suffix;
-use crate::world::{CachedObject, Delta, Service, TypedView, World, resource};
+use crate::world::{CachedObject, Delta, Index, Service, TypedView, World, resource};
 use endpoints::Group;
 use eventstore::{Expectation, Intent, Key, Time};
 use serde_json::{Map, Value, json};
@@ -26,6 +27,36 @@ const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 const MANAGED_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 const MANAGER: &str = "endpointslice-controller.k8s.io";
 const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
+
+/// Services by their selector. A Service without one is left out, because its slices are managed elsewhere.
+const BY_SELECTOR: Index = Index {
+    resource: resource::SERVICES,
+    name: "selector",
+    keys: |cached| {
+        let Some(service) = cached
+            .service()
+            .filter(|service| !service.selector.is_empty())
+        else {
+            return Vec::new();
+        };
+        let labels = service.selector.iter();
+        vec![selector_index::index_key(
+            cached,
+            labels.map(|(name, value)| (&**name, &**value)),
+        )]
+    },
+};
+
+/// The Services that select a pod, before or after its change.
+fn selecting_services(delta: &Delta, world: &World) -> Vec<Key> {
+    let distinct_versions = if delta.labels_changed() { 2 } else { 1 };
+    delta
+        .versions()
+        .take(distinct_versions)
+        .flat_map(|pod| selector_index::lookup(world, &BY_SELECTOR, pod))
+        .map(|service| service.object.key.clone())
+        .collect()
+}
 
 /// The Service that a slice belongs to.
 pub fn service_of(slice: &CachedObject) -> Option<Key> {
@@ -58,35 +89,19 @@ impl Reconciler for EndpointSlices {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        if let Some(key) = delta.of(resource::SERVICES) {
-            out.push(key.clone());
-        }
-        for cached in delta.versions() {
-            let namespace = &cached.object.key.namespace;
-            match &cached.view {
-                TypedView::EndpointSlice(_) => {
-                    if let Some(service) = service_of(cached) {
-                        out.push(service);
-                    }
-                }
-                TypedView::Pod(_) => {
-                    for service in world.list(resource::SERVICES, Some(namespace)) {
-                        if matches!(&service.view, TypedView::Service(view) if view.selects(&cached.meta.labels))
-                        {
-                            out.push(service.object.key.clone());
-                        }
-                    }
-                }
-                _ => {}
-            }
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::SERVICES)
+            .watches(resource::ENDPOINT_SLICES, |delta, _| {
+                delta
+                    .versions()
+                    .filter_map(|slice| service_of(slice))
+                    .collect()
+            })
+            .watches(resource::PODS, selecting_services)
     }
 
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        world
-            .list(resource::SERVICES, None)
-            .for_each(|cached| out.push(cached.object.key.clone()));
+    fn indexes(&self) -> Vec<Index> {
+        vec![BY_SELECTOR]
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {

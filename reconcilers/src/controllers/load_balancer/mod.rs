@@ -9,7 +9,7 @@ use crate::controllers::endpoint_slice::{api_service, service_of};
 use crate::runtime::change::{map_at, put, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::events::{Severity, Tale, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Service, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::json;
@@ -48,49 +48,19 @@ impl Reconciler for LoadBalancers {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        let Delta::Object {
-            key, before, after, ..
-        } = delta
-        else {
-            return;
-        };
-        match &*key.resource {
-            resource::SERVICES => {
-                if after
-                    .as_ref()
-                    .and_then(|cached| cached.service())
-                    .is_some_and(concerns)
-                {
-                    out.push(key.clone());
-                }
-                if claimed_ports(before.as_ref()) != claimed_ports(after.as_ref()) {
-                    out.push(all_services());
-                }
-            }
-            resource::NODES
-                if before.as_deref().map(nodes::inputs) != after.as_deref().map(nodes::inputs) =>
-            {
-                out.push(all_services());
-            }
-            resource::ENDPOINT_SLICES => {
-                for key in delta.versions().filter_map(|slice| service_of(slice)) {
-                    let service = world.get(&key).and_then(|cached| cached.service());
-                    if key == api_service() {
-                        out.push(all_services());
-                    } else if service
-                        .is_some_and(|service| is_ours(service) && service.external_local)
-                    {
-                        out.push(key);
-                    }
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn keys(&self, _: &World, out: &mut WorkKeys) {
-        out.push(all_services());
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::SERVICES)
+            .only(|cached, _| cached.service().is_some_and(concerns))
+            .watches(resource::SERVICES, |_, _| vec![all_services()])
+            .when(|delta, _| {
+                claimed_ports(delta.before.as_ref()) != claimed_ports(delta.after.as_ref())
+            })
+            .watches(resource::NODES, |_, _| vec![all_services()])
+            .when(|delta, _| {
+                delta.before.as_deref().map(nodes::inputs)
+                    != delta.after.as_deref().map(nodes::inputs)
+            })
+            .watches(resource::ENDPOINT_SLICES, services_using_slice)
     }
 
     fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
@@ -134,6 +104,20 @@ impl Reconciler for LoadBalancers {
             why: why.to_owned(),
         })
     }
+}
+
+/// A slice matters to its own Service if that keeps traffic local. The API servers' slices reserve ports against all Services.
+fn services_using_slice(delta: &Delta, world: &World) -> Vec<Key> {
+    let services = delta.versions().filter_map(|slice| service_of(slice));
+    services
+        .filter_map(|key| {
+            if key == api_service() {
+                return Some(all_services());
+            }
+            let service = world.get(&key)?.service()?;
+            (is_ours(service) && service.external_local).then_some(key)
+        })
+        .collect()
 }
 
 /// What a Service takes of the nodes' addresses: protocol, load balancer port, node port.

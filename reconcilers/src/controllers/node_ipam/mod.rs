@@ -4,15 +4,16 @@
 //! apply rejects the proposals of a deposed leader. A CIDR that a client sets at the same moment is reported as a collision.
 
 mod free;
+mod overlap;
 
 use crate::runtime::change::{map_at, put, unchanged};
 use crate::runtime::events::{Severity, Tale, record_event_once, subject_name};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
-use crate::world::{CachedObject, CidrHolder, Delta, World, resource};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Intent, Key, Time};
 use ipnet::Ipv4Net;
+use overlap::{CidrHolder, overlapping};
 use serde_json::json;
-use std::sync::Arc;
 
 use free::FreeCidrs;
 
@@ -41,39 +42,21 @@ impl Reconciler for NodeIpam {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        let Delta::Object {
-            key, before, after, ..
-        } = delta
-        else {
-            return;
-        };
-        match &*key.resource {
-            resource::NODES if !same_addresses(before.as_ref(), after.as_ref()) => {
-                out.push(key.clone());
-                for holder in delta.versions().flat_map(|cached| CidrHolder::of(cached)) {
-                    for other in world.pod_cidrs().overlapping(holder.cidr) {
-                        out.push(node_key(&other.node));
-                    }
-                }
-                if before.is_some() {
-                    out.push(all_unallocated());
-                }
-            }
-            // A warning that still applies is written again when its Event expires.
-            resource::EVENTS if after.is_none() => {
-                if let Some((node, _)) = subject_name(key).and_then(|name| world.node(name)) {
-                    out.push(node.object.key.clone());
-                }
-            }
-            _ => {}
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::NODES)
+            .when(|delta, _| addresses_changed(delta))
+            .watches(resource::NODES, competing_nodes)
+            .when(|delta, _| addresses_changed(delta))
+            // A warning that still applies is recorded again when its Event expires.
+            .watches(resource::EVENTS, |delta, world| {
+                let node = subject_name(&delta.key).and_then(|name| world.node(name));
+                Vec::from_iter(node.map(|(cached, _)| cached.object.key.clone()))
+            })
+            .when(|delta, _| delta.after.is_none())
     }
 
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        for (cached, _) in world.nodes() {
-            out.push(cached.object.key.clone());
-        }
+    fn indexes(&self) -> Vec<Index> {
+        vec![overlap::BY_POD_CIDR]
     }
 
     fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
@@ -119,14 +102,25 @@ impl Reconciler for NodeIpam {
 }
 
 /// Most changes of a Node are to its conditions, which do not matter here.
-fn same_addresses(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObject>>) -> bool {
-    let before = before.and_then(|cached| cached.node());
-    let after = after.and_then(|cached| cached.node());
-    before.zip(after).is_some_and(|(before, after)| {
-        before.pod_cidrs == after.pod_cidrs
-            && before.internal_ips == after.internal_ips
-            && before.external_ips == after.external_ips
+fn addresses_changed(delta: &Delta) -> bool {
+    let update = delta.update();
+    let nodes = update.and_then(|(before, after)| before.node().zip(after.node()));
+    nodes.is_none_or(|(before, after)| {
+        before.pod_cidrs != after.pod_cidrs
+            || before.internal_ips != after.internal_ips
+            || before.external_ips != after.external_ips
     })
+}
+
+/// The nodes whose CIDRs overlap the changed node's, and those that wait for a range, which it may have freed.
+fn competing_nodes(delta: &Delta, world: &World) -> Vec<Key> {
+    delta
+        .versions()
+        .flat_map(|cached| CidrHolder::of(cached))
+        .flat_map(|held| overlapping(world, held.cidr))
+        .map(|other| node_key(&other.node))
+        .chain(delta.before.is_some().then(all_unallocated))
+        .collect()
 }
 
 fn assign(cached: &CachedObject, cidr: Ipv4Net) -> Draft {
@@ -146,7 +140,7 @@ fn assign(cached: &CachedObject, cidr: Ipv4Net) -> Draft {
 /// Describes the overlap with the other node that has the highest precedence, if there is one.
 fn collision(world: &World, cached: &CachedObject) -> Option<String> {
     CidrHolder::of(cached).find_map(|own| {
-        let others = world.pod_cidrs().overlapping(own.cidr);
+        let others = overlapping(world, own.cidr);
         let other = others
             .filter(|other| other.node != own.node)
             .take(MAX_OVERLAPS)

@@ -8,12 +8,12 @@ mod pod;
 mod rank;
 mod status;
 
-use crate::controllers::claim::claim;
+use crate::controllers::claim::Ownership;
 use crate::runtime::change::{absent, active_namespace, delete, put, unchanged};
 use crate::runtime::events::{MAX_SINGLE_EVENTS, Severity, Tale, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Waiting, WorkKeys};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::template::suffix;
-use crate::world::{CachedObject, Delta, Pod, ReplicaSet, TypedView, World, resource};
+use crate::world::{CachedObject, Index, Pod, ReplicaSet, TypedView, World, resource};
 use eventstore::{Intent, Key, Time};
 use std::sync::Arc;
 
@@ -23,6 +23,12 @@ pub use pod::Admission;
 const BURST: usize = 500;
 
 pub const NAME: &str = "replicaset-controller";
+
+const PODS: Ownership = Ownership {
+    owners: resource::REPLICA_SETS,
+    dependents: resource::PODS,
+    adoptable: |cached| cached.pod().is_some_and(|pod| pod.active(cached)),
+};
 
 #[derive(Debug)]
 pub struct ReplicaSets {
@@ -35,37 +41,14 @@ impl Reconciler for ReplicaSets {
         NAME
     }
 
-    fn enqueue_for(&self, delta: &Delta, world: &World, out: &mut WorkKeys) {
-        if let Some(key) = delta.of(resource::REPLICA_SETS) {
-            out.push(key.clone());
-        }
-        for (cached, _) in delta.pods() {
-            let namespace = &cached.object.key.namespace;
-            match cached.meta.controller() {
-                Some(owner) if &*owner.kind == "ReplicaSet" => {
-                    out.push(Key::new(
-                        resource::REPLICA_SETS,
-                        namespace.clone(),
-                        owner.name.clone(),
-                    ));
-                }
-                Some(_) => {}
-                None => {
-                    for candidate in world.list(resource::REPLICA_SETS, Some(namespace)) {
-                        if matches!(&candidate.view, TypedView::ReplicaSet(set) if set.selector.matches(&cached.meta.labels))
-                        {
-                            out.push(candidate.object.key.clone());
-                        }
-                    }
-                }
-            }
-        }
+    fn triggers(&self) -> Triggers {
+        Triggers::for_resource(resource::REPLICA_SETS)
+            .owns(resource::PODS)
+            .watches(resource::PODS, |delta, world| PODS.adopters(delta, world))
     }
 
-    fn keys(&self, world: &World, out: &mut WorkKeys) {
-        world
-            .list(resource::REPLICA_SETS, None)
-            .for_each(|cached| out.push(cached.object.key.clone()));
+    fn indexes(&self) -> Vec<Index> {
+        PODS.indexes()
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
@@ -94,7 +77,7 @@ impl ReplicaSets {
         set: &ReplicaSet,
         now: Time,
     ) -> Decision {
-        let claim = claim(world, cached, resource::PODS, &set.selector);
+        let claim = PODS.claim(world, cached, &set.selector);
         if !claim.drafts.is_empty() {
             // Whose pods these are has to be settled before they are counted.
             return Decision {

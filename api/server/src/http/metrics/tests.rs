@@ -319,7 +319,7 @@ async fn a_leader_that_is_cut_off_does_not_say_that_it_leads() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_decision_that_panics_is_counted_until_it_is_made() {
     let server = server().await;
-    let world = World::from_view(&server.core().view());
+    let world = World::from_view(&server.core().view(), &[]);
     let broken = Waiting::Broken {
         why: "index out of bounds".into(),
     };

@@ -1,0 +1,72 @@
+//! The reasons why a key has not reached its desired state, and their text for operators.
+
+use eventstore::Time;
+use std::fmt;
+
+/// Why a reconciler is not done with a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Waiting {
+    /// No node takes the pod: how many nodes there are, and how many each reason rules out.
+    Unschedulable {
+        nodes: usize,
+        reasons: Vec<(String, usize)>,
+    },
+    /// `spec.schedulingGates` of the pod.
+    Gated { gates: Vec<String> },
+    /// Pods that are not yet there or not yet available.
+    Pods { wanted: i64, available: i64 },
+    /// `spec.paused` of the deployment.
+    Paused,
+    /// The rollout made no progress for `spec.progressDeadlineSeconds`.
+    DeadlineExceeded,
+    /// Pods of older revisions that must terminate first (strategy Recreate).
+    OldPods { left: usize },
+    /// Finalizers of other controllers.
+    Finalizers { finalizers: Vec<String> },
+    /// Objects that remain in the namespace.
+    Content { left: usize },
+    /// Dependents that block their owner's deletion.
+    Dependents { left: usize },
+    /// The cluster CIDR has no free range for the node.
+    PodCidr,
+    /// The LoadBalancer Service has no address.
+    LoadBalancer { why: String },
+    /// A grace period that ends at `until`.
+    Grace { until: Time },
+    /// The key's object cannot be decoded as its kind.
+    Unreadable { why: String },
+    /// The decision panicked. The key is not retried until a trigger enqueues it again.
+    Broken { why: String },
+}
+
+impl fmt::Display for Waiting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unschedulable { nodes: 0, .. } => {
+                f.write_str("no nodes available to schedule pods")
+            }
+            Self::Unschedulable { nodes, reasons } => {
+                let listed: Vec<String> = reasons
+                    .iter()
+                    .map(|(reason, count)| format!("{count} {reason}"))
+                    .collect();
+                write!(f, "0/{nodes} nodes are available: {}", listed.join(", "))
+            }
+            Self::Gated { gates } => write!(f, "held by scheduling gates: {}", gates.join(", ")),
+            Self::Pods { wanted, available } => {
+                write!(f, "{available} of {wanted} pods are available")
+            }
+            Self::Paused => f.write_str("the rollout is paused"),
+            Self::DeadlineExceeded => f.write_str("no progress within progressDeadlineSeconds"),
+            Self::OldPods { left } => write!(f, "waiting for {left} old pods to terminate"),
+            Self::Finalizers { finalizers } => write!(f, "finalizers: {}", finalizers.join(", ")),
+            Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
+            Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
+            Self::PodCidr => f.write_str("no pod CIDR is available"),
+            Self::LoadBalancer { why } => write!(f, "the load balancer is pending: {why}"),
+            Self::Grace { until } => write!(f, "until {until}"),
+            Self::Unreadable { why } => write!(f, "failed to decode the object: {why}"),
+            Self::Broken { why } => write!(f, "the controller panicked: {why}"),
+        }
+    }
+}
