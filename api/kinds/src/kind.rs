@@ -3,6 +3,7 @@
 use crate::error::{FieldError, StatusError};
 use crate::restore::{DefaultRestore, RestoreHooks};
 use serde_json::Value;
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 /// What a hook may know besides the objects: everything that is not a pure function of them.
@@ -117,14 +118,14 @@ pub enum Want {
 }
 
 /// One column of `kubectl get`, as in Kubernetes' printers and CRDs' additionalPrinterColumns.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Column {
-    pub name: &'static str,
+    pub name: Cow<'static, str>,
     /// `string`, `integer`, `date` …
-    pub type_: &'static str,
+    pub type_: Cow<'static, str>,
     /// `name` for the first column, else `""`.
-    pub format: &'static str,
-    pub description: &'static str,
+    pub format: Cow<'static, str>,
+    pub description: Cow<'static, str>,
     /// 0 is always shown, 1 with `-o wide`.
     pub priority: i32,
 }
@@ -189,7 +190,7 @@ impl Hooks {
 
 /// One row of the table of kinds.
 #[derive(Clone, Copy, Debug)]
-pub struct Kind {
+pub struct KindRow {
     /// `""` for the core group.
     pub group: &'static str,
     pub version: &'static str,
@@ -262,9 +263,15 @@ pub const ALL_VERBS: &[&str] = &[
     "watch",
 ];
 
-impl Kind {
+pub type Kind = KindRow;
+
+impl KindRow {
+    pub fn to_kind(&self) -> Kind {
+        *self
+    }
+
     /// A row to start from: namespaced desired state with all verbs, a subdomain's name and no code of its own.
-    pub const ROW: Self = Self {
+    pub const DEFAULT: Self = Self {
         group: "",
         version: "v1",
         kind: "",

@@ -8,6 +8,7 @@ use crate::kind::{Column, Kind};
 use crate::resources::checks::{entries, items};
 use crate::selector::LabelSelector;
 use serde_json::{Map, Value, json};
+use std::borrow::Cow;
 
 /// How much of an object rides along in a row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -117,21 +118,27 @@ pub const fn column(
     description: &'static str,
 ) -> Column {
     Column {
-        name,
-        type_,
-        format: "",
-        description,
+        name: Cow::Borrowed(name),
+        type_: Cow::Borrowed(type_),
+        format: Cow::Borrowed(""),
+        description: Cow::Borrowed(description),
         priority,
     }
 }
 
-pub const NAME: Column = Column {
-    name: "Name",
-    type_: "string",
-    format: "name",
-    description: "Name must be unique within a namespace. Is required when creating resources, although some resources may allow a client to request the generation of an appropriate name automatically. Name is primarily intended for creation idempotence and configuration definition. Cannot be updated. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names#names",
-    priority: 0,
-};
+pub const NAME: Column = name_column(0);
+
+pub const fn name_column(priority: i32) -> Column {
+    Column {
+        name: Cow::Borrowed("Name"),
+        type_: Cow::Borrowed("string"),
+        format: Cow::Borrowed("name"),
+        description: Cow::Borrowed(
+            "Name must be unique within a namespace. Is required when creating resources, although some resources may allow a client to request the generation of an appropriate name automatically. Name is primarily intended for creation idempotence and configuration definition. Cannot be updated. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names#names",
+        ),
+        priority,
+    }
+}
 
 pub const AGE: Column = column(
     "Age",

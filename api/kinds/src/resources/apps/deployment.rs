@@ -4,7 +4,7 @@ mod restore;
 
 use super::replicaset::{default_replicas, validate_selector, validate_template};
 use crate::error::FieldError;
-use crate::kind::{Column, Context, Hooks, Kind, Subresource};
+use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::{
     Findings, map_at, object_at, set_default, set_default_zero, take_from, text,
 };
@@ -13,7 +13,7 @@ use crate::resources::strategy::{count_generation, keep_all_but_status, keep_sta
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, selector};
 use serde_json::{Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     group: "apps",
     kind: "Deployment",
     plural: "deployments",
@@ -37,7 +37,7 @@ pub static KIND: Kind = Kind {
         restore: &restore::DeploymentRestore,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 const COLUMNS: &[Column] = &[
@@ -301,7 +301,7 @@ mod tests {
         for (key, value) in spec.as_object().unwrap() {
             object["spec"][key] = value.clone();
         }
-        decoded(&KIND, object)
+        decoded(&KIND.to_kind(), object)
     }
 
     #[test]
@@ -370,7 +370,7 @@ mod tests {
     #[test]
     fn generation_counts_spec_and_annotations() {
         let mut old = deployment(json!({}));
-        strategy::create(&KIND, &mut old, &context()).unwrap();
+        strategy::create(&KIND.to_kind(), &mut old, &context()).unwrap();
         type Change = fn(&mut Value);
         let rows: &[(&str, Change, i64)] = &[
             ("nothing", |_| {}, 1),
@@ -395,7 +395,7 @@ mod tests {
         for (what, change, generation) in rows {
             let mut new = old.clone();
             change(&mut new);
-            strategy::update(&KIND, &old, &mut new, &context()).unwrap();
+            strategy::update(&KIND.to_kind(), &old, &mut new, &context()).unwrap();
             assert_eq!(new["metadata"]["generation"], *generation, "{what}");
             assert_eq!(new["status"], old["status"], "{what}");
         }
@@ -403,7 +403,7 @@ mod tests {
         new["status"] = json!({"replicas": 1, "updatedReplicas": 1});
         new["spec"]["paused"] = json!(true);
         new["metadata"]["labels"] = json!({"a": "b"});
-        strategy::update_status(&KIND, &old, &mut new, &context()).unwrap();
+        strategy::update_status(&KIND.to_kind(), &old, &mut new, &context()).unwrap();
         assert_eq!(
             (&new["spec"], &new["status"]["replicas"]),
             (&old["spec"], &json!(1))

@@ -1,7 +1,7 @@
 //! ReplicaSet: so many pods of one template. And what all kinds with a selector and a template share.
 
 use crate::error::FieldError;
-use crate::kind::{Column, Context, Hooks, Kind, Subresource};
+use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::{Findings, items, map_at, object_at, set_default, text};
 use crate::resources::core::pod;
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
@@ -10,7 +10,7 @@ use crate::selector::LabelSelector;
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, selector};
 use serde_json::{Map, Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     group: "apps",
     kind: "ReplicaSet",
     plural: "replicasets",
@@ -35,7 +35,7 @@ pub static KIND: Kind = Kind {
         field,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 const COLUMNS: &[Column] = &[

@@ -1,12 +1,12 @@
 //! Lease: who has the turn, and until when. Read and written by leader elections and by kubelets' heartbeats.
 
 use crate::error::FieldError;
-use crate::kind::{Column, Hooks, Kind, Nature};
+use crate::kind::{Column, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, POSITIVE, text};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     group: "coordination.k8s.io",
     kind: "Lease",
     plural: "leases",
@@ -22,7 +22,7 @@ pub static KIND: Kind = Kind {
         cells,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 const COLUMNS: &[Column] = &[

@@ -1,13 +1,13 @@
 //! ConfigMap: texts and bytes by key.
 
 use crate::error::FieldError;
-use crate::kind::{Column, Hooks, Kind};
+use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::{Findings, entries, text};
 use crate::resources::names;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "ConfigMap",
     plural: "configmaps",
     singular: "configmap",
@@ -20,7 +20,7 @@ pub static KIND: Kind = Kind {
         cells,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 /// Of all values together, for ConfigMaps and Secrets alike.

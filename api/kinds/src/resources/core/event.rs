@@ -3,13 +3,13 @@
 //! for an event with an `eventTime` comes from such a writer.
 
 use crate::error::FieldError;
-use crate::kind::{Column, Hooks, Kind, Nature};
+use crate::kind::{Column, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, text};
 use crate::resources::names;
-use crate::table::{NAME, column};
+use crate::table::{column, name_column};
 use serde_json::{Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "Event",
     plural: "events",
     singular: "event",
@@ -26,7 +26,7 @@ pub static KIND: Kind = Kind {
         field,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 const SELECTABLE: &[&str] = &[
@@ -98,10 +98,7 @@ const COLUMNS: &[Column] = &[
         1,
         "The number of times this event has occurred.",
     ),
-    Column {
-        priority: 1,
-        ..NAME
-    },
+    name_column(1),
 ];
 
 fn cells(object: &Value, now_ms: i64) -> Vec<Value> {

@@ -3,14 +3,14 @@
 mod restore;
 
 use crate::error::FieldError;
-use crate::kind::{Column, Context, Hooks, Kind, NameRule, Subresource};
+use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::{Findings, items, map_at, object_at, set_default_zero, text};
 use crate::resources::names;
 use crate::resources::strategy::{keep_all_but, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "Namespace",
     plural: "namespaces",
     singular: "namespace",
@@ -37,7 +37,7 @@ pub static KIND: Kind = Kind {
         restore: &restore::NamespaceRestore,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 /// The namespaces that every cluster has (kubernetes.io/docs/concepts/overview/working-with-objects/namespaces).
@@ -182,10 +182,10 @@ mod tests {
     #[test]
     fn life() {
         let mut object = decoded(
-            &KIND,
+            &KIND.to_kind(),
             json!({"metadata": {"name": "a"}, "status": {"phase": "Gone"}}),
         );
-        strategy::create(&KIND, &mut object, &context()).unwrap();
+        strategy::create(&KIND.to_kind(), &mut object, &context()).unwrap();
         assert_eq!(
             object,
             json!({"metadata": {"name": "a", "labels": {"kubernetes.io/metadata.name": "a"}},
@@ -194,18 +194,18 @@ mod tests {
         let mut renamed = object.clone();
         renamed["metadata"]["labels"][NAME_LABEL] = json!("b");
         renamed["spec"]["finalizers"] = json!([]);
-        let mut renamed = decoded(&KIND, renamed);
-        strategy::update(&KIND, &object, &mut renamed, &context()).unwrap();
+        let mut renamed = decoded(&KIND.to_kind(), renamed);
+        strategy::update(&KIND.to_kind(), &object, &mut renamed, &context()).unwrap();
         assert_eq!(renamed, object);
-        strategy::begin_delete(&KIND, &mut renamed);
+        strategy::begin_delete(&KIND.to_kind(), &mut renamed);
         assert_eq!(renamed["status"]["phase"], "Terminating");
         assert!(!is_finalized(&renamed));
     }
 
     #[test]
     fn generated_names_are_labelled() {
-        let mut object = decoded(&KIND, json!({"metadata": {"generateName": "a-"}}));
-        strategy::create(&KIND, &mut object, &context()).unwrap();
+        let mut object = decoded(&KIND.to_kind(), json!({"metadata": {"generateName": "a-"}}));
+        strategy::create(&KIND.to_kind(), &mut object, &context()).unwrap();
         assert_eq!(object["metadata"]["labels"][NAME_LABEL], "a-x7k2m");
     }
 

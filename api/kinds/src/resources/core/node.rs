@@ -1,14 +1,14 @@
 //! Node: a machine. Its spec is what people and controllers decide about it, its status what its agent reports.
 
 use crate::error::FieldError;
-use crate::kind::{Column, Context, Hooks, Kind, Nature, Subresource};
+use crate::kind::{Column, Context, Hooks, KindRow, Nature, Subresource};
 use crate::resources::checks::{Findings, entries, items, object_at, set_default, text};
 use crate::resources::names;
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "Node",
     plural: "nodes",
     singular: "node",
@@ -30,7 +30,7 @@ pub static KIND: Kind = Kind {
         field,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 /// The taint that a node is born with: until its agent has said that it is ready, nothing goes there.
@@ -279,8 +279,8 @@ mod tests {
     #[test]
     fn a_new_node_is_not_ready() {
         let node = json!({"metadata": {"name": "n"}, "spec": {"unschedulable": false}, "status": {"capacity": {"cpu": "2"}}});
-        let mut node = decoded(&KIND, node);
-        strategy::create(&KIND, &mut node, &context()).unwrap();
+        let mut node = decoded(&KIND.to_kind(), node);
+        strategy::create(&KIND.to_kind(), &mut node, &context()).unwrap();
         assert_eq!(
             node["spec"],
             json!({"taints": [{"key": NOT_READY, "effect": "NoSchedule"}]})

@@ -2,7 +2,7 @@
 
 use super::configmap::{DATA_MAX_BYTES, decoded_len, immutable_once_set};
 use crate::error::FieldError;
-use crate::kind::{Column, Hooks, Kind};
+use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::{Findings, entries, map_at, set_default_zero, text};
 use crate::resources::names;
 use crate::table::{AGE, NAME, age, column, name};
@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "Secret",
     plural: "secrets",
     singular: "secret",
@@ -28,7 +28,7 @@ pub static KIND: Kind = Kind {
         field,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 const COLUMNS: &[Column] = &[

@@ -1,9 +1,9 @@
 //! ServiceAccount: who a pod is to the API.
 
-use crate::kind::{Kind, Subresource};
+use crate::kind::{KindRow, Subresource};
 use crate::table::NAME_AND_AGE;
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "ServiceAccount",
     plural: "serviceaccounts",
     singular: "serviceaccount",
@@ -12,5 +12,5 @@ pub static KIND: Kind = Kind {
     schema: "io.k8s.api.core.v1.ServiceAccount",
     columns: NAME_AND_AGE,
     returns_deleted: true,
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };

@@ -1,14 +1,14 @@
 //! EndpointSlice: some of the addresses behind a Service.
 
 use crate::error::FieldError;
-use crate::kind::{Column, Context, Hooks, Kind, Nature};
+use crate::kind::{Column, Context, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, entries, items, range, set_default, text};
 use crate::resources::names;
 use crate::resources::strategy::count_generation;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     group: "discovery.k8s.io",
     kind: "EndpointSlice",
     plural: "endpointslices",
@@ -25,7 +25,7 @@ pub static KIND: Kind = Kind {
         cells,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 const ENDPOINTS_MAX: usize = 1000;
@@ -333,7 +333,7 @@ mod tests {
         rows[2].0["metadata"]["labels"] = json!({"a": "b"});
         rows[3].0["metadata"]["annotations"] = json!({"a": "b"});
         for (mut new, generation) in rows {
-            strategy::update(&KIND, &old, &mut new, &context()).unwrap();
+            strategy::update(&KIND.to_kind(), &old, &mut new, &context()).unwrap();
             assert_eq!(new["metadata"]["generation"], generation, "{new}");
         }
     }

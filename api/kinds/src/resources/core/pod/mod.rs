@@ -9,7 +9,7 @@ mod update;
 pub mod validation;
 pub mod warnings;
 
-use crate::kind::{Column, Context, Hooks, Kind, Subresource};
+use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::{items, map_at, object_at, set_default, take_from, text};
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, column};
@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json};
 /// Admission names the service account token volume with this prefix and a random suffix.
 pub const TOKEN_VOLUME_PREFIX: &str = "kube-api-access-";
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "Pod",
     plural: "pods",
     singular: "pod",
@@ -64,7 +64,7 @@ pub static KIND: Kind = Kind {
         restore: &restore::PodRestore,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 const NOT_READY: &str = "node.kubernetes.io/not-ready";

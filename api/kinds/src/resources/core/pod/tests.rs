@@ -10,8 +10,8 @@ fn made(spec: Value) -> Value {
         object["spec"]["containers"] =
             json!([{"name": "main", "image": "registry.k8s.io/pause:3.10"}]);
     }
-    let mut object = decoded(&KIND, object);
-    strategy::create(&KIND, &mut object, &context()).unwrap();
+    let mut object = decoded(&KIND.to_kind(), object);
+    strategy::create(&KIND.to_kind(), &mut object, &context()).unwrap();
     object
 }
 
@@ -180,8 +180,8 @@ fn status_is_the_agents() {
     new["metadata"]["ownerReferences"] =
         json!([{"apiVersion": "v1", "kind": "Pod", "name": "x", "uid": "1"}]);
     new["status"] = json!({"phase": "Running", "podIP": "10.2.3.4"});
-    let mut new = decoded(&KIND, new);
-    strategy::update_status(&KIND, &old, &mut new, &context()).unwrap();
+    let mut new = decoded(&KIND.to_kind(), new);
+    strategy::update_status(&KIND.to_kind(), &old, &mut new, &context()).unwrap();
     assert_eq!(new["spec"], old["spec"]);
     assert_eq!(
         new["metadata"],
@@ -225,6 +225,6 @@ fn what_is_over_stays_over() {
 #[test]
 fn begun_deletions_count() {
     let mut pod = made(json!({}));
-    strategy::begin_delete(&KIND, &mut pod);
+    strategy::begin_delete(&KIND.to_kind(), &mut pod);
     assert_eq!(pod["metadata"]["generation"], 2);
 }

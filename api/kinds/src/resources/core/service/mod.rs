@@ -4,7 +4,7 @@ mod claims;
 mod restore;
 mod validation;
 
-use crate::kind::{Column, Context, Hooks, Kind, NameRule, Subresource};
+use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::{items, map_at, object_at, set_default, set_default_zero, text};
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, labels, name, or_none};
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 pub use claims::{address_refused, address_taken, port_out_of_range, port_taken};
 
-pub static KIND: Kind = Kind {
+pub static KIND: KindRow = KindRow {
     kind: "Service",
     plural: "services",
     singular: "service",
@@ -41,7 +41,7 @@ pub static KIND: Kind = Kind {
         restore: &restore::ServiceRestore,
         ..Hooks::NONE
     },
-    ..Kind::ROW
+    ..KindRow::DEFAULT
 };
 
 /// The `clusterIP` of a service that has none: its name stands for its pods' own addresses.

@@ -8,10 +8,10 @@ use crate::resources::strategy;
 /// Defaults, checks and grants addresses from 10.96.0.9 and ports from 30001 on, as a server would.
 fn create(spec: Value) -> Value {
     let mut object = decoded(
-        &KIND,
+        &KIND.to_kind(),
         json!({"metadata": {"name": "s", "namespace": "n"}, "spec": spec}),
     );
-    strategy::create(&KIND, &mut object, &context()).unwrap();
+    strategy::create(&KIND.to_kind(), &mut object, &context()).unwrap();
     grant_all(&mut object);
     object
 }
@@ -19,8 +19,8 @@ fn create(spec: Value) -> Value {
 fn update(old: &Value, change: impl FnOnce(&mut Value)) -> Value {
     let mut new = old.clone();
     change(&mut new["spec"]);
-    let mut new = decoded(&KIND, new);
-    strategy::update(&KIND, old, &mut new, &context()).unwrap();
+    let mut new = decoded(&KIND.to_kind(), new);
+    strategy::update(&KIND.to_kind(), old, &mut new, &context()).unwrap();
     grant_all(&mut new);
     new
 }
@@ -161,8 +161,8 @@ fn a_change_of_type_takes_along_what_the_new_type_has() {
 fn a_replacement_need_not_name_what_was_allotted() {
     let old = create(json!({"type": "NodePort", "ports": [{"port": 80}], "selector": {"a": "b"}}));
     let new = json!({"metadata": {"name": "s"}, "spec": {"type": "NodePort", "ports": [{"port": 80, "targetPort": 8080}]}});
-    let mut new = decoded(&KIND, new);
-    strategy::update(&KIND, &old, &mut new, &context()).unwrap();
+    let mut new = decoded(&KIND.to_kind(), new);
+    strategy::update(&KIND.to_kind(), &old, &mut new, &context()).unwrap();
     assert_eq!(new["spec"]["clusterIPs"], old["spec"]["clusterIPs"]);
     assert_eq!(new["spec"]["ports"][0]["nodePort"], 30001);
 }
@@ -227,7 +227,7 @@ fn validation() {
     ];
     for (what, spec, expected) in rows {
         let mut object = decoded(
-            &KIND,
+            &KIND.to_kind(),
             json!({"metadata": {"name": "s", "namespace": "n"}, "spec": spec}),
         );
         (KIND.hooks.prepare_create)(&mut object, &context());
@@ -243,7 +243,7 @@ fn validation() {
         &["spec.clusterIPs[0] may not change once set"],
     );
     let balanced = json!({"spec": {"type": "LoadBalancer"}, "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.7"}]}}});
-    let mut balanced = decoded(&KIND, balanced);
+    let mut balanced = decoded(&KIND.to_kind(), balanced);
     messages("status", validation::validate_status(&old, &balanced), &[]);
     balanced["status"]["loadBalancer"]["ingress"][0]["ip"] = json!("nonsense");
     messages(

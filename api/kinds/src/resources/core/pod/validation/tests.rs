@@ -9,7 +9,7 @@ use serde_json::json;
 fn check(rows: &[(&str, Value, &[&str])]) {
     for (what, spec, expected) in rows {
         let object = decoded(
-            &KIND,
+            &KIND.to_kind(),
             json!({"metadata": {"name": "p", "namespace": "n"}, "spec": spec}),
         );
         messages(what, pod(&object), expected);
@@ -395,7 +395,7 @@ fn identity_and_security() {
         json!({"metadata": {"name": "p", "annotations": {MIRROR: "x"}}, "spec": with(json!({}))});
     messages(
         "mirror",
-        pod(&decoded(&KIND, mirror)),
+        pod(&decoded(&KIND.to_kind(), mirror)),
         &["metadata.annotations[kubernetes.io/config.mirror] must set spec.nodeName"],
     );
 }
