@@ -1,1 +1,20 @@
-//! Kubernetes types and rules shared by the API, the controllers and the agent.
+//! Kubernetes types and rules shared by the API, the controllers and the agent. Each idea has one implementation, here.
+//!
+//! The package is pure: it does no I/O and knows no store. Time and randomness arrive as arguments.
+
+pub mod conditions;
+pub mod deletion;
+pub mod events;
+pub mod field_error;
+pub mod json;
+pub mod names;
+pub mod pod;
+pub mod quantity;
+pub mod resources;
+pub mod selector;
+pub mod toleration;
+
+pub use k8s_openapi;
+
+/// An immutable string that is cheap to clone, and needs no allocation up to 23 bytes.
+pub type Text = smol_str::SmolStr;

@@ -1,0 +1,1 @@
+//! The rules for deleting an object: grace periods and finalizers.

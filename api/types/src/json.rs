@@ -1,0 +1,247 @@
+//! Accessors for untyped JSON, in which a missing field, a null and a value of the wrong type all read as empty;
+//! and the way Go prints strings and values in Kubernetes' messages.
+
+use serde::{Deserialize, Deserializer};
+use serde_json::{Map, Value};
+
+/// The items of a list; empty for anything else.
+pub fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The entries of a map; empty for anything else.
+pub fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+/// The content of a string; `""` for anything else.
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The map under `key`, created if it is missing or null. `None` if a value of another type is there.
+pub fn map_at<'a>(
+    object: &'a mut Map<String, Value>,
+    key: &str,
+) -> Option<&'a mut Map<String, Value>> {
+    let slot = object.entry(key).or_insert(Value::Null);
+    if slot.is_null() {
+        *slot = Value::Object(Map::new());
+    }
+    slot.as_object_mut()
+}
+
+/// [`map_at`] for a value that may not be a map itself.
+pub fn object_at<'a>(object: &'a mut Value, key: &str) -> Option<&'a mut Map<String, Value>> {
+    map_at(object.as_object_mut()?, key)
+}
+
+/// Writes the value unless there is one already. Absent and null are the same.
+pub fn set_default(object: &mut Map<String, Value>, key: &str, value: impl Into<Value>) {
+    if object.get(key).is_none_or(Value::is_null) {
+        object.insert(key.to_owned(), value.into());
+    }
+}
+
+/// [`set_default`] for a field that is not a pointer in Go, where `""` and 0 also count as absent.
+pub fn set_default_zero(object: &mut Map<String, Value>, key: &str, value: impl Into<Value>) {
+    let absent = match object.get(key) {
+        None | Some(Value::Null) => true,
+        Some(Value::String(text)) => text.is_empty(),
+        Some(Value::Number(number)) => number.as_f64() == Some(0.0),
+        Some(_) => false,
+    };
+    if absent {
+        object.insert(key.to_owned(), value.into());
+    }
+}
+
+/// Copies `from[key]` into `object`, or removes the key if `from` lacks it.
+pub fn take_from(from: &Value, object: &mut Value, key: &str) {
+    let Some(map) = object.as_object_mut() else {
+        return;
+    };
+    match from.get(key) {
+        Some(value) => {
+            map.insert(key.to_owned(), value.clone());
+        }
+        None => {
+            map.shift_remove(key);
+        }
+    }
+}
+
+/// The value as a map. A value of another type is replaced by an empty map.
+pub fn ensure_map(value: &mut Value) -> &mut Map<String, Value> {
+    if !value.is_object() {
+        *value = Value::Object(Map::new());
+    }
+    value
+        .as_object_mut()
+        .expect("the value was just made a map")
+}
+
+/// The value as a list. A value of another type is replaced by an empty list.
+pub fn ensure_list(value: &mut Value) -> &mut Vec<Value> {
+    if !value.is_array() {
+        *value = Value::Array(Vec::new());
+    }
+    value
+        .as_array_mut()
+        .expect("the value was just made a list")
+}
+
+/// Sets a number, or removes the field if the number is 0, like Go's `omitempty`.
+pub fn set_unless_zero(map: &mut Map<String, Value>, key: &str, number: i64) {
+    if number == 0 {
+        map.shift_remove(key);
+    } else {
+        map.insert(key.to_owned(), number.into());
+    }
+}
+
+/// Removes null fields from maps at every depth.
+pub fn drop_nulls(value: &mut Value) {
+    match value {
+        Value::Object(map) => {
+            map.retain(|_, field| !field.is_null());
+            map.values_mut().for_each(drop_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(drop_nulls),
+        _ => {}
+    }
+}
+
+/// For `#[serde(deserialize_with)]`: reads null as the default, because clients may send null for an unset field.
+pub fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
+    from: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or_default())
+}
+
+/// A string as Go's `%q` prints it.
+pub fn go_quote(text: &str) -> String {
+    let mut quoted = String::with_capacity(text.len() + 2);
+    quoted.push('"');
+    for c in text.chars() {
+        match c {
+            '"' => quoted.push_str("\\\""),
+            '\\' => quoted.push_str("\\\\"),
+            '\u{07}' => quoted.push_str("\\a"),
+            '\u{08}' => quoted.push_str("\\b"),
+            '\u{0c}' => quoted.push_str("\\f"),
+            '\n' => quoted.push_str("\\n"),
+            '\r' => quoted.push_str("\\r"),
+            '\t' => quoted.push_str("\\t"),
+            '\u{0b}' => quoted.push_str("\\v"),
+            c if (c as u32) < 0x20 || c as u32 == 0x7f => {
+                quoted.push_str(&format!("\\x{:02x}", c as u32))
+            }
+            c if c.is_control() || (c.is_whitespace() && c != ' ') => {
+                quoted.push_str(&format!("\\u{:04x}", c as u32))
+            }
+            c => quoted.push(c),
+        }
+    }
+    quoted.push('"');
+    quoted
+}
+
+/// A value as Go's `json.Marshal` prints it: keys of maps sorted, `<`, `>` and `&` escaped.
+pub fn go_json(value: &Value) -> String {
+    let mut sorted = value.clone();
+    sorted.sort_all_objects();
+    let plain = sorted.to_string();
+    if plain.contains(['<', '>', '&']) {
+        plain
+            .replace('<', "\\u003c")
+            .replace('>', "\\u003e")
+            .replace('&', "\\u0026")
+    } else {
+        plain
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn other_types_read_as_empty() {
+        for (value, expected) in [
+            (json!(null), (0, 0, "")),
+            (json!([1, 2]), (2, 0, "")),
+            (json!({"a": 1}), (0, 1, "")),
+            (json!("a"), (0, 0, "a")),
+        ] {
+            let found = (items(&value).len(), entries(&value).count(), text(&value));
+            assert_eq!(found, expected, "{value}");
+        }
+    }
+
+    #[test]
+    fn writers_change_only_their_field() {
+        type Edit = fn(&mut Value);
+        let rows: [(Edit, &str, Option<Value>); 12] = [
+            (
+                |v| assert!(object_at(v, "new").is_some()),
+                "new",
+                Some(json!({})),
+            ),
+            (
+                |v| assert!(object_at(v, "null").is_some()),
+                "null",
+                Some(json!({})),
+            ),
+            (
+                |v| assert!(object_at(v, "zero").is_none()),
+                "zero",
+                Some(json!(0)),
+            ),
+            (
+                |v| ensure_map(&mut v["zero"]).clear(),
+                "zero",
+                Some(json!({})),
+            ),
+            (
+                |v| ensure_list(&mut v["new"]).push(json!(1)),
+                "new",
+                Some(json!([1])),
+            ),
+            (
+                |v| set_default(ensure_map(v), "null", 1),
+                "null",
+                Some(json!(1)),
+            ),
+            (
+                |v| set_default(ensure_map(v), "zero", 1),
+                "zero",
+                Some(json!(0)),
+            ),
+            (
+                |v| set_default_zero(ensure_map(v), "zero", 1),
+                "zero",
+                Some(json!(1)),
+            ),
+            (|v| set_unless_zero(ensure_map(v), "zero", 0), "zero", None),
+            (
+                |v| take_from(&json!({"zero": 2}), v, "zero"),
+                "zero",
+                Some(json!(2)),
+            ),
+            (|v| take_from(&json!({}), v, "zero"), "zero", None),
+            (drop_nulls, "null", None),
+        ];
+        for (row, (edit, key, value)) in rows.into_iter().enumerate() {
+            let mut found = json!({"null": null, "zero": 0});
+            let mut expected = found.clone();
+            match value {
+                Some(value) => expected[key] = value,
+                None => drop(ensure_map(&mut expected).shift_remove(key)),
+            }
+            edit(&mut found);
+            assert_eq!(found, expected, "row {row}");
+        }
+    }
+}
