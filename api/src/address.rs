@@ -7,14 +7,14 @@ use rustls_pki_types::DnsName;
 
 /// In lower case.
 pub fn hostname() -> Result<String> {
-    let name =
-        nix::unistd::gethostname().context("this machine has no name: give one with --name")?;
+    let name = nix::unistd::gethostname().context("failed to read the host name; set --name")?;
     Ok(name.to_string_lossy().to_lowercase())
 }
 
 /// Each interface's name with each of its IPv4 addresses.
 pub fn local() -> Result<Vec<(String, Ipv4Addr)>> {
-    let interfaces = nix::ifaddrs::getifaddrs().context("cannot list this machine's addresses")?;
+    let interfaces =
+        nix::ifaddrs::getifaddrs().context("failed to list this machine's addresses")?;
     let addresses = interfaces.filter_map(|interface| {
         let address = interface.address?.as_sockaddr_in()?.ip();
         Some((interface.interface_name, address))
@@ -40,7 +40,7 @@ fn choose_primary(routes: &str, mut addresses: Vec<(String, Ipv4Addr)>) -> Resul
     });
     match (defaults.min(), &addresses[..]) {
         (Some((_, address)), _) | (None, &[(_, address)]) => Ok(address),
-        _ => bail!("this machine has no default route and no single IPv4 address"),
+        _ => bail!("this machine has no default route, and does not have exactly one IPv4 address"),
     }
 }
 
@@ -49,7 +49,7 @@ pub fn towards(server_url: &str) -> Result<IpAddr> {
     let find = || -> Result<IpAddr> {
         let url = url::Url::parse(server_url)?;
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let mut last = anyhow::anyhow!("{host} has no address");
+        let mut last = anyhow::anyhow!("{host} does not resolve to an address");
         for server in (host, url.port().unwrap_or(443)).to_socket_addrs()? {
             let any = if server.is_ipv4() {
                 "0.0.0.0:0"
@@ -64,7 +64,7 @@ pub fn towards(server_url: &str) -> Result<IpAddr> {
         }
         Err(last)
     };
-    find().with_context(|| format!("cannot find a route to {server_url}"))
+    find().with_context(|| format!("failed to find a route to {server_url}"))
 }
 
 /// The address at which this machine reaches its own listener.

@@ -1,4 +1,4 @@
-//! Files that are there whole or not at all, for others read them and a machine may stop at any moment.
+//! Atomic file replacement: other processes read these files, and the machine may crash at any moment.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -27,7 +27,7 @@ pub fn replace(
         file.write_all(bytes)?;
         file.sync_all()
     };
-    write().with_context(|| format!("cannot write {}", beside.display()))?;
+    write().with_context(|| format!("failed to write {}", beside.display()))?;
     ready(beside)?;
-    fs::rename(beside, path).with_context(|| format!("cannot write {}", path.display()))
+    fs::rename(beside, path).with_context(|| format!("failed to write {}", path.display()))
 }

@@ -1,4 +1,4 @@
-//! Whose the files are when `reckon up` runs through sudo: the caller's, and not root's.
+//! File ownership under sudo: the files of `reckon up` belong to the invoking user, not to root.
 
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
@@ -26,13 +26,18 @@ impl Owner {
     }
 
     pub fn give(self, path: &Path) -> Result<()> {
-        lchown(path, Some(self.uid), Some(self.gid))
-            .with_context(|| format!("cannot give {} to user {}", path.display(), self.uid))
+        lchown(path, Some(self.uid), Some(self.gid)).with_context(|| {
+            format!(
+                "failed to change the owner of {} to uid {}",
+                path.display(),
+                self.uid
+            )
+        })
     }
 
     /// A folder and what is in it. Passes over what is the owner's already, so that a second start is quick.
     pub fn give_all(self, path: &Path) -> Result<()> {
-        let reading = || format!("cannot read {}", path.display());
+        let reading = || format!("failed to read {}", path.display());
         let metadata = path.symlink_metadata().with_context(reading)?;
         if (metadata.uid(), metadata.gid()) != (self.uid, self.gid) {
             self.give(path)?;

@@ -1,8 +1,7 @@
-//! The cluster's certificates: one authority that signs servers, agents and the administrator.
+//! The cluster's certificates: one certificate authority (CA) signs those of servers, agents and the administrator.
 //!
-//! They are made once and read again at every later start of `reckon up` or of a server that has the authority's key; one that does not last as long as the authority, or whose names no longer fit, is
-//! signed anew with its own key. The authority's key never changes, for a kubeconfig that someone copied must go on working. So a key or an
-//! authority that is there is never replaced because it can't be used: only whoever knows what happened to it can tell what is right.
+//! Each start reuses them, and reissues with the same key any certificate whose expiry differs from the CA's or whose names changed. The CA
+//! key never changes, because copied kubeconfigs must keep working. An unusable key or CA is reported and never replaced.
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
@@ -71,15 +70,15 @@ impl Pki {
     pub fn open(root: &Path, owner: Option<Owner>, now: DateTime<Utc>) -> Result<Self> {
         let folder = root.join("pki");
         std::fs::create_dir_all(&folder)
-            .with_context(|| format!("cannot make the directory {}", folder.display()))?;
+            .with_context(|| format!("failed to create the directory {}", folder.display()))?;
         owner.map_or(Ok(()), |owner| owner.give_all(&folder))?;
         let root = root.to_owned();
         let directory = Directory { root, owner };
         let known = read(&directory, "ca.crt")?;
         if known.is_some() && read(&directory, "ca.key")?.is_none() {
             bail!(
-                "{} is gone, with which the cluster's certificates are signed: put it back. If it is lost, remove the folder it was in, and \
-                 a new authority is made, which copied kubeconfigs and servers on other machines don't know",
+                "the CA key {} is missing: restore it from a backup. If it is lost, remove its directory to create a new CA; copied \
+                 kubeconfigs and servers on other machines will not trust the new one",
                 directory.path("pki/ca.key").display()
             );
         }
@@ -87,7 +86,7 @@ impl Pki {
         let lasting = match &known {
             Some(pem) => lasts(pem, &key, now).with_context(|| {
                 let path = directory.path("pki/ca.crt");
-                format!("the certificate authority {} can't be used", path.display())
+                format!("invalid CA certificate {}", path.display())
             })?,
             None => None,
         };
@@ -104,14 +103,14 @@ impl Pki {
                 ];
                 let pem = params
                     .self_signed(&key)
-                    .context("cannot sign the certificate authority")?
+                    .context("failed to sign the CA certificate")?
                     .pem();
                 directory.write("pki/ca.crt", pem.as_bytes(), 0o644)?;
                 (pem, ends_s)
             }
         };
         let authority =
-            Issuer::from_ca_cert_pem(&authority_pem, key).context("pki/ca.crt cannot be used")?;
+            Issuer::from_ca_cert_pem(&authority_pem, key).context("failed to load pki/ca.crt")?;
         Ok(Self {
             directory,
             now_s,
@@ -192,12 +191,12 @@ impl Pki {
                         .extended_key_usages
                         .push(ExtendedKeyUsagePurpose::ServerAuth);
                     params.subject_alt_names = CertificateParams::new(names)
-                        .context("a server's name cannot be put into a certificate")?
+                        .context("invalid server name for a certificate")?
                         .subject_alt_names;
                 }
                 let pem = params
                     .signed_by(&key, &self.authority)
-                    .with_context(|| format!("cannot sign {certificate}"))?
+                    .with_context(|| format!("failed to sign {certificate}"))?
                     .pem();
                 self.directory.write(&certificate, pem.as_bytes(), 0o644)?;
                 pem
@@ -219,10 +218,11 @@ fn key(directory: &Directory, name: &str) -> Result<KeyPair> {
     if let Some(pem) = read(directory, &format!("{name}.key"))? {
         let path = directory.path(&file);
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))
-            .with_context(|| format!("cannot guard {file}"))?;
-        return KeyPair::from_pem(&pem).with_context(|| format!("{} is no key", path.display()));
+            .with_context(|| format!("failed to restrict the permissions of {file}"))?;
+        return KeyPair::from_pem(&pem)
+            .with_context(|| format!("{} is not a PEM private key", path.display()));
     }
-    let key = KeyPair::generate().context("cannot make a key")?;
+    let key = KeyPair::generate().context("failed to generate a private key")?;
     directory.write(&file, key.serialize_pem().as_bytes(), 0o600)?;
     Ok(key)
 }
@@ -234,7 +234,7 @@ fn read(directory: &Directory, name: &str) -> Result<Option<String>> {
         // A damaged one is found out by whoever takes it apart.
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+        Err(error) => Err(error).with_context(|| format!("failed to read {}", path.display())),
     }
 }
 
@@ -264,17 +264,17 @@ fn params(
 
 /// When this key's authority ends; None when that is soon, and it is to be signed anew. An error where it is not what it should be.
 fn lasts(pem: &str, key: &KeyPair, now: DateTime<Utc>) -> Result<Option<i64>> {
-    let anew = "remove it, and it is signed anew with the same key, so that whoever trusts it now goes on to do so";
+    let anew = "remove the file to have it reissued with the same key, which existing clients will still trust";
     let Some(said) = Said::by(pem) else {
-        bail!("it is damaged: {anew}");
+        bail!("the file is corrupt: {anew}");
     };
     if said.key != key.public_key_raw() {
-        bail!("it is of another key than ca.key beside it: put back the one that belongs to it");
+        bail!("it does not match ca.key in the same directory: restore the matching key");
     }
     if said.begins_s > now.timestamp() {
         let begins = DateTime::from_timestamp(said.begins_s, 0).unwrap_or_default();
         bail!(
-            "it begins on {}, and this machine's clock says {}: set the clock right. If it is right, {anew}",
+            "it is not valid before {}, but the system date is {}: correct the clock. If the clock is correct, {anew}",
             begins.date_naive(),
             now.date_naive()
         );

@@ -33,72 +33,73 @@ Examples:
   reckon agent --simulated 100 --server https://127.0.0.1:6443 \\
       --ca ca.crt --cert simulated.crt --key simulated.key
 
-With a token, the agent gets its certificate from the cluster and learns the other servers; to restart it, run the same command again. \
-Your own certificate's CN is system:node:NAME and its O system:nodes; for simulated nodes its O is system:simulated-nodes. \
-SIGTERM or Ctrl-C stops the agent and leaves its pods running: the next one takes them up. SIGUSR1 stops it and removes its \
-containers, bridge, rules and containerd, as 'reckon agent --remove' does for one that is gone.")]
+With a token, the agent gets its certificate from the cluster and discovers the other servers. To restart it, run the same command \
+again. A certificate that you supply needs CN=system:node:NAME and O=system:nodes, or O=system:simulated-nodes for simulated nodes.
+
+SIGTERM or Ctrl-C stops the agent and leaves its pods running for the next agent to adopt. SIGUSR1 stops it and removes its containers, \
+bridge, rules and containerd. 'reckon agent --remove' does the same clean-up for an agent that is not running.")]
 #[command(mut_arg("token", |token| token.conflicts_with_all(NO_TOKEN)))]
 #[command(mut_arg("token_file", |token| token.conflicts_with_all(NO_TOKEN)))]
 pub struct Args {
-    /// Read flags from this TOML file, whose keys are the long flags. The command line overrides it
+    /// Read flags from this TOML file, whose keys are the long flag names. Command-line flags take precedence
     #[arg(id = "config", long = "config", value_name = "FILE")]
     _config: Option<PathBuf>,
-    /// The node's name [default: the one it joined under, or the machine's]; simulated nodes are called this and a number
+    /// The node name [default: the name it joined with, or the host name]. With --simulated: the prefix of the numbered node names
     /// [default: simulated]
     #[arg(long)]
     name: Option<String>,
-    /// The servers, tried in turn
+    /// The URLs of the servers, tried in order
     #[arg(long, value_name = "URL,…", value_delimiter = ',', value_parser = crate::address::server_url, required_unless_present = "remove")]
     server: Vec<String>,
     #[command(flatten)]
     token: TokenArgs,
-    /// Instead of a token: the cluster's certificate authority, PEM
+    /// The cluster's CA certificate (PEM); use with --cert and --key instead of a token
     #[arg(long, value_name = "FILE", requires = "cert")]
     ca: Option<PathBuf>,
-    /// The agent's certificate, PEM
+    /// The agent's client certificate (PEM)
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
-    /// Its key, PEM
+    /// The private key for --cert (PEM)
     #[arg(long, value_name = "FILE", requires = "ca")]
     key: Option<PathBuf>,
-    /// Where containerd, its images and the pods' volumes are kept
+    /// The directory for containerd's state, images and pod volumes
     #[arg(long, value_name = "DIR", default_value = "/var/lib/reckon-agent")]
     data_dir: PathBuf,
-    /// Image archives to import at start [default: images/ in the data directory]
+    /// The directory of image archives to import at startup [default: images/ in the data directory]
     #[arg(long, value_name = "DIR")]
     images: Option<PathBuf>,
-    /// What tells this cluster from others on this machine [default: a digest of its authority's key]
+    /// An identifier that distinguishes this cluster from others on this machine [default: a digest of the CA's public key]
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// The node's address [default: the machine's own towards others]
+    /// The node's IP address [default: the address that this machine uses to reach other machines]
     #[arg(long, value_name = "ADDRESS")]
     node_ip: Option<IpAddr>,
-    /// The most pods that the node takes
+    /// The maximum number of pods on the node
     #[arg(long, value_name = "N", default_value_t = 110)]
     max_pods: u32,
-    /// A label of the node; may be repeated
+    /// A label to set on the node; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
-    /// Registry mirrors and private certificate authorities: HOST/hosts.toml and HOST/*.crt, as containerd reads them
-    /// [default: registries/ in the data directory]
+    /// The directory of registry mirrors and private CAs, in containerd's format: HOST/hosts.toml and HOST/*.crt [default: registries/ in
+    /// the data directory]
     #[arg(long, value_name = "DIR")]
     registries: Option<PathBuf>,
     #[command(flatten)]
     network: network::Flags,
-    /// This many nodes that report pods running without containers, instead of one real
+    /// Run this many simulated nodes instead of a real one. They report pods as running but start no containers
     #[arg(long, value_name = "N", conflicts_with = "remove")]
     simulated: Option<u32>,
-    /// Remove what an agent left running in this data directory, and end
+    /// Clean up everything that a stopped agent with this data directory left running, then exit
     #[arg(long)]
     remove: bool,
-    /// End when this process, which started us, does
+    /// Exit when the parent process with this PID exits
     #[arg(long, value_name = "PID", hide = true)]
     follow_parent: Option<i32>,
 }
 
 pub fn run(args: Args) -> Result<ExitCode> {
     if args.follow_parent.is_some_and(|pid| !parent::follow(pid)) {
-        bail!("the process that started this agent is gone");
+        bail!("the parent process (--follow-parent) has exited");
     }
     // Transparent huge pages nearly double the resident memory of an agent with 100 pods.
     let _ = nix::sys::prctl::set_thp_disable(true);
@@ -107,7 +108,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         .enable_all()
         .build();
     runtime
-        .context("cannot start the async runtime")?
+        .context("failed to start the async runtime")?
         .block_on(async {
             match args.simulated {
                 Some(count) => simulated(args, count).await,
@@ -128,14 +129,15 @@ async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
         ..defaults
     };
     tokio::select! {
-        () = run_simulated(config, dialer, wall_clock()) => bail!("the simulated nodes ended"),
+        () = run_simulated(config, dialer, wall_clock()) => bail!("the simulated nodes stopped unexpectedly"),
         () = stop => Ok(ExitCode::SUCCESS),
     }
 }
 
 async fn real(args: Args) -> Result<ExitCode> {
     let mut stop = Box::pin(super::asked_to_stop()?);
-    let mut removal = signal(SignalKind::user_defined1()).context("cannot listen for signals")?;
+    let mut removal =
+        signal(SignalKind::user_defined1()).context("failed to install the signal handlers")?;
     let node = tokio::select! {
         node = credentials::of_node(&args) => node?,
         () = &mut stop => return Ok(ExitCode::SUCCESS),
@@ -179,7 +181,7 @@ fn wall_clock() -> agent::WallClock {
 
 /// Of the authority's public key, which stays when its certificate is renewed.
 fn authority_digest(ca: &Path) -> Result<String> {
-    let unusable = || format!("{} holds no certificate", ca.display());
+    let unusable = || format!("failed to read a PEM certificate from {}", ca.display());
     let der = CertificateDer::from_pem_file(ca).with_context(unusable)?;
     let (_, certificate) = x509_parser::parse_x509_certificate(&der).with_context(unusable)?;
     let digest = Sha256::digest(certificate.public_key().raw);

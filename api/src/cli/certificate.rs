@@ -20,6 +20,6 @@ pub fn report_mismatches(files: &Files, usage: Usage) {
         return;
     };
     for cause in check::mismatches(&chain, &ca, usage, UnixTime::now()) {
-        tracing::error!(file = %files.cert.display(), cause, "certificate does not fit");
+        tracing::error!(file = %files.cert.display(), cause, "certificate check failed");
     }
 }

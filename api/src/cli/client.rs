@@ -53,7 +53,7 @@ pub struct Server {
 
 #[derive(Debug, Error)]
 pub enum Failure {
-    #[error("{server} ({url}) {}: {reason}", if *.connected { "has not answered" } else { "cannot be reached" })]
+    #[error("{server} ({url}) {}: {reason}", if *.connected { "did not respond" } else { "is unreachable" })]
     Unreachable {
         server: String,
         url: String,
@@ -62,7 +62,7 @@ pub enum Failure {
         connected: bool,
     },
     /// A Kubernetes Status, said as kubectl says it.
-    #[error("the server says ({reason}): {message}")]
+    #[error("server responded ({reason}): {message}")]
     Refused {
         code: StatusCode,
         reason: String,
@@ -71,7 +71,7 @@ pub enum Failure {
     /// It has done nothing, and will not: another may.
     #[error("{message}")]
     Diverged { message: String },
-    #[error("{server} answered what cannot be read: {reason}")]
+    #[error("invalid response from {server}: {reason}")]
     Unreadable { server: String, reason: String },
 }
 
@@ -202,7 +202,7 @@ impl Client {
         }) = &mut answer
             && *connected
         {
-            reason.push_str("; what was asked may have been done");
+            reason.push_str("; the request may have been applied");
         }
         answer
     }
@@ -228,7 +228,7 @@ impl Client {
                 answer => return answer,
             }
         }
-        Err(passed_over.expect("a client has one server at least"))
+        Err(passed_over.expect("a client has at least one server"))
     }
 
     /// As `get`, but nothing when the server says that it does not exist.
@@ -249,14 +249,14 @@ impl Server {
         let url = cluster.server.trim_end_matches('/').to_string();
         let uri: http::Uri = url
             .parse()
-            .with_context(|| format!("'{url}' in the kubeconfig is no URL"))?;
+            .with_context(|| format!("invalid server URL '{url}' in the kubeconfig"))?;
         if uri.scheme_str() != Some("https") {
-            bail!("the kubeconfig's server {url} is not https");
+            bail!("the server URL {url} in the kubeconfig must use https");
         }
         let authorization = match user.token()? {
             Some(token) => {
                 let mut value = HeaderValue::from_str(&format!("Bearer {token}"))
-                    .context("the kubeconfig's token has characters that no header may have")?;
+                    .context("the token in the kubeconfig contains characters that are invalid in an HTTP header")?;
                 value.set_sensitive(true);
                 Some(value)
             }
@@ -273,7 +273,7 @@ impl Server {
             Some(name) => {
                 builder.with_server_name_resolver(hyper_rustls::FixedServerNameResolver::new(
                     rustls_pki_types::ServerName::try_from(name.clone())
-                        .context("the kubeconfig's tls-server-name is no name")?,
+                        .context("invalid tls-server-name in the kubeconfig")?,
                 ))
             }
             None => builder,
@@ -350,7 +350,7 @@ impl Server {
                 return Err(self.unreachable(!error.is_connect(), Sources(&error)));
             }
             Err(_) => {
-                let waited = format!("no answer within {} s", ANSWER_LIMIT.as_secs());
+                let waited = format!("timed out after {} s", ANSWER_LIMIT.as_secs());
                 return Err(self.unreachable(true, waited));
             }
         };
@@ -404,7 +404,7 @@ impl std::fmt::Display for Sources<'_> {
             .downcast_ref::<std::io::Error>()
             .is_some_and(|error| error.kind() == std::io::ErrorKind::UnexpectedEof);
         if ended {
-            return f.write_str("it ended the connection");
+            return f.write_str("connection closed by the server");
         }
         std::fmt::Display::fmt(last, f)
     }
@@ -413,33 +413,37 @@ impl std::fmt::Display for Sources<'_> {
 fn tls(cluster: &Cluster, user: &User) -> Result<rustls::ClientConfig> {
     if cluster.insecure_skip_tls_verify == Some(true) {
         bail!(
-            "the kubeconfig says insecure-skip-tls-verify, which reckon's own commands do not do: name the certificate-authority"
+            "reckon commands do not support insecure-skip-tls-verify: set certificate-authority in the kubeconfig instead"
         );
     }
     let authority = cluster
         .authority()?
-        .context("the kubeconfig's cluster names no certificate-authority")?;
+        .context("the cluster in the kubeconfig has no certificate-authority")?;
     let mut roots = rustls::RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&authority) {
         roots
-            .add(certificate.context("the kubeconfig's certificate-authority is no PEM")?)
-            .context("the kubeconfig's certificate-authority cannot be used")?;
+            .add(
+                certificate
+                    .context("the certificate-authority in the kubeconfig is not valid PEM")?,
+            )
+            .context("invalid certificate-authority in the kubeconfig")?;
     }
     let builder = rustls::ClientConfig::builder_with_provider(Arc::new(
         rustls::crypto::aws_lc_rs::default_provider(),
     ))
     .with_safe_default_protocol_versions()
-    .context("TLS has no protocol version")?
+    .context("failed to configure TLS")?
     .with_root_certificates(roots);
     Ok(match user.client_certificate()? {
         Some((certificate, key)) => {
             let chain = CertificateDer::pem_slice_iter(&certificate)
                 .collect::<Result<Vec<_>, _>>()
-                .context("the client certificate is no PEM")?;
-            let key = PrivateKeyDer::from_pem_slice(&key).context("the client key is no PEM")?;
+                .context("the client certificate is not valid PEM")?;
+            let key =
+                PrivateKeyDer::from_pem_slice(&key).context("the client key is not valid PEM")?;
             builder
                 .with_client_auth_cert(chain, key)
-                .context("the client certificate and key cannot be used")?
+                .context("invalid client certificate or key")?
         }
         None => builder.with_no_client_auth(),
     })

@@ -1,4 +1,4 @@
-//! `reckon completion`: a script that a shell reads.
+//! `reckon completion`: prints a shell completion script.
 
 use std::process::ExitCode;
 
@@ -13,6 +13,7 @@ Examples:
   reckon completion zsh > \"${fpath[1]}/_reckon\"
   reckon completion fish > ~/.config/fish/completions/reckon.fish")]
 pub struct Args {
+    /// The shell to generate the script for
     shell: Supported,
 }
 

@@ -26,7 +26,7 @@ pub fn expand(program: &Command, mut arguments: Vec<OsString>) -> Result<Vec<OsS
     let from_file = std::fs::read_to_string(&path)
         .map_err(anyhow::Error::from)
         .and_then(|text| arguments_of(command, &text, &arguments))
-        .with_context(|| format!("cannot use the configuration file {}", path.display()))?;
+        .with_context(|| format!("failed to load the configuration file {}", path.display()))?;
     arguments.splice(2..2, from_file.into_iter().map(OsString::from));
     Ok(arguments)
 }

@@ -1,4 +1,5 @@
-//! `reckon demo-image`: a small web server's image as an archive, where agents look for such, for a first deployment without a registry.
+//! `reckon demo-image`: writes the image archive of a small web server into the agents' import directory, for a first deployment without a
+//! registry.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,13 +16,14 @@ Examples:
   reckon demo-image web:1
   kubectl create deployment web --image=reckon.local/web:1
 
-Its containers serve HTTP on port 8080, and answer with the version. It is made of this machine's static busybox (Debian's busybox-static). \
-Any archive that 'docker save' or 'ctr image export' wrote can be put into the same folder; agents import it within seconds.")]
+The image serves HTTP on port 8080 and responds with its version. It is built from this machine's static busybox (Debian package \
+busybox-static). You can also copy archives from 'docker save' or 'ctr image export' into the same directory; agents import them within \
+seconds.")]
 pub struct Args {
-    /// The image's name and version; its full name is reckon.local/NAME:VERSION
+    /// The image name and version; the full reference is reckon.local/NAME:VERSION
     #[arg(value_name = "NAME:VERSION", value_parser = parse)]
     image: (String, String),
-    /// Where to write NAME-VERSION.tar: the folder that agents import archives from
+    /// The directory to write NAME-VERSION.tar to, from which agents import images
     #[arg(long, value_name = "DIR", default_value = "reckon-data/images")]
     to: PathBuf,
 }
@@ -29,7 +31,7 @@ pub struct Args {
 pub fn run(args: Args) -> Result<ExitCode> {
     if !args.to.is_dir() {
         bail!(
-            "there is no folder {}: run 'reckon up' first, or say with --to where its --data-dir has its images",
+            "the directory {} does not exist: run 'reckon up' first, or set --to to the images directory in its --data-dir",
             args.to.display()
         );
     }
@@ -37,8 +39,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
     let reference = format!("{REGISTRY}/{name}:{version}");
     let path = args.to.join(format!("{name}-{version}.tar"));
     build_archive(&busybox_image(&reference, &version)?, &path)
-        .with_context(|| format!("cannot write {}", path.display()))?;
-    super::output::write(&format!("{reference} is in {}\n", path.display()))?;
+        .with_context(|| format!("failed to write {}", path.display()))?;
+    super::output::write(&format!("{reference} written to {}\n", path.display()))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -55,7 +57,7 @@ fn parse(text: &str) -> Result<(String, String), String> {
             Ok((name.to_owned(), version.to_owned()))
         }
         _ => Err(
-            "give a name and a version in small letters, digits, '.', '_' and '-', as in web:1"
+            "expected NAME:VERSION in lowercase letters, digits, '.', '_' and '-', such as web:1"
                 .to_owned(),
         ),
     }

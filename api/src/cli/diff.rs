@@ -20,21 +20,21 @@ Examples:
   reckon diff deployment/web --from 2026-11-21T09:00:00Z
   reckon diff pod/web-1 -n shop --from 1042 --to 1100 --show-managed-fields
 
-Where the object did not exist, that side is empty. The exit code is 0 whether or not there is a difference.")]
+If the object did not exist at one of the two moments, that side is empty. The exit code is 0 whether or not there is a difference.")]
 pub struct Args {
-    /// KIND/NAME, the kind as kubectl takes it
+    /// The object, named as in kubectl, such as deployment/web
     #[arg(value_name = "KIND/NAME")]
     object: String,
-    /// The namespace [default: the kubeconfig's context's, else 'default']
+    /// The object's namespace [default: the namespace of the kubeconfig context, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
-    /// The earlier moment: a revision or an RFC 3339 time
+    /// The revision or RFC 3339 time to compare from
     #[arg(long, value_name = "REVISION|TIME")]
     from: String,
-    /// The later moment [default: now]
+    /// The revision or RFC 3339 time to compare to [default: now]
     #[arg(long, value_name = "REVISION|TIME")]
     to: Option<String>,
-    /// With metadata.managedFields
+    /// Include metadata.managedFields
     #[arg(long)]
     show_managed_fields: bool,
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     }
     if from.is_none() && to.is_none() {
         bail!(
-            "{target} existed at neither moment; 'reckon history {}' lists its changes",
+            "{target} did not exist at either moment; run 'reckon history {}' to list its changes",
             args.object
         );
     }
@@ -91,7 +91,7 @@ async fn read(
     let mut object = client
         .find(&path)
         .await
-        .with_context(|| format!("cannot read {target} at {}", at.unwrap_or("now")))?;
+        .with_context(|| format!("failed to read {target} at {}", at.unwrap_or("now")))?;
     if let Some(metadata) = object
         .as_mut()
         .and_then(|object| object["metadata"].as_object_mut())

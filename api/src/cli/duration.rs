@@ -1,4 +1,4 @@
-//! Durations as flags give them: `40`, `40s`, `5m`, `1h`, `90d`. Whole seconds, for that is what they are compared in.
+//! Parses duration flags into whole seconds: `40`, `40s`, `5m`, `1h`, `90d`.
 
 /// Seconds.
 pub fn seconds(text: &str) -> Result<u64, String> {
@@ -7,18 +7,18 @@ pub fn seconds(text: &str) -> Result<u64, String> {
         .unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
     let number: u64 = number.parse().map_err(|_| {
-        format!("'{text}' is no duration: give seconds, or a number with s, m, h or d")
+        format!("invalid duration '{text}': expected seconds, or a number followed by s, m, h or d")
     })?;
     let unit_s = match unit {
         "" | "s" => 1,
         "m" => 60,
         "h" => 3_600,
         "d" => 86_400,
-        _ => return Err(format!("'{unit}' is no unit of time: use s, m, h or d")),
+        _ => return Err(format!("unknown time unit '{unit}': use s, m, h or d")),
     };
     number
         .checked_mul(unit_s)
-        .ok_or_else(|| format!("'{text}' is too long"))
+        .ok_or_else(|| format!("the duration '{text}' is too long"))
 }
 
 #[cfg(test)]

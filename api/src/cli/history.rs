@@ -1,4 +1,4 @@
-//! `reckon history`: what happened to an object, from its events.
+//! `reckon history`: lists the changes of an object, or the outcome of one request.
 
 use std::process::ExitCode;
 
@@ -27,22 +27,22 @@ Examples:
   reckon history deployments.apps/web -o json
   reckon history node/agent-1
 
-Newest last. An object that was deleted still has its history. Of more than 10,000 changes the newest are listed, unless --limit names \
-another number; --before goes on with what is older.")]
+Changes are listed oldest first. A deleted object keeps its history. By default only the newest 10,000 changes are listed: use --limit \
+to change that number, and --before to page through older changes.")]
 pub struct Args {
-    /// KIND/NAME, the kind as kubectl takes it
+    /// The object, named as in kubectl, such as deployment/web
     #[arg(value_name = "KIND/NAME", required_unless_present = "id")]
     object: Option<String>,
-    /// The namespace [default: the kubeconfig's context's, else 'default']
+    /// The object's namespace [default: the namespace of the kubeconfig context, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
-    /// What one request did: the Audit-Id of its answer, or the one that its caller sent along
+    /// Show the outcome of one request, by the Audit-Id header of the request or its response
     #[arg(long, value_name = "AUDIT-ID", conflicts_with_all = ["object", "limit", "before"])]
     id: Option<String>,
-    /// At most this many, the newest
+    /// List only the newest N changes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
-    /// Only what is older than the event of this revision
+    /// List only changes older than the event at this revision
     #[arg(long, value_name = "REVISION")]
     before: Option<u64>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let Some(object) = &args.object else {
-        bail!("name an object, KIND/NAME, or a request with --id")
+        bail!("specify an object as KIND/NAME, or a request with --id")
     };
     let target = Target::resolve(&client, object, args.namespace.as_deref()).await?;
     let page = async |size: usize, before: Option<u64>| {
@@ -72,13 +72,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let most = args.limit.map_or(MOST, |limit| limit as usize);
     let (items, older) = newest(most, args.before, page).await?;
     if items.is_empty() {
-        bail!("there is no history of {target}");
+        bail!("no history found for {target}");
     }
     let value = json!({ "items": items, "before": older });
     output::print(args.connection.output, &value, || text(&items))?;
     if let (None, Some(older)) = (args.limit, older) {
         output::tell(&format!(
-            "These are the newest {most} changes; '--before {older}' lists what is older."
+            "Showing the newest {most} changes; use '--before {older}' to list older ones."
         ));
     }
     Ok(ExitCode::SUCCESS)
@@ -134,7 +134,7 @@ fn outcome_text(outcome: &Value) -> String {
     match (outcome["why"].as_str(), &all[..]) {
         (Some(why), []) => format!("rejected: {why}\n"),
         (Some(why), some) => format!(
-            "accepted in part, as revision {}; then rejected: {why}\n",
+            "partly accepted as revision {}, then rejected: {why}\n",
             some.join(", ")
         ),
         (None, [] | [_]) => format!("accepted as revision {}\n", outcome["revision"]),

@@ -1,4 +1,4 @@
-//! `reckon hold`: a floor below which retention does not prune, under a name, until it is released.
+//! `reckon hold`: named holds, which keep history from a revision onward from being pruned until they are released.
 
 use std::process::ExitCode;
 
@@ -15,24 +15,24 @@ const PATH: &str = "/reckon/v1/holds";
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon hold audit-2026                     from now on
-  reckon hold incident-7 --at 120400         from a revision on
+  reckon hold audit-2026                     keep history from now
+  reckon hold incident-7 --at 120400         keep history from a revision
   reckon hold incident-7 --at 2026-11-21T08:00:00Z
   reckon hold --list
   reckon hold incident-7 --release
 
 History is pruned only when the servers run with --history-retention or --ephemeral-history-retention.")]
 pub struct Args {
-    /// Under which name; one that holds already moves with --at alone
+    /// The name of the hold. An existing hold moves only if --at is given
     #[arg(required_unless_present = "list")]
     name: Option<String>,
-    /// From which moment on: a revision or an RFC 3339 time [default for a new name: now]
+    /// The revision or RFC 3339 time from which to keep history [default for a new hold: now]
     #[arg(long, value_name = "REVISION|TIME", conflicts_with_all = ["list", "release"])]
     at: Option<String>,
-    /// Let it go: what only it kept may be pruned
+    /// Release the hold, so that history kept only by it can be pruned
     #[arg(long)]
     release: bool,
-    /// List what is held
+    /// List the holds
     #[arg(long, conflicts_with_all = ["name", "release"])]
     list: bool,
     #[command(flatten)]
@@ -50,9 +50,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Some(name) if args.release => {
             let path = format!("{PATH}/{}", escape(&name));
             let answer = client.ask(Method::DELETE, &path, &Value::Null).await?;
-            output::print(format, &answer, || {
-                format!("{name} holds nothing any more\n")
-            })?;
+            output::print(format, &answer, || format!("hold {name} released\n"))?;
         }
         Some(name) => hold(&client, &name, args.at.as_deref(), format).await?,
     }
@@ -73,11 +71,11 @@ async fn hold(
 /// What a hold keeps, and of what there was less to keep.
 fn held(name: &str, answer: &Value) -> String {
     let mut text = format!(
-        "{name} holds history from revision {} on",
+        "hold {name} keeps history from revision {}",
         answer["revision"]
     );
     for (resource, horizon) in answer["horizons"].as_object().into_iter().flatten() {
-        text.push_str(&format!("; of {resource} only from {horizon} on"));
+        text.push_str(&format!("; for {resource} only from revision {horizon}"));
     }
     text + "\n"
 }
@@ -93,7 +91,7 @@ fn listed(answer: &Value) -> String {
         })
         .collect();
     if rows.is_empty() {
-        return "Nothing is held.\n".to_owned();
+        return "No holds found.\n".to_owned();
     }
     table(&["NAME", "FROM REVISION"], rows)
 }
@@ -105,10 +103,11 @@ mod tests {
     #[test]
     fn a_hold_in_words() {
         for (horizons, expected) in [
-            (json!({}), "audit holds history from revision 120 on\n"),
+            (json!({}), "hold audit keeps history from revision 120\n"),
             (
                 json!({"coordination.k8s.io/leases": 300, "events": 400}),
-                "audit holds history from revision 120 on; of coordination.k8s.io/leases only from 300 on; of events only from 400 on\n",
+                "hold audit keeps history from revision 120; for coordination.k8s.io/leases only from revision 300; for events only \
+                 from revision 400\n",
             ),
         ] {
             let answer = json!({"revision": 120, "horizons": horizons});

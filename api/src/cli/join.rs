@@ -1,8 +1,8 @@
-//! How a server joins a cluster, before it starts: it learns its id, and gets a certificate for its own key.
+//! Joins a server to a cluster before it starts: it learns its member id and gets a certificate for its own key.
 //!
-//! With a token: fetch the authority's certificate from anybody, take it only if its digest is the one in the token, and only then
-//! show the token's secret, over a connection that this authority vouches for. What came of it lies in the directory's `pki/`, so a
-//! later start needs nobody, but for another certificate when this one's end comes near. The key never leaves this machine.
+//! With a token, it fetches the CA certificate over an unverified connection, checks it against the token's digest, and only then sends the
+//! token's secret over a connection verified by that CA. The result is stored in `pki/`, so later starts contact other servers only to
+//! renew the certificate. The private key never leaves this machine.
 
 pub mod node;
 mod pin;
@@ -103,7 +103,7 @@ pub fn remember(data_dir: &Path, place: &Place) -> Result<()> {
 }
 
 fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
-    let text = serde_json::to_string_pretty(value).context("cannot write JSON")? + "\n";
+    let text = serde_json::to_string_pretty(value).context("failed to encode JSON")? + "\n";
     write(path, text.as_bytes(), 0o644)
 }
 
@@ -111,9 +111,9 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     match fs::read(path) {
         Ok(bytes) => serde_json::from_slice(&bytes)
             .map(Some)
-            .with_context(|| format!("{} cannot be read", path.display())),
+            .with_context(|| format!("failed to parse {}", path.display())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+        Err(error) => Err(error).with_context(|| format!("failed to read {}", path.display())),
     }
 }
 
@@ -133,7 +133,8 @@ async fn until_admitted<T>(
     ask: impl AsyncFn() -> Result<T, Refusal>,
 ) -> Result<T> {
     let pki = data_dir.join("pki");
-    fs::create_dir_all(&pki).with_context(|| format!("cannot make {}", pki.display()))?;
+    fs::create_dir_all(&pki)
+        .with_context(|| format!("failed to create the directory {}", pki.display()))?;
     let deadline = Instant::now() + PATIENCE;
     loop {
         let last = match ask().await {
@@ -143,7 +144,7 @@ async fn until_admitted<T>(
         };
         if Instant::now() > deadline {
             return Err(last.context(format!(
-                "no server let this one in within {} s",
+                "no server accepted the join request within {} s",
                 PATIENCE.as_secs()
             )));
         }
@@ -177,13 +178,16 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
     loop {
         match ask_all(&asking).await {
             Ok(_) => {
-                tracing::info!("this server has a new certificate");
+                tracing::info!("renewed the server certificate");
                 return;
             }
             Err(Refusal::ForNow(_)) if Instant::now() < deadline => sleep(RETRY).await,
             Err(Refusal::ForNow(error) | Refusal::ForGood(error)) => {
                 let error = format!("{error:#}");
-                tracing::warn!(error, "this server gets no new certificate yet");
+                tracing::warn!(
+                    error,
+                    "failed to renew the server certificate; retrying at the next start"
+                );
                 return;
             }
         }
@@ -192,7 +196,7 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
 
 /// One after the other, until one lets this server in or says no for good.
 async fn ask_all(asking: &Asking<'_>) -> Result<Place, Refusal> {
-    let mut last = anyhow::anyhow!("--join names no server");
+    let mut last = anyhow::anyhow!("--join lists no servers");
     for server in asking.servers {
         let asked = match asking.how {
             How::Key => ask_shortly(asking, server).await,
@@ -212,7 +216,7 @@ async fn ask_shortly(asking: &Asking<'_>, server: &str) -> Result<Place, Refusal
         Ok(Err(Refusal::ForGood(error))) => Err(Refusal::ForNow(error)),
         Ok(answered) => answered,
         Err(_) => Err(Refusal::ForNow(anyhow::anyhow!(
-            "{server} did not answer in time"
+            "timed out waiting for {server}"
         ))),
     }
 }
@@ -251,7 +255,7 @@ async fn ask(asking: &Asking<'_>, server: &str) -> Result<Place, Refusal> {
     let answer = post(server, &authority, user, &body).await?;
     // The cluster's name is taken as it is told: the authority vouches for who tells it, and need not be the one that it was made of any more.
     let mut place: Place = serde_json::from_value(answer.clone())
-        .with_context(|| format!("{server} answered what cannot be read"))?;
+        .with_context(|| format!("invalid response from {server}"))?;
     if matches!(asking.how, How::Certificate(_)) {
         return Ok(place);
     }
@@ -279,7 +283,7 @@ async fn post(server: &str, authority: &str, user: User, body: &Value) -> Result
             message,
             ..
         }) => Err(Refusal::ForGood(anyhow::anyhow!(
-            "{server} says: {message}"
+            "{server} rejected the join request: {message}"
         ))),
         Err(failure) => Err(Refusal::ForNow(failure.into())),
     }
@@ -295,7 +299,7 @@ fn store_certificates(
     let authority = answer["authority"].as_str().unwrap_or(known_authority);
     let certificate = answer["certificate"]
         .as_str()
-        .with_context(|| format!("{server} signed no certificate"))?;
+        .with_context(|| format!("the response from {server} contains no certificate"))?;
     write(&own.ca, authority.as_bytes(), 0o644)?;
     write(&own.cert, certificate.as_bytes(), 0o644)
 }
@@ -308,7 +312,7 @@ pub(super) fn client(server: &str, authority: &str, user: User) -> Result<Client
 }
 
 fn read(path: &Path) -> Result<String> {
-    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+    fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
 }
 
 /// For a certificate of this machine's own key, which is made if there is none.
@@ -316,18 +320,19 @@ fn request(key: &Path) -> Result<String> {
     let request = CertificateParams::default().serialize_request(&own_key(key)?);
     request
         .and_then(|request| request.pem())
-        .context("cannot make a request for a certificate")
+        .context("failed to create a certificate signing request")
 }
 
 fn own_key(path: &Path) -> Result<KeyPair> {
     match fs::read_to_string(path) {
-        Ok(pem) => KeyPair::from_pem(&pem).with_context(|| format!("{} is no key", path.display())),
+        Ok(pem) => KeyPair::from_pem(&pem)
+            .with_context(|| format!("{} is not a PEM private key", path.display())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            let key = KeyPair::generate().context("cannot make a key")?;
+            let key = KeyPair::generate().context("failed to generate a private key")?;
             write(path, key.serialize_pem().as_bytes(), 0o600)?;
             Ok(key)
         }
-        Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+        Err(error) => Err(error).with_context(|| format!("failed to read {}", path.display())),
     }
 }
 

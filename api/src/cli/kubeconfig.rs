@@ -108,7 +108,7 @@ impl Kubeconfig {
         for path in there {
             let file = Self::read_one(path).with_context(|| {
                 format!(
-                    "cannot use the kubeconfig {}: give another with --kubeconfig, or start a cluster with 'reckon up'",
+                    "failed to load the kubeconfig {}: pass another with --kubeconfig, or start a cluster with 'reckon up'",
                     path.display()
                 )
             })?;
@@ -119,7 +119,7 @@ impl Kubeconfig {
 
     fn read_one(path: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(path)?;
-        let mut config: Self = serde_saphyr::from_str(&text).context("it is no kubeconfig")?;
+        let mut config: Self = serde_saphyr::from_str(&text).context("not a valid kubeconfig")?;
         // The files that it names lie beside it, wherever the others do.
         let folder = path.parent().unwrap_or(Path::new(""));
         let of_clusters = config
@@ -165,12 +165,12 @@ impl Kubeconfig {
                 .map(|entry| entry.name.as_str())
                 .collect();
             let has = match &names[..] {
-                [] => "it has none".to_string(),
-                names => format!("it has: {}", names.join(", ")),
+                [] => "it defines no contexts".to_string(),
+                names => format!("available contexts: {}", names.join(", ")),
             };
             match name {
                 "" => format!(
-                    "the kubeconfig has no current context: choose one with --context, or with 'kubectl config use-context'; {has}"
+                    "the kubeconfig has no current context: choose one with --context or 'kubectl config use-context'; {has}"
                 ),
                 name => format!("the kubeconfig has no context '{name}'; {has}"),
             }
@@ -184,7 +184,7 @@ impl Kubeconfig {
             .cluster;
         if cluster.proxy_url.is_some() {
             bail!(
-                "the kubeconfig's cluster '{name}' has a proxy-url, which reckon's own commands cannot use"
+                "the cluster '{name}' in the kubeconfig sets proxy-url, which reckon commands do not support"
             );
         }
         Ok(cluster)
@@ -197,7 +197,8 @@ impl Kubeconfig {
             .user;
         if user.exec.is_some() || user.auth_provider.is_some() {
             bail!(
-                "the kubeconfig's user '{name}' gets its credentials from a plugin, which reckon's own commands cannot run"
+                "the user '{name}' in the kubeconfig uses a credential plugin (exec or auth-provider), which reckon commands do not \
+                 support"
             );
         }
         Ok(user)
@@ -242,7 +243,9 @@ impl User {
         match (certificate, key) {
             (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
             (None, None) => Ok(None),
-            _ => bail!("the kubeconfig's user has only one of client certificate and client key"),
+            _ => bail!(
+                "the user in the kubeconfig must have both a client certificate and a client key, or neither"
+            ),
         }
     }
 
@@ -251,7 +254,7 @@ impl User {
             (Some(token), _) => Ok(Some(token.clone())),
             (None, Some(path)) => Ok(Some(
                 String::from_utf8(file(path)?)
-                    .context("the token file is no text")?
+                    .context("the token file is not valid UTF-8")?
                     .trim()
                     .to_string(),
             )),
@@ -270,19 +273,23 @@ fn add_new<T>(known: &mut Vec<T>, later: Vec<T>, name: impl Fn(&T) -> &str) {
 
 fn data_or_file(data: &Option<String>, path: &Option<PathBuf>) -> Result<Option<Vec<u8>>> {
     match (data, path) {
-        (Some(data), _) => Ok(Some(
-            STANDARD
-                .decode(data.trim())
-                .context("the kubeconfig's embedded data is no base64")?,
-        )),
+        (Some(data), _) => {
+            Ok(Some(STANDARD.decode(data.trim()).context(
+                "embedded data in the kubeconfig is not valid base64",
+            )?))
+        }
         (None, Some(path)) => file(path).map(Some),
         (None, None) => Ok(None),
     }
 }
 
 fn file(path: &Path) -> Result<Vec<u8>> {
-    std::fs::read(path)
-        .with_context(|| format!("cannot read {}, which the kubeconfig names", path.display()))
+    std::fs::read(path).with_context(|| {
+        format!(
+            "failed to read {}, which the kubeconfig refers to",
+            path.display()
+        )
+    })
 }
 
 #[cfg(test)]
@@ -315,20 +322,24 @@ mod tests {
             (&["b"], None, Ok("b")),
             (&["b"], Some("all"), Ok("b")),
             (&["b"], Some(""), Ok("b")),
-            (&["b"], Some("a"), Err("no context 'a'; it has: b, all")),
+            (
+                &["b"],
+                Some("a"),
+                Err("no context 'a'; available contexts: b, all"),
+            ),
             (
                 &["a"],
                 None,
                 Err("no current context: choose one with --context"),
             ),
-            (&["a"], None, Err("; it has: a, all")),
-            (&["empty"], None, Err("; it has none")),
+            (&["a"], None, Err("; available contexts: a, all")),
+            (&["empty"], None, Err("; it defines no contexts")),
             (&["a", "b", "c"], None, Ok("b")),
             (&["a", "b", "c"], Some("c"), Ok("c")),
             (&["a", "b", "c"], Some("all"), Ok("a")),
             (&["c", "b"], Some("all"), Ok("c")),
             (&["gone", "empty", "b"], None, Ok("b")),
-            (&["gone", "lost"], None, Err("gone/config: give another")),
+            (&["gone", "lost"], None, Err("gone/config: pass another")),
         ];
         for (files, context, expected) in rows {
             let paths: Vec<PathBuf> = files.iter().map(|name| path(name)).collect();

@@ -46,11 +46,11 @@ impl<'a> Lines<'a> {
             }
             self.looked_at = self.buffer.len();
             if self.buffer.len() > MAX_LINE_BYTES {
-                return Err(self.server.unreadable("a line without end"));
+                return Err(self.server.unreadable("a line exceeds the size limit"));
             }
             let frame = tokio::time::timeout(SILENCE_LIMIT, self.body.frame()).await;
             let frame = frame.map_err(|_| {
-                let silence = format!("it has said nothing for {} s", SILENCE_LIMIT.as_secs());
+                let silence = format!("no data received for {} s", SILENCE_LIMIT.as_secs());
                 self.server.unreachable(true, silence)
             })?;
             let Some(frame) = frame else {

@@ -1,6 +1,6 @@
-//! The command line: what commands there are, and what those that talk to a cluster share. A command a file.
+//! The command line: the list of commands, and the flags and setup that they share. One file per command.
 //!
-//! Commands print to standard output what was asked for and nothing else; what is said on the way goes to standard error.
+//! Commands print their result to standard output, and progress and warnings to standard error.
 
 mod agent;
 mod backup;
@@ -57,17 +57,17 @@ const REVISION_GAP: u64 = 1_000_000;
 const EXAMPLES: &str = "\
 Examples:
   sudo reckon up                        three servers and an agent on this machine, in ./reckon-data
-  reckon up --agents 0                  the servers alone: needs neither root nor containerd
+  reckon up --agents 0                  servers only; needs neither root nor containerd
   sudo reckon server --init             the first server of a cluster on several machines
   export KUBECONFIG=$PWD/reckon-data/admin.kubeconfig
   kubectl create deployment web --image=IMAGE --replicas=3
-  reckon history deployment/web         who changed it, when, and what
-  reckon why pod/NAME                   from a pod back to the command that made it";
+  reckon history deployment/web         who changed it, when, and how
+  reckon why pod/NAME                   trace a pod back to the request that caused it";
 
 /// A Kubernetes whose database is its history
 ///
-/// Every change of desired state is an event in a replicated log. Unmodified kubectl works against it, and any read can name a
-/// past revision or time.
+/// Every change of desired state is an event in a replicated log. Unmodified kubectl works against it, and any read can specify a past
+/// revision or time.
 #[derive(Parser)]
 #[command(name = "reckon", version, after_help = EXAMPLES, arg_required_else_help = true, propagate_version = true)]
 pub struct Cli {
@@ -77,39 +77,39 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Start a whole cluster on this machine: servers, agents, certificates, kubeconfig
+    /// Start a complete cluster on this machine: servers, agents, certificates and a kubeconfig
     Up(up::Args),
-    /// Run one server
+    /// Run a server (control plane member)
     Server(server::Args),
-    /// Run one node agent, or simulated nodes
+    /// Run a node agent, or simulated nodes
     Agent(agent::Args),
-    /// Show the members: who leads, how far each is, and its digest
+    /// Show the role, term, revision and digest of each server
     Status(status::Args),
-    /// Show the servers, and let them come and go
+    /// List, add, promote and remove servers, and transfer leadership
     Member(member::Args),
-    /// Create, list and delete the tokens with which servers and agents join
+    /// Create, list and delete join tokens for servers and agents
     Token(token::Args),
-    /// Print a kubeconfig with a new certificate for a user and groups
+    /// Print a kubeconfig with a new client certificate for a user
     Kubeconfig(user_kubeconfig::Args),
-    /// List every change of an object: revision, time, actor, intent, what changed
+    /// List the changes of an object, with their revision, time, actor and intent
     History(history::Args),
-    /// Print the chain of causes from an object back to a user's act
+    /// Trace the causes of an object back to a user's request
     Why(why::Args),
     /// Show how an object differs between two revisions or times
     Diff(diff::Args),
-    /// Make objects, a namespace or everything what they were at a moment; or a new cluster, from a backup
+    /// Restore an object, a namespace or the cluster to a past state, or create a cluster from a backup
     Restore(restore::Args),
-    /// Write history to a directory or an object store, and look at what is there
+    /// Create, list and verify backups in a directory or an object store
     Backup(backup::Args),
-    /// Keep history from being pruned, from a moment on, until it is released
+    /// Create, list and release holds, which protect history from pruning
     Hold(hold::Args),
-    /// Check every digest of the history
+    /// Verify the digests of the whole history on every server
     Verify(verify::Args),
-    /// Run the production code on a simulated network, disk and clock
+    /// Run a simulation test: the production code on a simulated network, disk and clock
     Simulate(simulate::Args),
-    /// Make an image of a small web server, for a first deployment without a registry
+    /// Build a small web server image, for a first deployment without a registry
     DemoImage(demo_image::Args),
-    /// Print a shell's completion script
+    /// Print a shell completion script
     Completion(completion::Args),
     /// Print the version
     Version(version::Args),
@@ -147,13 +147,13 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
 /// What every command that talks to a cluster takes.
 #[derive(clap::Args)]
 struct Connection {
-    /// How to reach the cluster [default: the files of $KUBECONFIG, else admin.kubeconfig in ./reckon-data or /var/lib/reckon]
+    /// The kubeconfig file [default: the files in $KUBECONFIG, or admin.kubeconfig in ./reckon-data or /var/lib/reckon]
     #[arg(long, value_name = "FILE", global = true)]
     kubeconfig: Option<PathBuf>,
-    /// The kubeconfig's context to use [default: its current one]
+    /// The kubeconfig context to use [default: the current context]
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
-    /// Print for programs
+    /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
 }
@@ -188,7 +188,7 @@ fn block_on<T>(future: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("cannot start the async runtime")?
+        .context("failed to start the async runtime")?
         .block_on(future)
 }
 
@@ -218,7 +218,7 @@ const STOPPED: u8 = 130;
 
 /// Resolves at SIGTERM or Ctrl-C. Must be called on the runtime.
 fn asked_to_stop() -> Result<impl Future<Output = ()>> {
-    let listen = |kind| signal(kind).context("cannot listen for signals");
+    let listen = |kind| signal(kind).context("failed to install the signal handlers");
     let (mut terminate, mut interrupt) = (
         listen(SignalKind::terminate())?,
         listen(SignalKind::interrupt())?,
@@ -234,7 +234,8 @@ fn asked_to_stop() -> Result<impl Future<Output = ()>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::Command;
+    use clap::builder::StyledStr;
+    use clap::{Arg, Command};
 
     /// The width that help is wrapped to where a terminal has more, or there is none.
     const WIDTH: usize = 100;
@@ -259,5 +260,34 @@ mod tests {
     #[test]
     fn help_is_broken_where_the_terminal_ends() {
         check(&Cli::command());
+    }
+
+    /// The commands and arguments at or below `command` that have no help text, hidden ones included.
+    fn undocumented(command: &Command, parents: &str) -> Vec<String> {
+        let is_blank =
+            |help: Option<&StyledStr>| help.is_none_or(|help| help.to_string().trim().is_empty());
+        let path = format!("{parents}{}", command.get_name());
+        let mut missing = Vec::from_iter(is_blank(command.get_about()).then(|| path.clone()));
+        let arguments = command
+            .get_arguments()
+            .filter(|arg| is_blank(arg.get_help()));
+        missing.extend(arguments.map(|arg| format!("{path}: {}", arg.get_id())));
+        for subcommand in command.get_subcommands() {
+            missing.extend(undocumented(subcommand, &format!("{path} ")));
+        }
+        missing
+    }
+
+    #[test]
+    fn every_command_and_argument_has_help() {
+        assert_eq!(undocumented(&Cli::command(), ""), [""; 0]);
+
+        let nested = Command::new("new").arg(Arg::new("flag").long("flag").hide(true));
+        let incomplete =
+            Cli::command().mut_subcommand("member", |member| member.subcommand(nested));
+        assert_eq!(
+            undocumented(&incomplete, ""),
+            ["reckon member new", "reckon member new: flag"]
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! `reckon server --inspect` and `--recover-from-disk`: a server that does not run, told to a person.
+//! `reckon server --inspect` and `--recover-from-disk`: commands on the data directory of a stopped server, and their text output.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -10,23 +10,23 @@ use super::output::{self, Format, table};
 
 pub fn inspect(data_dir: &Path, format: Option<Format>) -> Result<ExitCode> {
     let found = offline::inspect(data_dir)
-        .with_context(|| format!("{} cannot be inspected", data_dir.display()))?;
+        .with_context(|| format!("failed to inspect {}", data_dir.display()))?;
     output::print(format, &found, || inspected(&found))?;
     Ok(ExitCode::SUCCESS)
 }
 
 pub fn recover(data_dir: &Path, asked: &Asked, format: Option<Format>) -> Result<ExitCode> {
     let made = offline::recover(data_dir, asked)
-        .with_context(|| format!("{} cannot be recovered from", data_dir.display()))?;
+        .with_context(|| format!("failed to recover from {}", data_dir.display()))?;
     output::print(format, &made, || recovered(&made))?;
     Ok(ExitCode::SUCCESS)
 }
 
 fn inspected(found: &Inspection) -> String {
-    let name = found.name.as_deref().unwrap_or("no member");
+    let name = found.name.as_deref().unwrap_or("not a member");
     let fenced = found.fenced.as_ref().map(|why| {
         format!(
-            "It is fenced and serves nobody, for its state is not what the majority's is: {why}\n"
+            "This server is fenced and serves no requests, because its state diverged from the majority: {why}\n"
         )
     });
     let head = format!(
@@ -52,7 +52,7 @@ fn inspected(found: &Inspection) -> String {
         vec![
             row("state on disk", &found.applied),
             row("known to be committed", &found.committed),
-            row("with the whole log", &found.whole),
+            row("end of the log", &found.whole),
         ],
     );
     let members = found
@@ -82,31 +82,31 @@ fn recovered(made: &Recovery) -> String {
     } = made;
     let name = before.name.as_deref().unwrap_or("this server");
     let uncertain = match before.uncommitted_entries {
-        0 => "All of its log is known to have been committed.".to_string(),
-        1 => "1 entry at the end of its log is not known to have been committed; it is kept, for it may have been acknowledged."
+        0 => "Its whole log is known to be committed.".to_string(),
+        1 => "1 entry at the end of its log may be uncommitted; it is kept because it may have been acknowledged."
             .to_string(),
         count => format!(
-            "{count} entries at the end of its log are not known to have been committed; they are kept, for they may have been \
-             acknowledged."
+            "{count} entries at the end of its log may be uncommitted; they are kept because they may have been acknowledged."
         ),
     };
     let missing = may_be_missing.as_ref().map(|missing| {
         format!(
-            "\nWhat {} had beyond that, this server never had: it is missing. See with --inspect on their disks, if they are there, \
-             before you start this one.",
+            "\nAny later writes that reached only {} are missing. If their disks are available, check them with --inspect before you \
+             start this server.",
             missing.on_servers.join(" and ")
         )
     });
     let passed_over = (*gap > 0).then(|| {
         format!(
-            "\n{gap} revisions are passed over, for they may have been given out: what comes now is above {goes_on_above}, and clients \
-             that stand between list anew."
+            "\n{gap} revisions are skipped because they may already have been issued. New revisions start above {goes_on_above}; \
+             clients at a skipped revision must relist."
         )
     });
     format!(
-        "{name} is the only member of cluster {cluster} now.\nIt stands at revision {revision}, of {} (log entry {}).\n{uncertain}{}{}\n\n\
-         Start it as before. The old other servers are refused by it: never start them again while anybody can reach them, for they \
-         could go on among\nthemselves. Then add new ones, with empty directories: reckon member add NAME HOST:PORT --promote\n",
+        "{name} is now the only member of cluster {cluster}.\nIt is at revision {revision}, written at {} (log entry \
+         {}).\n{uncertain}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
+         clients can reach them,\nbecause they could form a separate cluster.\nThen add new servers with empty data directories: reckon \
+         member add NAME HOST:PORT --promote\n",
         before.whole.time,
         before.whole.index,
         missing.unwrap_or_default(),
@@ -159,7 +159,7 @@ last term 7, last log entry 6.40
                         INDEX   REVISION   TIME                   DIGEST
 state on disk           30      20         2026-11-21T08:00:20Z   0123456789abcdef
 known to be committed   38      25         2026-11-21T08:00:25Z   0123456789abcdef
-with the whole log      40      27         2026-11-21T08:00:27Z   0123456789abcdef
+end of the log          40      27         2026-11-21T08:00:27Z   0123456789abcdef
 
 ID   MEMBER     ROLE      ADDRESS
 1    server-1   voter     10.0.0.1:6443
@@ -173,7 +173,7 @@ ID   MEMBER     ROLE      ADDRESS
         };
         let says = "\
 last term 7, last log entry 6.40
-It is fenced and serves nobody, for its state is not what the majority's is: its digest differs at revision 26
+This server is fenced and serves no requests, because its state diverged from the majority: its digest differs at revision 26
 
 ";
         assert!(inspected(&fenced).contains(says));
@@ -192,23 +192,23 @@ It is fenced and serves nobody, for its state is not what the majority's is: its
                 &["server-1"],
                 0,
                 None,
-                "All of its log is known to have been committed.",
+                "Its whole log is known to be committed.",
             ),
             (
                 &["server-1", "server-2"],
                 1,
                 Some(missing(&["server-2"])),
-                "1 entry at the end of its log is not known to have been committed; it is kept, for it may have been acknowledged.\n\
-                 What server-2 had beyond that, this server never had: it is missing. See with --inspect on their disks, if they are \
-                 there, before you start this one.",
+                "1 entry at the end of its log may be uncommitted; it is kept because it may have been acknowledged.\nAny later writes \
+                 that reached only server-2 are missing. If their disks are available, check them with --inspect before you start this \
+                 server.",
             ),
             (
                 &["server-1", "server-2", "server-3"],
                 2,
                 Some(missing(&["server-2", "server-3"])),
-                "2 entries at the end of its log are not known to have been committed; they are kept, for they may have been \
-                 acknowledged.\nWhat server-2 and server-3 had beyond that, this server never had: it is missing. See with --inspect \
-                 on their disks, if they are there, before you start this one.",
+                "2 entries at the end of its log may be uncommitted; they are kept because they may have been acknowledged.\nAny later \
+                 writes that reached only server-2 and server-3 are missing. If their disks are available, check them with --inspect \
+                 before you start this server.",
             ),
         ];
         for (members, uncommitted, may_be_missing, says) in rows {
@@ -223,11 +223,12 @@ It is fenced and serves nobody, for its state is not what the majority's is: its
             assert_eq!(
                 recovered(&made),
                 format!(
-                    "server-1 is the only member of cluster c0ffee/recovered-1 now.\nIt stands at revision 27, of \
-                     2026-11-21T08:00:27Z (log entry 40).\n{says}\n1000 revisions are passed over, for they may have been given out: what \
-                     comes now is above 1027, and clients that stand between list anew.\n\nStart it as before. The old other servers are refused by it: \
-                     never start them again while anybody can reach them, for they could go on among\nthemselves. Then add new ones, \
-                     with empty directories: reckon member add NAME HOST:PORT --promote\n"
+                    "server-1 is now the only member of cluster c0ffee/recovered-1.\nIt is at revision 27, written at \
+                     2026-11-21T08:00:27Z (log entry 40).\n{says}\n1000 revisions are skipped because they may already have been \
+                     issued. New revisions start above 1027; clients at a skipped revision must relist.\n\nStart it with its usual \
+                     command. It rejects the other old servers. Never start those again where clients can reach them,\nbecause they \
+                     could form a separate cluster.\nThen add new servers with empty data directories: reckon member add NAME HOST:PORT \
+                     --promote\n"
                 )
             );
         }

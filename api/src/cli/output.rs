@@ -21,7 +21,7 @@ pub fn print(
 ) -> Result<()> {
     let text = match format {
         Some(Format::Json) => {
-            serde_json::to_string_pretty(value).context("cannot write JSON")? + "\n"
+            serde_json::to_string_pretty(value).context("failed to encode JSON")? + "\n"
         }
         Some(Format::Yaml) => yaml(value)?,
         None => text(),
@@ -34,7 +34,7 @@ pub fn write(text: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-        result => result.context("cannot write to standard output"),
+        result => result.context("failed to write to standard output"),
     }
 }
 
@@ -58,7 +58,7 @@ pub fn tell(text: &str) {
 pub fn yaml(value: &impl Serialize) -> Result<String> {
     let mut options = serde_saphyr::SerializerOptions::default();
     options.folded_wrap_chars = 1 << 20;
-    serde_saphyr::to_string_with_options(value, options).context("cannot write YAML")
+    serde_saphyr::to_string_with_options(value, options).context("failed to encode YAML")
 }
 
 /// Columns as kubectl prints them: a header in capitals, three blanks between.

@@ -1,6 +1,7 @@
-//! Which resource a word means, asked of the cluster's discovery: `deploy/web`, `deployments.apps/web`, `Pod/x`.
+//! Resolves `deploy/web`, `deployments.apps/web` or `Pod/x` to a resource through the cluster's discovery API.
 //!
-//! As kubectl resolves them: plural, singular, kind or short name, a group (or version and group) behind a dot; the core group first.
+//! As in kubectl: plural, singular, kind or short name, optionally followed by a group or by a version and group. The core group comes
+//! first.
 
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
@@ -25,7 +26,7 @@ impl Target {
             .split_once('/')
             .filter(|(kind, name)| !kind.is_empty() && !name.is_empty())
         else {
-            bail!("'{word}' names no object: give KIND/NAME, as deployment/web");
+            bail!("invalid object '{word}': expected KIND/NAME, such as deployment/web");
         };
         let (kind, qualifier) = kind.split_once('.').unwrap_or((kind, ""));
         for (group, version, path) in groups(client).await? {
@@ -55,7 +56,7 @@ impl Target {
             }
         }
         bail!(
-            "the cluster has no kind '{}'; 'kubectl api-resources' lists them",
+            "the server does not have a resource type '{}'; run 'kubectl api-resources' to list them",
             word.split('/').next().unwrap_or(word)
         )
     }
@@ -140,7 +141,7 @@ async fn groups(client: &Client) -> Result<Vec<(String, String, String)>> {
     let list = client
         .get("/apis")
         .await
-        .context("cannot read what kinds the cluster has")?;
+        .context("failed to list the API groups")?;
     for group in list["groups"]
         .as_array()
         .map(Vec::as_slice)

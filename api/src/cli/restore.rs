@@ -1,4 +1,4 @@
-//! `reckon restore`: the past written forward on a living cluster, by new events; or a new cluster made from a backup.
+//! `reckon restore`: returns objects of a running cluster to a past state by writing new events, or creates a new cluster from a backup.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,50 +21,51 @@ Examples:
   reckon restore configmap/a --at 120 --dry-run
   reckon restore configmap/a --at 120
   reckon restore --namespace shop --at 2026-11-21T08:00:00Z
-  reckon restore --all-namespaces --at 1042  everything that is desired state
+  reckon restore --all-namespaces --at 1042  all desired state in the cluster
   reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new/server-1
 
-Without an object, -n and -A it is everything too, unless the kubeconfig's context names a namespace: then say which of the two you mean.
+Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required.
 
-What was changed since is put back, what was deleted is made again, what is new is deleted. Status, nodes, leases and events are left as they \
-are, and what a controller made is left to it. Where an object that was named has to be left, the exit code is not 0. It is a change like any \
-other: 'reckon history' shows it with who did it, and restoring the revision before it undoes it.
+Objects that changed since that moment are reverted, deleted objects are recreated, and newer objects are deleted. Status, Nodes, \
+Leases and Events are not restored, and objects owned by a controller are left to that controller. If the object that you named is \
+skipped, the exit code is non-zero. A restore is an ordinary change: 'reckon history' shows who ran it, and restoring the revision \
+before it undoes it.
 
-It is one atomic event where it fits (4 MiB, 900 changes). The rest follows in further events under the same id, each of which names the one \
-before; so does what belongs to an object that has to come back first, for only then is its owner's new uid known. Ctrl-C stops behind an event and \
-says what is done by then; the same command goes on.
+A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id, each \
+referring to the previous one. Dependents of an owner that must be recreated also go into a later event, because the owner's new uid is \
+known only then. Ctrl-C stops between two events and reports the progress; run the same command to resume.
 
-With --from a directory is made for the first server of a new cluster, which has all of the old one's history (where the backup has gaps: \
-that between two of them, see 'reckon backup list') and goes on from the moment asked for: what was desired then; no pods of controllers or \
-that had ended, no nodes, leases or status. Its revisions go on above all that the old one may have given out (--revision-gap): clients that \
-stand between list anew. Start it alone, and let others join it ('reckon member add'); on one machine: reckon up --data-dir ./new --servers 1, \
-and later with --servers 3.")]
+With --from, the command creates the data directory of the first server of a new cluster. That cluster has the old cluster's whole \
+history or, if the backup has gaps, the contiguous range that contains the moment (see 'reckon backup list'). It starts from the \
+desired state at that moment, without controller-owned or finished pods, Nodes, Leases or status. Its revisions continue above any that \
+the old cluster may have issued (--revision-gap); clients at a skipped revision must relist. Start this server alone, then add the \
+others with 'reckon member add'. On one machine, run 'reckon up --data-dir ./new --servers 1', and later again with --servers 3.")]
 pub struct Args {
-    /// KIND/NAME of one object [default: all of the namespace, else of the cluster]
+    /// The object to restore [default: all objects in the namespace, or in the cluster]
     #[arg(value_name = "KIND/NAME")]
     object: Option<String>,
-    /// All of this namespace; with an object: where it lives
+    /// The namespace to restore or, with KIND/NAME, the object's namespace
     #[arg(short, long)]
     namespace: Option<String>,
-    /// All of the cluster, whatever namespace the kubeconfig's context names
+    /// Restore the whole cluster, regardless of the namespace of the kubeconfig context
     #[arg(short = 'A', long, conflicts_with_all = ["object", "namespace"])]
     all_namespaces: bool,
-    /// To which moment: a revision or an RFC 3339 time [with --from the default is the end of the backup]
+    /// The revision or RFC 3339 time to restore to [default with --from: the end of the backup]
     #[arg(long, value_name = "REVISION|TIME", required_unless_present = "from")]
     at: Option<String>,
-    /// Make a new cluster from the backup at this URL
+    /// Create a new cluster from the backup at this URL
     #[arg(long, value_name = "URL", requires = "data_dir", conflicts_with_all = ["object", "namespace", "all_namespaces", "dry_run"])]
     from: Option<String>,
-    /// With --from: the directory of the new cluster's first server, which is made
+    /// With --from: the data directory to create for the new cluster's first server
     #[arg(long, value_name = "DIR", requires = "from")]
     data_dir: Option<PathBuf>,
-    /// With --from: of which cluster, where there are several
+    /// With --from: the id of the cluster to restore, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "from")]
     cluster: Option<Uuid>,
-    /// With --from: how many revisions to pass over, for the old cluster may have given out more than was backed up
+    /// With --from: the number of revisions to skip, because the old cluster may have issued more than were backed up
     #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from")]
     revision_gap: u64,
-    /// Show what would change, and change nothing
+    /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -79,7 +80,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             () = stop => {
                 let there = data_dir.display();
                 output::tell(&format!(
-                    "Stopped: no cluster was made. Remove what is in {there} before you restore into it again."
+                    "Interrupted: no cluster was created. Empty {there} before you restore into it again."
                 ));
                 Ok(ExitCode::from(STOPPED))
             }
@@ -101,7 +102,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         () = stop => None,
     };
     let Some(answer) = answer else {
-        output::tell(&format!("Stopped: {}.", restore.so_far()));
+        output::tell(&format!("Interrupted: {}.", restore.so_far()));
         return Ok(ExitCode::from(STOPPED));
     };
     output::print(args.connection.output, &answer, || text(&answer))?;
@@ -117,8 +118,8 @@ impl Args {
     fn whole_namespace(&self, of_context: Option<&str>) -> Result<Option<&str>> {
         match (self.namespace.as_deref(), of_context) {
             (None, Some(namespace)) if !self.all_namespaces => bail!(
-                "the kubeconfig's context has the namespace {namespace}: '-n {namespace}' restores all of that, '--all-namespaces' the whole \
-                 cluster"
+                "the kubeconfig context sets the namespace {namespace}: use '-n {namespace}' to restore that namespace, or \
+                 '--all-namespaces' to restore the whole cluster"
             ),
             (asked, _) => Ok(asked),
         }
@@ -149,17 +150,17 @@ async fn from_backup(args: &Args, from: &str, data_dir: &Path) -> Result<ExitCod
     let made = made?;
     let ends = match (made.before_revision, made.archive_revision) {
         (loaded, reaches) if loaded < reaches => format!(
-            "whose history is loaded up to revision {loaded}, where that stretch of its backup ends; the backup reaches {reaches}"
+            "whose history was loaded up to revision {loaded}, the end of that contiguous range; the backup ends at revision {reaches}"
         ),
         (loaded, _) => format!("whose backup ends at revision {loaded}"),
     };
     output::print(args.connection.output, &made, || {
         format!(
-            "Restored {} objects as of revision {} ({}) of cluster {}, {}.\n{} revisions behind that are passed \
-             over, for the old cluster may have given them out.\nThe new cluster is {}; it begins at revision {}, and its history goes back into \
-             the old one's.\n\nStart its first server alone, with the name and address it is to have:\n  \
-             reckon server --data-dir {} --name NAME --initial-cluster NAME=HOST:PORT --ca … --cert … --key …\nor, if that directory is \
-             DIR/server-1, on this machine: reckon up --data-dir DIR --servers 1\n",
+            "Restored {} objects as of revision {} ({}) of cluster {}, {}.\nThe next {} revisions are skipped, because the old cluster \
+             may have issued them.\nThe new cluster is {}; it starts at revision {}, and includes the old cluster's history.\n\nStart \
+             its first server alone, with the name and address that it should have:\n  reckon server --data-dir {} --name NAME \
+             --initial-cluster NAME=HOST:PORT --ca … --cert … --key …\nor, if that directory is DIR/server-1, on this machine: reckon \
+             up --data-dir DIR --servers 1\n",
             made.objects,
             made.at,
             made.at_time,
@@ -179,12 +180,12 @@ fn text(answer: &Value) -> String {
     let items = answer["items"].as_array().map_or(&[][..], Vec::as_slice);
     for item in items {
         let verb = match (item["change"].as_str(), answer["dryRun"] == true) {
-            (Some("created"), false) => "made again",
-            (Some("created"), true) => "would be made again",
+            (Some("created"), false) => "recreated",
+            (Some("created"), true) => "would be recreated",
             (Some("deleted"), false) => "deleted",
             (Some("deleted"), true) => "would be deleted",
-            (_, false) => "put back",
-            (_, true) => "would be put back",
+            (_, false) => "reverted",
+            (_, true) => "would be reverted",
         };
         text.push_str(&format!("{} {verb}", key(&item["key"])));
         if answer["dryRun"] == true {
@@ -197,11 +198,11 @@ fn text(answer: &Value) -> String {
     let left = answer["left"].as_array().map_or(&[][..], Vec::as_slice);
     for left in left {
         let part = |field: &str| left[field].as_str().unwrap_or_default();
-        text.push_str(&format!("{} is left: {}\n", part("key"), part("why")));
+        text.push_str(&format!("{} skipped: {}\n", part("key"), part("why")));
     }
     if items.is_empty() && left.is_empty() {
         text.push_str(&format!(
-            "Nothing to restore: it is as it was at revision {}.\n",
+            "Nothing to restore: no changes since revision {}.\n",
             answer["at"]
         ));
     } else if !items.is_empty() && answer["dryRun"] != true {
@@ -212,7 +213,7 @@ fn text(answer: &Value) -> String {
             .map(Value::to_string)
             .collect();
         text.push_str(&format!(
-            "Restored as of revision {}; revision {}.\n",
+            "Restored to revision {}; written as revision {}.\n",
             answer["at"],
             revisions.join(", ")
         ));
@@ -223,7 +224,8 @@ fn text(answer: &Value) -> String {
 /// Every field that would change: one behind the colon, more of them below it.
 fn whole(item: &Value) -> String {
     if item["diffLeftOut"] == true {
-        return " (too much to show: restore it alone with --dry-run to see it)".to_owned();
+        return " (diff omitted because of its size: use --dry-run on this object alone to see it)"
+            .to_owned();
     }
     let lines = item["diff"].as_array().map_or(&[][..], Vec::as_slice);
     let lines: Vec<String> = lines
@@ -278,13 +280,11 @@ mod tests {
             {"key": key("f"), "change": "created", "diff": [], "diffLeftOut": true},
         ]});
         let expected = format!(
-            "configmaps/shop/a would be put back: data.colour: blue → red\n\
-             configmaps/shop/b would be put back:\n  data.f0: 0 → (none)\n  data.f1: 1 → (none)\n  data.f2: 2 → (none)\n  \
-             data.f3: 3 → (none)\n  data.f4: 4 → (none)\n\
-             configmaps/shop/c would be made again:\n  + kind: ConfigMap\n  + data: {{\"text\":\"{long}\"}}\n\
-             configmaps/shop/d would be deleted:\n  - data: {{\"a\":\"1\"}}\n\
-             configmaps/shop/f would be made again (too much to show: restore it alone with --dry-run to see it)\n\
-             configmaps/shop/e is left: its owner is not there\n"
+            "configmaps/shop/a would be reverted: data.colour: blue → red\nconfigmaps/shop/b would be reverted:\n  data.f0: 0 → \
+             (none)\n  data.f1: 1 → (none)\n  data.f2: 2 → (none)\n  data.f3: 3 → (none)\n  data.f4: 4 → (none)\nconfigmaps/shop/c \
+             would be recreated:\n  + kind: ConfigMap\n  + data: {{\"text\":\"{long}\"}}\nconfigmaps/shop/d would be deleted:\n  - \
+             data: {{\"a\":\"1\"}}\nconfigmaps/shop/f would be recreated (diff omitted because of its size: use --dry-run on this \
+             object alone to see it)\nconfigmaps/shop/e skipped: its owner is not there\n"
         );
         assert_eq!(text(&answer), expected);
     }
@@ -306,7 +306,7 @@ mod tests {
             (
                 "--at 1",
                 Some("shop"),
-                Err("'-n shop' restores all of that"),
+                Err("'-n shop' to restore that namespace"),
             ),
             ("--at 1 --dry-run", Some("shop"), Err("'--all-namespaces'")),
             ("--at 1 -A -n shop", None, Err("cannot be used with")),
@@ -338,12 +338,12 @@ mod tests {
         for (left, expected, undone) in [
             (
                 json!([]),
-                "Nothing to restore: it is as it was at revision 120.\n",
+                "Nothing to restore: no changes since revision 120.\n",
                 false,
             ),
             (
                 json!([left]),
-                "pods/shop/web-1 is left: it is its controller's\n",
+                "pods/shop/web-1 skipped: it is its controller's\n",
                 true,
             ),
         ] {

@@ -1,4 +1,4 @@
-//! `reckon server`: one server of a cluster. `reckon up` starts its servers by these same flags.
+//! `reckon server`: runs one server of a cluster. `reckon up` starts its servers with the same flags.
 
 mod first_tokens;
 mod identity;
@@ -44,33 +44,34 @@ Examples:
   # The first server. Its data directory gets admin.kubeconfig, server-token and agent-token
   reckon server --init
 
-  # Each further server
+  # Each additional server
   reckon server --join https://10.0.0.1:6443 --token TOKEN
 
   # With your own certificates
   reckon server --name server-1 --ca ca.crt --cert server-1.crt --key server-1.key \\
       --initial-cluster server-1=10.0.0.1:6443,server-2=10.0.0.2:6443,server-3=10.0.0.3:6443
 
-  # A majority is lost for good: look at what each disk has, go on from the one that has most
+  # After permanently losing a majority: inspect each disk, and recover from the most recent one
   reckon server --inspect --data-dir /var/lib/reckon
   reckon server --recover-from-disk --data-dir /var/lib/reckon
 
-To restart a server, run the same command again. Your own certificate needs CN and a DNS name equal to --name, the advertised host as \
-a name, O=system:reckon:servers, and the usages serverAuth and clientAuth. \
-SIGTERM hands leadership over and stops. A server that was removed from the cluster ends with status 3: to start it again is no use \
-(systemd: RestartPreventExitStatus=3).")]
+To restart a server, run the same command again. A certificate that you supply needs a CN and a DNS SAN equal to --name, a SAN for the \
+advertised host, O=system:reckon:servers, and the usages serverAuth and clientAuth.
+
+On SIGTERM the server transfers leadership and stops. A server that was removed from the cluster exits with status 3 and should not be \
+restarted (systemd: RestartPreventExitStatus=3).")]
 #[command(group = ArgGroup::new("mode").required(true).args(["init", "join", "initial_cluster", "inspect", "recover_from_disk"]))]
 #[command(group = ArgGroup::new("any_token").args(["token", "token_file"]).requires("join"))]
 #[command(mut_arg("token", |token| token.conflicts_with_all(NO_TOKEN)))]
 #[command(mut_arg("token_file", |token| token.conflicts_with_all(NO_TOKEN)))]
 pub struct Args {
-    /// Read flags from this TOML file, whose keys are the long flags. The command line overrides it
+    /// Read flags from this TOML file, whose keys are the long flag names. Command-line flags take precedence
     #[arg(id = "config", long = "config", value_name = "FILE")]
     _config: Option<PathBuf>,
-    /// Create a new cluster with this server as its first member, with a certificate authority, an admin kubeconfig and join tokens
+    /// Create a new cluster with this server as its first member, and generate a CA, an admin kubeconfig and join tokens
     #[arg(long, conflicts_with_all = ["join", "initial_cluster", "ca", "cert", "key", "ca_key", "inspect", "recover_from_disk"])]
     init: bool,
-    /// Join a running cluster through one of these servers. After the first start they are asked only to renew a certificate
+    /// Join a running cluster through one of these servers. After the first start they are contacted only to renew the certificate
     #[arg(
         long,
         value_name = "https://HOST:PORT,…",
@@ -81,58 +82,59 @@ pub struct Args {
     join: Vec<String>,
     #[command(flatten)]
     token: TokenArgs,
-    /// This server's name among the members [default: the one it joined under, or the host name up to its first dot]
+    /// The member name of this server [default: the name it joined with, or the host name up to the first dot]
     #[arg(long)]
     name: Option<String>,
-    /// Where the log and the state are kept
+    /// The directory for the Raft log and the database
     #[arg(long, value_name = "DIR", default_value = DATA_DIR)]
     data_dir: PathBuf,
-    /// Where to listen: for kubectl, agents and the other servers alike
+    /// The address to listen on for API clients, agents and other servers
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "0.0.0.0:6443")]
     listen: SocketAddr,
-    /// Where other machines reach this server [default: its address in the cluster, else --listen, else this machine's address]
+    /// The address at which other machines reach this server [default: its registered member address, or --listen, or this machine's
+    /// address]
     #[arg(long, value_name = "HOST[:PORT]")]
     advertise: Option<String>,
-    /// More names or addresses for this server's certificate, such as a load balancer's; may be repeated
+    /// Additional DNS names or IP addresses (SANs) for this server's certificate, such as a load balancer's; may be repeated
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = address::certificate_name)]
     tls_san: Vec<String>,
-    /// For servers on a loopback address: an address of this machine at which its pods, and nothing else, can reach them
+    /// For a server that listens on loopback: an IP address of this machine at which local pods, but no other machines, can reach it
     #[arg(long, value_name = "ADDRESS")]
     pod_facing_ip: Option<IpAddr>,
-    /// With your own certificates: all members of a new cluster, this one included; looked at only when the directory is empty
+    /// With your own certificates: all members of a new cluster, including this one. Used only when the data directory is empty
     #[arg(long, value_name = "NAME=HOST:PORT,…", value_delimiter = ',', value_parser = member, requires = "name")]
     initial_cluster: Vec<(String, String)>,
-    /// The cluster's certificate authority, PEM
+    /// The cluster's CA certificate (PEM)
     #[arg(long, value_name = "FILE", requires = "cert")]
     ca: Option<PathBuf>,
-    /// This server's certificate, PEM
+    /// This server's certificate (PEM)
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
-    /// Its key, PEM
+    /// The private key for --cert (PEM)
     #[arg(long, value_name = "FILE", requires = "ca")]
     key: Option<PathBuf>,
-    /// The authority's key, PEM: with it this server signs the certificates of servers that join
+    /// The CA's private key (PEM), with which this server signs the certificates of joining servers
     #[arg(long, value_name = "FILE")]
     ca_key: Option<PathBuf>,
-    /// Print what a server's directory holds: last term, index and revision. The server must not run
+    /// Print the last term, index and revision in the data directory. The server must be stopped
     #[arg(long, conflicts_with_all = ["recover_from_disk", "join", "initial_cluster"])]
     inspect: bool,
-    /// When a majority is lost for good: make this directory's server the only member of a new cluster that goes on from what its
-    /// disk has, and say where it stands. What only the lost ones had is gone. The server must not run
+    /// After permanently losing a majority: make this server the only member of a new cluster that continues from its data directory, and
+    /// print its revision. Writes that only the lost servers had are lost. The server must be stopped
     #[arg(long, conflicts_with_all = ["join", "initial_cluster"])]
     recover_from_disk: bool,
-    /// With --recover-from-disk: how many revisions to pass over, for the lost servers may have given out more than this disk has
+    /// With --recover-from-disk: the number of revisions to skip, because the lost servers may have issued more than this disk has
     #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "recover_from_disk")]
     revision_gap: u64,
-    /// With --recover-from-disk: also from the disk of a server that is fenced, for its state is not what the majority's was
+    /// With --recover-from-disk: recover even if this server is fenced because its state diverged from the majority
     #[arg(long, requires = "recover_from_disk")]
     even_if_fenced: bool,
-    /// Print for programs, with --inspect or --recover-from-disk
+    /// With --inspect or --recover-from-disk: print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
     #[command(flatten)]
     tunables: TunableArgs,
-    /// End when this process, which started us, does
+    /// Exit when the parent process with this PID exits
     #[arg(long, value_name = "PID", hide = true)]
     follow_parent: Option<i32>,
 }
@@ -150,7 +152,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         return offline::recover(&args.data_dir, &asked, args.output);
     }
     if args.follow_parent.is_some_and(|pid| !parent::follow(pid)) {
-        bail!("the process that started this server is gone");
+        bail!("the parent process (--follow-parent) has exited");
     }
     // A fifth less memory, and a start need not clear what it will not use. Writes, with 1, 64 and 256 clients, are as fast. Where the
     // kernel has no such pages there is nothing to refuse.
@@ -160,7 +162,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         .thread_stack_size(server::STACK_BYTES)
         .enable_all()
         .build()
-        .context("cannot start the async runtime")?;
+        .context("failed to start the async runtime")?;
     let ended = runtime.block_on(async {
         let mut stop = Box::pin(super::asked_to_stop()?);
         let init = args.init;

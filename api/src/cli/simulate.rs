@@ -16,18 +16,19 @@ Examples:
   reckon simulate --seed 7 --steps 2000
   reckon simulate --seeds 1..50
 
-The same seed gives the same final digest. A build without --cfg tokio_unstable, such as that of 'cargo install', cannot promise this, and says so.")]
+The same seed gives the same final digest. Builds without --cfg tokio_unstable, such as those from 'cargo install', cannot guarantee \
+this and print a warning.")]
 pub struct Args {
-    /// What the whole run is drawn from
+    /// The random seed that determines the whole run
     #[arg(long, value_name = "S", default_value_t = 1, conflicts_with = "seeds")]
     seed: u64,
-    /// How many steps, each a second of virtual time
+    /// The number of steps, each one second of virtual time
     #[arg(long, value_name = "N", default_value_t = Options::STEPS)]
     steps: u64,
-    /// A run for each of these, both ends included
+    /// Run once for each seed in this inclusive range
     #[arg(long, value_name = "A..B", value_parser = range)]
     seeds: Option<(u64, u64)>,
-    /// A bug planted on purpose, to see that it is caught
+    /// For tests: inject this bug, to confirm that the checks detect it
     #[arg(long, value_name = "BUG", value_parser = planted, hide = true)]
     planted: Option<Planted>,
 }
@@ -36,8 +37,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
     log_in_virtual_time();
     if !simulations::REPRODUCIBLE {
         super::tell(
-            "warning: seeds are not reproducible in this build: the checks run, but the same seed may take another course. \
-             Build in a checkout, or with RUSTFLAGS='--cfg tokio_unstable'",
+            "warning: seeds are not reproducible in this build: the checks run, but the same seed may give different results. Build in \
+             a checkout, or with RUSTFLAGS='--cfg tokio_unstable'",
         );
     }
     let (first, last) = args.seeds.unwrap_or((args.seed, args.seed));
@@ -81,9 +82,10 @@ fn range(text: &str) -> Result<(u64, u64), String> {
         .split_once("..")
         .and_then(|(first, last)| Some((first.parse().ok()?, last.parse().ok()?)));
     ends.filter(|(first, last)| first <= last)
-        .ok_or_else(|| format!("'{text}' is no range of seeds: give A..B"))
+        .ok_or_else(|| format!("invalid seed range '{text}': expected A..B"))
 }
 
 fn planted(name: &str) -> Result<Planted, String> {
-    Planted::named(name).ok_or_else(|| format!("'{name}' is none of {:?}", Planted::ALL))
+    Planted::named(name)
+        .ok_or_else(|| format!("unknown bug '{name}': expected one of {:?}", Planted::ALL))
 }

@@ -1,4 +1,4 @@
-//! `reckon status`: each server asked about itself, so that what one has not heard of another does not hide it.
+//! `reckon status`: asks each server for its own status, so that a partition between servers does not hide any of them.
 
 use std::process::ExitCode;
 
@@ -15,7 +15,8 @@ Examples:
   reckon status -o json
   reckon status --kubeconfig /srv/reckon/admin.kubeconfig
 
-Every member is asked, also one that the kubeconfig does not list. The exit code is not 0 when no server answers. Equal revisions must have equal digests.")]
+Queries every member, including those that the kubeconfig does not list. The exit code is non-zero if no server responds. Servers at \
+the same revision must have the same digest.")]
 pub struct Args {
     #[command(flatten)]
     connection: Connection,
@@ -127,7 +128,9 @@ fn text(status: &Value) -> String {
         text.push_str("\nNo leader: writes wait until a majority of the servers is up.\n");
     } else if status["majority"] == false {
         // Whoever led when the others went still says so.
-        text.push_str("\nNo majority of the servers answers: writes wait until one does.\n");
+        text.push_str(
+            "\nNo majority of the servers is reachable: writes wait until quorum is restored.\n",
+        );
     }
     if let Some(reach) = reach(status) {
         text.push_str(&format!("\n{reach}\n"));
@@ -138,7 +141,7 @@ fn text(status: &Value) -> String {
         }
         if let Some(fault) = member["fault"].as_str() {
             text.push_str(&format!(
-                "\n{} does not serve: {fault}\n",
+                "\n{} is not serving requests: {fault}\n",
                 shown(&member["name"])
             ));
         }
@@ -148,7 +151,7 @@ fn text(status: &Value) -> String {
     }
     for name in status["silent"].as_array().into_iter().flatten() {
         text.push_str(&format!(
-            "\n{} does not answer the leader: see 'reckon member list'\n",
+            "\n{} is not responding to the leader: see 'reckon member list'\n",
             shown(name)
         ));
     }
@@ -161,8 +164,8 @@ fn reach(status: &Value) -> Option<String> {
     let furthest = members.max_by_key(|member| member["revision"].as_u64())?;
     let horizon = furthest["horizon"].as_u64().unwrap_or_default();
     let own = furthest["horizons"].as_object().into_iter().flatten();
-    let own = own.map(|(resource, at)| format!("of {resource} from {at} on"));
-    let all = (horizon > 0).then(|| format!("from revision {horizon} on"));
+    let own = own.map(|(resource, at)| format!("for {resource} from revision {at}"));
+    let all = (horizon > 0).then(|| format!("from revision {horizon}"));
     let reaches: Vec<String> = all.into_iter().chain(own).collect();
     (!reaches.is_empty()).then(|| format!("History is kept {}.", reaches.join(", ")))
 }
@@ -369,7 +372,7 @@ mod tests {
             let status = summary(asked.clone());
             assert_eq!(status["silent"], json!(expected), "{asked:?}");
             let text = text(&status);
-            let end = " does not answer the leader: see 'reckon member list'";
+            let end = " is not responding to the leader: see 'reckon member list'";
             let said: Vec<&str> = text
                 .lines()
                 .filter_map(|line| line.strip_suffix(end))
@@ -389,20 +392,17 @@ mod tests {
         };
         let member = |horizon: u64, own: Value| json!({ "name": "b", "revision": 2, "horizon": horizon, "horizons": own });
         check(member(0, json!({})), "");
-        check(
-            member(300, json!({})),
-            "History is kept from revision 300 on.",
-        );
+        check(member(300, json!({})), "History is kept from revision 300.");
         check(
             member(0, json!({ "events": 500 })),
-            "History is kept of events from 500 on.",
+            "History is kept for events from revision 500.",
         );
         check(
             member(
                 300,
                 json!({ "coordination.k8s.io/leases": 400, "events": 500 }),
             ),
-            "History is kept from revision 300 on, of coordination.k8s.io/leases from 400 on, of events from 500 on.",
+            "History is kept from revision 300, for coordination.k8s.io/leases from revision 400, for events from revision 500.",
         );
     }
 

@@ -59,7 +59,7 @@ pub async fn members(client: &Client) -> Result<Vec<Member>> {
 async fn ask(mut server: Server, in_kubeconfig: bool) -> Member {
     let answer = tokio::time::timeout(ANSWER_LIMIT, server.get("/reckon/v1/status")).await;
     let status = answer.unwrap_or_else(|_| {
-        let waited = format!("no answer within {} s", ANSWER_LIMIT.as_secs());
+        let waited = format!("timed out after {} s", ANSWER_LIMIT.as_secs());
         Err(server.unreachable(true, waited))
     });
     if let Some(name) = status.iter().find_map(|status| status["name"].as_str()) {

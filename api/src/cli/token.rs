@@ -22,8 +22,8 @@ Examples:
   reckon token list
   reckon token delete agent-3f9c1a2b
 
-A token admits any number of machines until it expires; those that have joined no longer need it. A server token gives full control of the \
-cluster, because a joining server receives the certificate authority's key.")]
+A token admits any number of machines until it expires; machines that have joined no longer need it. A server token gives full control \
+of the cluster, because a joining server receives the certificate authority's key.")]
 pub struct Args {
     #[command(subcommand)]
     command: Command,
@@ -33,9 +33,9 @@ pub struct Args {
 enum Command {
     /// Create a token and print it; it cannot be shown again
     Create {
-        /// What the token can join
+        /// Whether the token admits servers or agents
         role: Role,
-        /// How long it is valid; at most 30 days
+        /// How long the token is valid; at most 30 days
         #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration::seconds)]
         ttl: u64,
         #[command(flatten)]
@@ -46,7 +46,7 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Invalidate a token
+    /// Revoke a token
     Delete {
         /// The token's id, or the whole token
         id: String,
@@ -93,7 +93,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             // The secret must not end up in a URL.
             let id = id.split('.').next().unwrap_or_default();
             if id.is_empty() || !id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
-                bail!("'{id}' is not a token's id: see 'reckon token list'");
+                bail!("invalid token id '{id}': see 'reckon token list'");
             }
             let (client, path) = (connection.client()?, format!("{PATH}/{id}"));
             let deleted = client.ask(Method::DELETE, &path, &Value::Null).await;

@@ -1,4 +1,4 @@
-//! `reckon up`: its flags. What it does is in `crate::up`.
+//! The flags of `reckon up`. The implementation is in `crate::up`.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -16,30 +16,30 @@ Examples:
   reckon up --data-dir /srv/reckon --listen 0.0.0.0 --api-port 7443
   export KUBECONFIG=$PWD/reckon-data/admin.kubeconfig; kubectl get nodes
 
-Ctrl-C stops everything, its containers included. What was written stays in the directory: 'reckon up' carries on with it.")]
+Ctrl-C stops everything, including the containers. The data directory is kept, and the next 'reckon up' continues with it.")]
 pub struct Args {
-    /// Where everything is kept: certificates, kubeconfig, each member's state and log
+    /// The directory for certificates, the kubeconfig, and each member's data and log file
     #[arg(long, value_name = "DIR", default_value = "reckon-data")]
     data_dir: PathBuf,
-    /// How many servers; more than the directory has are added to its cluster [default: 3, or what the directory has]
+    /// The number of servers. If the existing cluster has fewer, servers are added [default: 3, or the size of the existing cluster]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=9))]
     servers: Option<u32>,
-    /// How many node agents, each a node with real containers; they need root and containerd
+    /// The number of node agents. Each is a node that runs real containers, which needs root and containerd
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=16))]
     agents: u32,
-    /// How many nodes that report pods running without containers
+    /// The number of simulated nodes, which report pods as running but start no containers
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=10_000))]
     simulated_nodes: u32,
-    /// Server 1's port; server n listens on this + n - 1 [default: 6443, or what the directory has]
+    /// The port of server 1; server N listens on PORT + N - 1 [default: 6443, or the port of the existing cluster]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     api_port: Option<u16>,
     /// The address that servers listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     listen: IpAddr,
-    /// More names or addresses for the servers' certificates; may be repeated
+    /// Additional DNS names or IP addresses (SANs) for the servers' certificates; may be repeated
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = crate::address::certificate_name)]
     tls_san: Vec<String>,
-    /// Leave a member that dies dead
+    /// Do not restart servers and agents that exit
     #[arg(long)]
     no_restart: bool,
     #[command(flatten)]

@@ -24,16 +24,16 @@ Examples:
 
 The output contains a private key. The certificate cannot be revoked, so keep --ttl short.")]
 pub struct Args {
-    /// The user's name, which history will show
+    /// The user name, as recorded in the history
     #[arg(long, value_name = "NAME")]
     user: String,
-    /// A group of the user; may be repeated
+    /// A group that the user belongs to; may be repeated
     #[arg(long, value_name = "NAME")]
     group: Vec<String>,
-    /// How long the certificate is valid; at most as long as the certificate authority
+    /// How long the certificate is valid; limited by the expiry of the CA
     #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = duration::seconds)]
     ttl: u64,
-    /// The URLs to put into the kubeconfig, such as a load balancer's [default: those of the servers]
+    /// The server URLs to write into the kubeconfig, such as a load balancer's [default: the URLs of the cluster's servers]
     #[arg(long, value_name = "URL,…", value_delimiter = ',', value_parser = address::server_url)]
     server: Vec<String>,
     #[command(flatten)]
@@ -56,15 +56,15 @@ struct Voter {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
-    let key = KeyPair::generate().context("cannot make a key")?;
+    let key = KeyPair::generate().context("failed to generate a private key")?;
     let request = CertificateParams::default()
         .serialize_request(&key)
         .and_then(|request| request.pem())
-        .context("cannot make a request for a certificate")?;
+        .context("failed to create a certificate signing request")?;
     let body = json!({ "user": args.user, "groups": args.group, "ttlSeconds": args.ttl, "certificateRequest": request });
     let issued = client.ask(Method::POST, "/reckon/v1/certificates", &body);
     let issued: Issued = serde_json::from_value(issued.await.map_err(why)?)
-        .context("cannot read the server's answer")?;
+        .context("invalid response from the server")?;
 
     let mut servers: Vec<(String, String)> = Vec::new();
     for (index, url) in args.server.into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! `reckon verify`: every digest of the history computed anew. Each server checks its own copy, and at equal revisions they must agree.
+//! `reckon verify`: each server recomputes every digest of its own copy of the history.
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -21,9 +21,10 @@ Examples:
   reckon verify
   reckon verify -o json
 
-Every member is checked, also one that the kubeconfig does not list. A server does one check at a time: another waits for its turn. It ends when you break it off.
+Verifies every member, including those that the kubeconfig does not list. A server runs one verification at a time, and queues the \
+others. Interrupting the command cancels the verification.
 
-The exit code is 0 only when every server that could be reached found every digest right, and one at least was reached.")]
+The exit code is 0 only if at least one server was reached, and every server that was reached found all digests correct.")]
 pub struct Args {
     #[command(flatten)]
     connection: Connection,
@@ -106,12 +107,12 @@ async fn verify(server: &Server) -> Result<Value, Failure> {
             }
         }
         if buffer.len() > MAX_LINE_BYTES {
-            return Err(server.unreadable("a line without end"));
+            return Err(server.unreadable("a line exceeds the size limit"));
         }
     }
     bar.finish_and_clear();
     if last["ok"].is_null() {
-        return Err(server.unreadable("the check broke off before its end"));
+        return Err(server.unreadable("the stream ended before the verification finished"));
     }
     last["server"] = json!(server.name);
     Ok(last)
@@ -121,7 +122,7 @@ fn text(result: &Value) -> String {
     let server = result["server"].as_str().unwrap_or("-");
     if result["ok"] == true {
         return format!(
-            "{server}: all digests hold: {} events, {} versions of objects, up to revision {}, digest {}\n",
+            "{server}: all digests verified: {} events, {} object versions, up to revision {}, digest {}\n",
             result["events"],
             result["versions"],
             result["revision"],
@@ -131,9 +132,9 @@ fn text(result: &Value) -> String {
     let what = result["error"]
         .as_str()
         .or(result["what"].as_str())
-        .unwrap_or("the digests do not hold");
+        .unwrap_or("digest mismatch");
     match result["revision"].as_u64() {
-        Some(revision) => format!("{server}: wrong at revision {revision}: {what}\n"),
+        Some(revision) => format!("{server}: verification failed at revision {revision}: {what}\n"),
         None => format!("{server}: {what}\n"),
     }
 }

@@ -1,4 +1,4 @@
-//! `reckon version`: of this program. A cluster's own version is `kubectl version`.
+//! `reckon version`: the version of this binary. `kubectl version` shows the cluster's.
 
 use std::process::ExitCode;
 
@@ -13,7 +13,7 @@ Examples:
   reckon version
   reckon version -o json")]
 pub struct Args {
-    /// Print for programs
+    /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
 }

@@ -1,4 +1,4 @@
-//! `reckon why`: the chain of causes, from an object back to the act that began it. The server walks it; here it is put in words.
+//! `reckon why`: prints the chain of causes from an object back to the request that started it. The server computes the chain.
 
 use std::process::ExitCode;
 
@@ -17,15 +17,15 @@ Examples:
   reckon why pod/web-1 --revision 1203
   reckon why pod/web-1 -o json
 
-The chain begins with the object's creation, or with the change that --revision names, and ends with what no event caused.")]
+The chain starts at the object's creation, or at the change given by --revision, and ends at an event that no other event caused.")]
 pub struct Args {
-    /// KIND/NAME, the kind as kubectl takes it
+    /// The object, named as in kubectl, such as deployment/web
     #[arg(value_name = "KIND/NAME")]
     object: String,
-    /// The namespace [default: the kubeconfig's context's, else 'default']
+    /// The object's namespace [default: the namespace of the kubeconfig context, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
-    /// Why this change of it came, instead of its creation
+    /// Explain the change at this revision instead of the object's creation
     #[arg(long)]
     revision: Option<u64>,
     #[command(flatten)]
@@ -45,7 +45,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .map(Vec::as_slice)
         .unwrap_or_default();
     if chain.is_empty() {
-        bail!("the history knows no cause of {target}");
+        bail!("no cause found in the history for {target}");
     }
     output::print(args.connection.output, &answer, || {
         text(&target.to_string(), chain, answer["complete"] == true)
@@ -75,7 +75,7 @@ fn text(target: &str, chain: &[Value], is_complete: bool) -> String {
     if let Some(last) = chain.last().filter(|_| !is_complete) {
         let cause = &last["cause"]["revision"];
         text.push_str(&format!(
-            "\nbecause revision {cause}, which is too far back to be told\n"
+            "\nbecause revision {cause}, which is too far back to show\n"
         ));
     }
     text
@@ -104,7 +104,7 @@ mod tests {
             "key": {"resource": "pods", "namespace": "shop", "name": "web-1"}, "change": "created", "cause": {"revision": 9},
         })];
         let whole = "pods/web-1\n\nrevision 12 at 2026-11-21T09:12:03Z: reconciler deployment\n    Create    pods/shop/web-1\n";
-        let cut = format!("{whole}\nbecause revision 9, which is too far back to be told\n");
+        let cut = format!("{whole}\nbecause revision 9, which is too far back to show\n");
         assert_eq!(text("pods/web-1", &chain, true), whole);
         assert_eq!(text("pods/web-1", &chain, false), cut);
     }

@@ -70,11 +70,11 @@ fn an_authority_that_can_not_be_used_is_never_replaced() {
     let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
     // (days from then, what happened to `pki`, what is said)
     let rows: [(i64, Harm, &str); 5] = [
-        (-20_000, |_| (), "set the clock right"),
+        (-20_000, |_| (), "correct the clock"),
         (
             0,
             |pki| fs::write(pki.join("ca.crt"), "no certificate").unwrap(),
-            "it is damaged",
+            "the file is corrupt",
         ),
         (
             0,
@@ -82,12 +82,12 @@ fn an_authority_that_can_not_be_used_is_never_replaced() {
                 fs::remove_file(pki.join("ca.crt")).unwrap();
                 fs::create_dir(pki.join("ca.crt")).unwrap();
             },
-            "cannot read",
+            "failed to read",
         ),
         (
             0,
             |pki| fs::remove_file(pki.join("ca.key")).unwrap(),
-            "ca.key is gone",
+            "ca.key is missing",
         ),
         (
             0,
@@ -95,7 +95,7 @@ fn an_authority_that_can_not_be_used_is_never_replaced() {
                 let another = KeyPair::generate().unwrap().serialize_pem();
                 fs::write(pki.join("ca.key"), another).unwrap();
             },
-            "it is of another key",
+            "it does not match ca.key",
         ),
     ];
     for (days, harm, says) in rows {

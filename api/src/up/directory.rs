@@ -65,7 +65,7 @@ impl Directory {
     pub fn open(root: &Path, owner: Option<Owner>) -> Result<Self> {
         let fresh = !root.exists();
         fs::create_dir_all(root)
-            .with_context(|| format!("cannot make the directory {}", root.display()))?;
+            .with_context(|| format!("failed to create the directory {}", root.display()))?;
         let lock = lock(root)?;
         let directory = Self {
             root: root.to_path_buf(),
@@ -94,14 +94,14 @@ impl Directory {
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Some)
-                .with_context(|| format!("{} cannot be read", path.display())),
+                .with_context(|| format!("failed to parse {}", path.display())),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+            Err(error) => Err(error).with_context(|| format!("failed to read {}", path.display())),
         }
     }
 
     pub fn record(&self, recorded: &Recorded) -> Result<()> {
-        let text = serde_json::to_string_pretty(recorded).context("cannot write JSON")? + "\n";
+        let text = serde_json::to_string_pretty(recorded).context("failed to encode JSON")? + "\n";
         self.write("cluster.json", text.as_bytes(), 0o644)
     }
 
@@ -121,7 +121,7 @@ impl Directory {
     pub fn folder(&self, name: &str) -> Result<PathBuf> {
         let path = self.path(name);
         fs::create_dir_all(&path)
-            .with_context(|| format!("cannot make the directory {}", path.display()))?;
+            .with_context(|| format!("failed to create the directory {}", path.display()))?;
         if let Some(owner) = self.owner {
             owner.give_all(&path)?;
         }
@@ -147,7 +147,7 @@ impl Directory {
             .append(true)
             .create(true)
             .open(&path)
-            .with_context(|| format!("cannot write {}", path.display()))?;
+            .with_context(|| format!("failed to write {}", path.display()))?;
         self.give(&path)?;
         Ok(file)
     }
@@ -182,7 +182,7 @@ fn lock(root: &Path) -> Result<Flock<File>> {
         .open(&path);
     let mut file = open.with_context(|| {
         format!(
-            "cannot use the directory {}: {} cannot be opened",
+            "cannot use the data directory {}: failed to open {}",
             root.display(),
             path.display()
         )
@@ -195,11 +195,11 @@ fn lock(root: &Path) -> Result<Flock<File>> {
                 .set_len(0)
                 .and_then(|()| lock.rewind())
                 .and_then(|()| writeln!(lock, "{}", std::process::id()));
-            write.with_context(|| format!("cannot write {}", path.display()))?;
+            write.with_context(|| format!("failed to write {}", path.display()))?;
             Ok(lock)
         }
         Err((_, _)) => bail!(
-            "the directory {} is in use by another 'reckon up', process {}: stop that one, or take another with --data-dir",
+            "the data directory {} is in use by another 'reckon up', process {}: stop it, or use another --data-dir",
             root.display(),
             if holder.trim().is_empty() {
                 "unknown"

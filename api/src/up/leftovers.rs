@@ -23,7 +23,7 @@ pub async fn wait_for_end(root: &Path) -> Result<usize> {
     while found.iter().any(|pid| is_member(root, *pid)) {
         if started.elapsed() > LIMIT + KILL_LIMIT {
             bail!(
-                "a process of an earlier 'reckon up' in {} cannot be ended: {found:?}",
+                "failed to stop the processes of an earlier 'reckon up' in {}: PIDs {found:?}",
                 root.display()
             );
         }

@@ -1,7 +1,6 @@
-//! One process of the cluster: how it is started, signalled and waited for.
+//! One child process of `reckon up`: starting it, signalling it and waiting for it.
 //!
-//! The task that waits for a process is also the one that signals it, so that a signal never reaches a stranger who was given the
-//! pid of one that has ended.
+//! The task that waits for a process also signals it, so a signal never reaches another process that has reused the PID.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -65,7 +64,10 @@ pub fn start(
         .arg(std::process::id().to_string());
     command
         .stdin(Stdio::null())
-        .stdout(log.try_clone().context("cannot share a log")?)
+        .stdout(
+            log.try_clone()
+                .context("failed to duplicate the log file descriptor")?,
+        )
         .stderr(log);
     // A group of its own: a terminal's Ctrl-C is for `up`, which stops its members in order.
     command.process_group(0);
@@ -75,8 +77,10 @@ pub fn start(
     }
     let child = command
         .spawn()
-        .with_context(|| format!("cannot start {}", spec.name))?;
-    let pid = child.id().context("a process ended before it began")?;
+        .with_context(|| format!("failed to start {}", spec.name))?;
+    let pid = child
+        .id()
+        .context("the process exited immediately after it was started")?;
     directory.write(&pid_file(&spec.name), format!("{pid}\n").as_bytes(), 0o644)?;
     let (signals, received) = mpsc::channel(SIGNALS);
     tokio::spawn(watch(member, child, pid, received, ended));

@@ -1,4 +1,4 @@
-//! Whether the servers' ports are free, and who has one that is not.
+//! Checks that the servers' ports are free, and finds the process that holds one that is not.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -15,12 +15,16 @@ pub fn check_free(listen: IpAddr, ports: impl Iterator<Item = u16>) -> Result<()
                 let by = holder(port)
                     .map(|who| format!(" by {who}"))
                     .unwrap_or_default();
-                bail!("port {port} is taken{by}: stop that, or take other ports with --api-port");
+                bail!(
+                    "port {port} is already in use{by}: stop that process, or choose other ports with --api-port"
+                );
             }
             Err(error) if error.kind() == ErrorKind::AddrNotAvailable => {
-                bail!("this machine has no address {listen}: give one of its own with --listen")
+                bail!("this machine has no address {listen}: set --listen to one of its addresses")
             }
-            Err(error) => return Err(error).with_context(|| format!("cannot listen on {address}")),
+            Err(error) => {
+                return Err(error).with_context(|| format!("failed to listen on {address}"));
+            }
         }
     }
     Ok(())
@@ -75,7 +79,7 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(
-            error.contains(&format!("port {port} is taken by "))
+            error.contains(&format!("port {port} is already in use by "))
                 && error.contains(&format!("process {})", std::process::id())),
             "{error}"
         );

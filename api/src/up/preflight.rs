@@ -1,4 +1,4 @@
-//! What must be so before anything is made or started. Each failure says what to do.
+//! The checks that run before `reckon up` creates or starts anything. Each error gives the next step.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -32,7 +32,7 @@ pub async fn check(request: &Request, root: &Path) -> Result<Recorded> {
     if request.agents > 0 {
         if !geteuid().is_root() {
             bail!(
-                "agents run containers, which needs root: run 'sudo reckon up …', or go without them with --agents 0"
+                "agents need root to run containers: run 'sudo reckon up …', or start without agents with --agents 0"
             );
         }
         agents()?;
@@ -48,8 +48,8 @@ fn free_pod_range(request: &Request) -> Option<String> {
     let choice = pod_range::choose(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
     if choice.is_beside_another_cluster && request.agents > 0 {
         tell(&format!(
-            "warning: another cluster runs pods on this machine. This one's pods get addresses from {}, but the two clusters' Service \
-             addresses conflict",
+            "warning: another cluster runs pods on this machine. This cluster's pods get addresses from {}, but the two clusters' \
+             Service addresses conflict",
             choice.range
         ));
     }
@@ -74,18 +74,18 @@ fn settle(request: &Request, recorded: Option<Recorded>) -> Result<Recorded> {
         });
     };
     let mut recorded = recorded;
-    let other_directory = "or start another cluster with another --data-dir";
+    let other_directory = "or start a new cluster with another --data-dir";
     let members = recorded.members().count() as u32;
     if members == 0 {
         bail!(
-            "all servers of this directory were removed from their cluster: start another cluster with another --data-dir"
+            "all servers in this data directory were removed from their cluster: start a new cluster with another --data-dir"
         );
     }
     let servers = request.servers.unwrap_or(members);
     if servers < members {
         bail!(
-            "the directory holds a cluster of {members} servers, not {servers}, and 'reckon up' lets it grow but not shrink: leave \
-             --servers out, and remove some with 'reckon member remove' while it runs, {other_directory}"
+            "the data directory has a cluster of {members} servers, not {servers}, and 'reckon up' cannot shrink a cluster: omit \
+             --servers and run 'reckon member remove' while the cluster is up, {other_directory}"
         );
     }
     if servers > members {
@@ -94,13 +94,13 @@ fn settle(request: &Request, recorded: Option<Recorded>) -> Result<Recorded> {
     }
     if let Some(port) = request.api_port.filter(|port| *port != recorded.api_port) {
         bail!(
-            "the directory's cluster has its ports from {} on, not {port}: leave --api-port out, {other_directory}",
+            "the existing cluster's ports start at {}, not {port}: omit --api-port, {other_directory}",
             recorded.api_port
         );
     }
     if !request.listen.is_unspecified() && host.to_string() != recorded.host {
         bail!(
-            "the directory's servers know each other at {}, not at {host}: use --listen {0} or --listen 0.0.0.0, {other_directory}",
+            "the existing cluster's servers use the address {}, not {host}: use --listen {0} or --listen 0.0.0.0, {other_directory}",
             recorded.host
         );
     }
@@ -109,9 +109,8 @@ fn settle(request: &Request, recorded: Option<Recorded>) -> Result<Recorded> {
 
 /// What the machine must have for containers.
 fn agents() -> Result<()> {
-    agent::preflight().context(
-        "agents run containers, and this machine cannot; or go without them with --agents 0",
-    )
+    agent::preflight()
+        .context("this machine cannot run containers (use --agents 0 to start without agents)")
 }
 
 #[cfg(test)]
@@ -176,8 +175,8 @@ mod tests {
             None,
             Some(6443),
             "127.0.0.1",
-            Err("ports from 7000 on, not 6443"),
+            Err("ports start at 7000, not 6443"),
         );
-        check(None, None, "10.0.0.1", Err("know each other at 127.0.0.1"));
+        check(None, None, "10.0.0.1", Err("use the address 127.0.0.1"));
     }
 }

@@ -1,4 +1,4 @@
-//! When a cluster that comes up is there: every server serves, and every node that was asked for is Ready.
+//! Waits for a starting cluster: until every server is ready and every requested node is Ready.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub async fn servers(client: &Client, names: &[String], progress: &Progress) {
         let mut still = Vec::new();
         for server in waiting {
             if server.is_ok("/readyz").await {
-                progress.done(&format!("{} serves at {}", server.name, server.url()));
+                progress.done(&format!("{} is serving at {}", server.name, server.url()));
             } else {
                 still.push(server);
             }

@@ -1,4 +1,4 @@
-//! The command lines of the members, and what they need beside them: certificates and directories.
+//! The command lines of the members, and the certificates and directories that they need.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -95,7 +95,7 @@ pub fn agent(name: &str, recorded: &Recorded, directory: &Directory, pki: &Pki) 
     let data = directory.path(name);
     // containerd's, and so root's: not the caller's.
     std::fs::create_dir_all(&data)
-        .with_context(|| format!("cannot make the directory {}", data.display()))?;
+        .with_context(|| format!("failed to create the directory {}", data.display()))?;
     let mut arguments = Arguments::new("agent");
     arguments.flag("--name", name);
     arguments.flag("--data-dir", data);
@@ -168,13 +168,15 @@ fn reachable_at(listen: IpAddr, recorded: &Recorded) -> Result<Vec<IpAddr>> {
         recorded
             .host
             .parse()
-            .context("cluster.json has no address as its host")?,
+            .context("the host in cluster.json is not an IP address")?,
     ];
     if !listen.is_unspecified() {
         found.push(listen);
         return Ok(found);
     }
-    for interface in nix::ifaddrs::getifaddrs().context("cannot list this machine's addresses")? {
+    for interface in
+        nix::ifaddrs::getifaddrs().context("failed to list this machine's addresses")?
+    {
         let Some(address) = interface.address else {
             continue;
         };

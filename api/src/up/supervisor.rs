@@ -1,6 +1,6 @@
-//! Keeps the members running: starts them, starts again what dies, with growing pauses, and stops them in order.
+//! Starts the members, restarts those that exit with exponential backoff, and stops them in order.
 //!
-//! It says what happened and leaves it to the caller to tell people.
+//! It returns events, and leaves reporting them to the caller.
 
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -236,7 +236,7 @@ impl Supervisor {
         }
         let how = match ended.status {
             Ok(status) => status.to_string(),
-            Err(error) => format!("cannot be waited for: {error}"),
+            Err(error) => format!("failed to wait for the process: {error}"),
         };
         let again_in = self.restarts.then(|| self.pause(ended.member));
         Happened::Died {

@@ -265,7 +265,10 @@ fn verifying_breaks_off(url: &str, place: &Path) {
     }
     let said = said_by(&output);
     assert_eq!(output.status.code(), Some(130), "{said}");
-    assert!(said.contains("Stopped: not all of the backup"), "{said}");
+    assert!(
+        said.contains("Interrupted: the backup was only partly verified"),
+        "{said}"
+    );
     let left: Vec<_> = there().map(|folder| folder.path()).collect();
     assert!(left.is_empty(), "{left:?}");
 }
@@ -286,7 +289,10 @@ fn breaks_off(url: &str, directory: &Path) {
     }
     let said = said_by(&output);
     assert_eq!(output.status.code(), Some(130), "{said}");
-    assert!(said.contains("Stopped: no cluster was made"), "{said}");
+    assert!(
+        said.contains("Interrupted: no cluster was created"),
+        "{said}"
+    );
     fs::remove_dir_all(directory).unwrap();
 }
 
@@ -380,7 +386,7 @@ fn a_moment_from_before_a_gap() {
     assert_eq!(ends, [&json!(before), &json!(last)], "{listed}");
     assert_eq!(listed["gaps"][0]["first"], json!(before + 1), "{listed}");
     let said = said_by(&cluster.reckon(&["backup", "list", "--from", &url]));
-    assert!(said.contains("are not there"), "{said}");
+    assert!(said.contains("are missing.\n"), "{said}");
     let verified = cluster.reckon_json(&["backup", "verify", "--from", &url]);
     assert_eq!(verified["ok"], json!(true), "{verified}");
     assert_eq!(verified["digest"], second["digest"], "{verified}");
@@ -404,7 +410,7 @@ fn a_moment_from_before_a_gap() {
     let said = said_by(&output);
     assert!(output.status.success(), "{said}");
     assert!(
-        said.contains(&format!("the backup reaches {last}")),
+        said.contains(&format!("; the backup ends at revision {last}")),
         "{said}"
     );
     cluster.up();

@@ -46,12 +46,17 @@ fn one_server_grows_to_three_under_load_and_a_dead_one_is_replaced() {
             &cluster,
             &["transfer-leader", to],
             OK,
-            "Leadership has moved.",
+            "Leadership transferred.",
         );
         assert_eq!(member(&cluster, to)["role"], "leader");
         writes.check_go_on(&format!("led by {to}"));
     }
-    check(&cluster, &["transfer-leader"], OK, "Leadership has moved.");
+    check(
+        &cluster,
+        &["transfer-leader"],
+        OK,
+        "Leadership transferred.",
+    );
 
     // One dies for good. Without a second there would be no majority; the dead one may go, and come again with a new id.
     others[1].kill_9();
@@ -70,7 +75,7 @@ fn one_server_grows_to_three_under_load_and_a_dead_one_is_replaced() {
         &cluster,
         &["remove", "server-3"],
         OK,
-        "server-3 is no member any more",
+        "server-3 was removed from the cluster.",
     );
     writes.check_go_on("with one removed");
     let added = cluster.reckon_json(&["member", "add", "server-3", &address(3)]);
@@ -103,9 +108,14 @@ fn one_server_grows_to_three_under_load_and_a_dead_one_is_replaced() {
         &cluster,
         &["transfer-leader", "server-1"],
         OK,
-        "Leadership has moved.",
+        "Leadership transferred.",
     );
-    check(&cluster, &["remove", "1"], OK, "1 is no member any more");
+    check(
+        &cluster,
+        &["remove", "1"],
+        OK,
+        "1 was removed from the cluster.",
+    );
     // Another server is asked from now on: this one is gone.
     let kubeconfig = fs::read_to_string(cluster.kubeconfig()).unwrap();
     let of_the_second = cluster.path("second.kubeconfig");
@@ -182,7 +192,7 @@ fn a_cluster_of_one_machine_grows_when_it_is_started_with_more() {
 /// Nobody has to tell `up`: kubectl goes on with the others, and so does the next start, for which a number is not given twice.
 #[test]
 fn a_server_that_was_removed_is_left_out_of_what_up_starts() {
-    let left_out = "server-1 was removed from the cluster and is left out from now on";
+    let left_out = "server-1 was removed from the cluster and will not be started again";
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
@@ -192,7 +202,7 @@ fn a_server_that_was_removed_is_left_out_of_what_up_starts() {
         &cluster,
         &["remove", "server-1"],
         OK,
-        "server-1 is no member any more",
+        "server-1 was removed from the cluster.",
     );
     wait::until("up to hear of it", 30, || {
         let said = cluster.said();
@@ -273,12 +283,12 @@ fn what_can_not_be_is_refused_with_what_to_do() {
         &cluster,
         &["remove", "server-3"],
         OK,
-        "is no member any more",
+        "was removed from the cluster.",
     );
     for (token, expected) in [
         (
             format!("2.secret.{authority}"),
-            "is not of the cluster that gave this token",
+            "does not belong to the cluster that issued this token",
         ),
         (
             format!("2.secret.{own}"),

@@ -256,18 +256,18 @@ fn a_disk_that_lags_says_what_is_missing() {
     // To a person and to a program.
     let told = offline(&copy, &["--recover-from-disk"]);
     for says in [
-        format!("{lags} is the only member of cluster "),
+        format!("{lags} is now the only member of cluster "),
         format!(
-            "It stands at revision {stands}, of {} (log entry {}).",
+            "It is at revision {stands}, written at {} (log entry {}).",
             seen["whole"]["time"].as_str().unwrap(),
             seen["lastIndex"]
         ),
         format!(
-            "What {} had beyond that, this server never had: it is missing.",
+            "Any later writes that reached only {} are missing.",
             others.join(" and ")
         ),
         format!(
-            "{GAP} revisions are passed over, for they may have been given out: what comes now is above {}",
+            "{GAP} revisions are skipped because they may already have been issued. New revisions start above {}",
             stands + GAP
         ),
     ] {
@@ -362,7 +362,7 @@ fn a_fenced_disk_is_refused_unless_it_is_asked_for() {
     };
     let (well, seen) = offline(&["--inspect"]);
     assert!(
-        well && seen.contains("It is fenced") && seen.contains(WHY),
+        well && seen.contains("This server is fenced") && seen.contains(WHY),
         "{seen}"
     );
     let (well, refused) = offline(&["--recover-from-disk"]);

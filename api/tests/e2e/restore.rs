@@ -86,14 +86,14 @@ fn one_object_back_and_forth() {
     };
     says(
         &["restore", "configmap/a", "--at", &red, "--dry-run"],
-        "configmaps/default/a would be put back: data.colour: blue → red",
+        "configmaps/default/a would be reverted: data.colour: blue → red",
     );
     assert_eq!(colour(&cluster), "blue");
     let watch = Watching::start(&cluster);
     watch.has_seen(1);
     says(
         &["restore", "cm/a", "--at", &red],
-        &format!("Restored as of revision {red}"),
+        &format!("Restored to revision {red}"),
     );
     assert_eq!(colour(&cluster), "red");
     says(&["restore", "cm/a", "--at", &red], "Nothing to restore");
@@ -134,7 +134,7 @@ fn one_object_back_and_forth() {
         (["configmap/owned", "--at", &red], "it is its controller's"),
         (
             ["--at", &red, "--dry-run"],
-            "'-n default' restores all of that",
+            "'-n default' to restore that namespace",
         ),
         (["configmap/a", "--at", "soon"], "no moment"),
         (
@@ -207,7 +207,7 @@ fn a_long_one_goes_on_at_another_server_and_where_it_was_stopped() {
     let full = revision(&cluster, 1);
     let restored = |output: Output, at: u64| {
         let said = said_by(&output);
-        let done = format!("Restored as of revision {at}");
+        let done = format!("Restored to revision {at}");
         assert!(output.status.success() && said.contains(&done), "{said}");
     };
     let at = full.to_string();
@@ -260,9 +260,9 @@ fn a_long_one_goes_on_at_another_server_and_where_it_was_stopped() {
     let said = said_by(&output);
     assert_eq!(output.status.code(), Some(130), "{said}");
     // It may not have heard of the first event yet.
-    let goes_on = "The same command goes on with the rest";
+    let goes_on = "Run the same command to resume";
     assert!(
-        said.starts_with("exit status: 130: Stopped: ") && said.contains(goes_on),
+        said.starts_with("exit status: 130: Interrupted: ") && said.contains(goes_on),
         "{said}"
     );
     let some = maps(&cluster);

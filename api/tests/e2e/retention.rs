@@ -274,13 +274,13 @@ fn events_and_leases_may_go_before_the_rest() {
     let said = cluster.reckon(&["status"]);
     let said = String::from_utf8(said.stdout).unwrap();
     assert!(
-        said.contains("History is kept of coordination.k8s.io/leases from "),
+        said.contains("History is kept for coordination.k8s.io/leases from revision "),
         "{said}"
     );
     let held = cluster.reckon(&["hold", "late", "--at", &then.to_string()]);
     let said = said_by(&held);
     assert!(
-        held.status.success() && said.contains("; of events only from "),
+        held.status.success() && said.contains("; for events only from revision "),
         "{said}"
     );
     // What happened to them is known still, and by whom; and the chain holds without the bodies.

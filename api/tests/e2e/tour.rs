@@ -68,7 +68,7 @@ fn the_tour_can_be_pasted() {
         "3 reckon.local/logbook:1"
     );
     assert!(
-        printed.matches("all digests hold").count() >= 2,
+        printed.matches("all digests verified").count() >= 2,
         "one server may still be starting, not two:\n{said}"
     );
 

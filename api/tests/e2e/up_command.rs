@@ -25,7 +25,7 @@ fn a_port_that_is_taken() {
     check_refused(
         &output,
         &[
-            &format!("port {} is taken", port + 1),
+            &format!("port {} is already in use", port + 1),
             &format!("process {}", std::process::id()),
             "--api-port",
         ],
@@ -117,7 +117,7 @@ fn a_second_start_carries_on() {
     });
     cluster.up();
     let said = cluster.said();
-    assert!(said.contains("server-1 serves at"), "{said}");
+    assert!(said.contains("server-1 is serving at"), "{said}");
     assert_eq!(
         cluster.kubectl(&["get", "configmap", "kept", "-o", "jsonpath={.data.a}"]),
         "b"
@@ -135,7 +135,7 @@ fn a_second_start_carries_on() {
     cluster.wait_until_level();
     let said = cluster.said();
     assert!(
-        said.contains("server-2 died (signal: 9") && said.contains("server-2 started again"),
+        said.contains("server-2 exited (signal: 9") && said.contains("server-2 restarted"),
         "{said}"
     );
     cluster.stop();
@@ -387,7 +387,7 @@ fn without_root() {
     }
     let port = free_ports().to_string();
     let output = run(&mut as_nobody(&["up", "--api-port", &port]), "");
-    check_refused(&output, &["needs root", "sudo reckon up", "--agents 0"]);
+    check_refused(&output, &["need root", "sudo reckon up", "--agents 0"]);
     assert!(!folder.path().join("reckon-data").exists());
 
     let flags = [

@@ -48,7 +48,7 @@ pub async fn of_node(args: &Args) -> Result<Node> {
         ));
     }
     if servers.is_empty() {
-        bail!("--server is missing");
+        bail!("--server is required");
     }
     Ok(Node {
         name,
@@ -89,7 +89,8 @@ async fn joined(args: &Args) -> Result<Joined> {
     }
     if args.remove {
         bail!(
-            "no agent has joined in {data_dir}: give its --data-dir, or its --server, --ca, --cert and --key"
+            "no agent has joined with the data directory {data_dir}: pass the agent's --data-dir, or its --server, --ca, --cert and \
+             --key"
         );
     }
     let token = args.token.read()?.context(
@@ -102,12 +103,12 @@ async fn joined(args: &Args) -> Result<Joined> {
     agent::preflight()?;
     node::join(&args.data_dir, &args.server, &token, &name(args)?)
         .await
-        .context("cannot join the cluster")
+        .context("failed to join the cluster")
 }
 
 fn dialer(files: &Files) -> Result<Arc<TonicDialer>> {
     let read = |path: &Path| {
-        std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
+        std::fs::read(path).with_context(|| format!("failed to read {}", path.display()))
     };
     let credentials = Credentials {
         ca_pem: read(&files.ca)?,

@@ -7,9 +7,9 @@ use agent::network_config::{NetworkConfig, PodNetworkMode};
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Mode {
-    /// Encapsulated in UDP port 8472; works over any IP network
+    /// VXLAN on UDP port 8472; works over any IP network
     Vxlan,
-    /// Plain routes; all nodes must share a link
+    /// Direct routes; all nodes must be on the same layer 2 network
     Routes,
     /// The existing CNI configuration in --cni-config-dir
     Cni,
@@ -18,28 +18,29 @@ enum Mode {
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Flags {
-    /// How pods reach the pods of other nodes; the same on every node
+    /// How pods reach pods on other nodes; must be the same on every node
     #[arg(long, value_name = "MODE", default_value = "vxlan")]
     pod_network: Mode,
     /// With --pod-network cni: the directory of the CNI configuration
     #[arg(long, value_name = "DIR", default_value = "/etc/cni/net.d")]
     cni_config_dir: PathBuf,
-    /// With --pod-network cni: the directory of the plugins that it names
+    /// With --pod-network cni: the directory of the CNI plugin binaries
     #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
     cni_bin_dir: PathBuf,
-    /// The pods' MTU [default: that of the node's interface, less 50 with VXLAN]
+    /// The MTU of pod interfaces [default: the MTU of the node's interface, minus 50 with VXLAN]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(576..=65_485))]
     mtu: Option<u32>,
-    /// Leave Services to another proxy
+    /// Disable the built-in Service proxy, in order to run another one
     #[arg(long)]
     no_service_proxy: bool,
-    /// The name servers of pods [default: the agent's own cluster DNS server]
+    /// The DNS servers that pods use [default: the agent's built-in cluster DNS server]
     #[arg(long, value_name = "ADDRESS,…", value_delimiter = ',')]
     cluster_dns: Vec<IpAddr>,
-    /// The cluster's DNS domain; the same on every node
+    /// The cluster's DNS domain; must be the same on every node
     #[arg(long, value_name = "DOMAIN", default_value = "cluster.local")]
     cluster_domain: String,
-    /// The file that names the upstream name servers [default: /etc/resolv.conf, or systemd-resolved's list if that is its stub]
+    /// The resolv.conf file that lists the upstream DNS servers [default: /etc/resolv.conf, or systemd-resolved's upstream list if that
+    /// file points to its stub resolver]
     #[arg(long, value_name = "FILE")]
     resolv_conf: Option<PathBuf>,
 }

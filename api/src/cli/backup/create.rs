@@ -1,4 +1,4 @@
-//! `reckon backup create`: asks a server for the files that are not there yet, and puts them there.
+//! `reckon backup create`: fetches from a server the files that the backup lacks, and writes them.
 
 use std::process::ExitCode;
 
@@ -21,13 +21,14 @@ Examples:
   reckon backup create --to file:///var/backups/reckon
   reckon backup create --to s3://backups/reckon
 
-It holds the whole history, so that 'reckon restore --from URL --at MOMENT --data-dir DIR' can make a cluster as of any moment of it. Done \
-again, it writes what came since, and what has gone missing there and the cluster still has: a cluster can be made as of the revision that it \
-names. Many small files become few long ones, for which it must be allowed to delete. 'reckon server --archive URL' does it all the time.
+A backup contains the whole history, so 'reckon restore --from URL --at MOMENT --data-dir DIR' can create a cluster as of any moment \
+that it covers. A repeated run writes only the new events, plus any that are missing from the backup and that the cluster still has. \
+The revision that it prints can always be restored. Small files are merged into larger ones, so the credentials must allow deletion. \
+For continuous backups, use 'reckon server --archive URL'.
 
 {URLS}"))]
 pub struct Args {
-    /// Where to
+    /// The URL to write the backup to
     #[arg(long, value_name = "URL")]
     to: String,
     #[command(flatten)]
@@ -53,12 +54,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let (written, merged) = done?;
     if let Some(why) = &written.unseen {
         output::tell(&format!(
-            "Not all that is there can be read, and what is new was written behind the last file: {why}"
+            "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
         ));
     }
     if let Err(error) = merged {
         output::tell(&format!(
-            "The backup was made, but its many small files could not become few: {error}"
+            "warning: the backup succeeded, but its small files could not be merged: {error}"
         ));
     }
     let answer = json!({
@@ -71,11 +72,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     });
     output::print(args.connection.output, &answer, || {
         let what = match written.files {
-            0 => "there was nothing new".to_owned(),
+            0 => "no new events".to_owned(),
             files => format!("{files} new files, {}", size(written.bytes)),
         };
         format!(
-            "Backed up to revision {} at {}: {what}.\nTo make a cluster of it: reckon restore --from {} --data-dir DIR [--at REVISION|TIME]\n",
+            "Backed up to revision {} at {}: {what}.\nTo restore it as a new cluster: reckon restore --from {} --data-dir DIR [--at \
+             REVISION|TIME]\n",
             written.revision, args.to, args.to
         )
     })?;
@@ -95,9 +97,8 @@ impl Source for OfServer<'_> {
         let cluster = status["cluster"]
             .as_str()
             .and_then(|text| text.parse().ok());
-        cluster.ok_or_else(|| {
-            ArchiveError::Source("the server does not say which cluster it serves".to_owned())
-        })
+        cluster
+            .ok_or_else(|| ArchiveError::Source("the server's status has no cluster id".to_owned()))
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {

@@ -1,4 +1,4 @@
-//! `reckon backup list`: which clusters, from when to when; a cluster's history may have gaps.
+//! `reckon backup list`: the ranges of history that can be restored for each cluster, and the gaps between them.
 
 use std::process::ExitCode;
 
@@ -14,15 +14,15 @@ use super::{URLS, size};
 Examples:
   reckon backup list --from s3://backups/reckon
 
-A row is a stretch of history, any moment of which can be restored. A cluster has several where archiving was broken off for longer than its \
-history was kept: what lies between them is lost.
+Each row is a contiguous range of history; any moment within it can be restored. A cluster has several rows if archiving stopped for \
+longer than its history retention. The history between two rows is lost.
 
 {URLS}"))]
 pub struct Args {
-    /// Where the backups are
+    /// The URL of the backups
     #[arg(long, value_name = "URL")]
     from: String,
-    /// Print for programs
+    /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
 }
@@ -64,12 +64,15 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             let number = |field: &str| item[field].to_string();
             let text = |field: &str| item[field].as_str().unwrap_or_default().to_owned();
             if item["error"].is_string() {
-                return vec![text("cluster"), format!("not of use: {}", text("error"))];
+                return vec![text("cluster"), format!("unusable: {}", text("error"))];
             }
             vec![
                 text("cluster"),
                 format!("{} to {}", number("first"), number("last")),
-                item["begins"].as_str().unwrap_or("its founding").to_owned(),
+                item["begins"]
+                    .as_str()
+                    .unwrap_or("cluster creation")
+                    .to_owned(),
                 text("time"),
                 number("events"),
                 number("files"),
@@ -78,13 +81,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         });
         let rows: Vec<_> = rows.collect();
         if rows.is_empty() {
-            return format!("There is no backup at {}.\n", args.from);
+            return format!("No backups found at {}.\n", args.from);
         }
         let header = [
             "CLUSTER",
             "REVISIONS",
             "FROM",
-            "UP TO",
+            "TO",
             "EVENTS",
             "FILES",
             "SIZE",
@@ -92,7 +95,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let gaps = gaps.iter().map(|gap| {
             let cluster = gap["cluster"].as_str().unwrap_or_default();
             let (first, last) = (&gap["first"], &gap["last"]);
-            format!("Of cluster {cluster} revisions {first} to {last} are not there.\n")
+            format!("Cluster {cluster}: revisions {first} to {last} are missing.\n")
         });
         let wrong = wrong.iter().chain(&needless);
         let wrong = wrong.map(|wrong| format!("{wrong}\n"));

@@ -1,4 +1,4 @@
-//! `reckon backup`: history as files, from which a cluster can be made again as of any moment. A command a file.
+//! `reckon backup`: history as files, from which a cluster can be restored as of any moment. One file per subcommand.
 
 mod create;
 mod list;
@@ -18,11 +18,11 @@ pub struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Write the cluster's history to a URL, or what came since it was last done
+    /// Back up the cluster's history to a URL; repeated runs are incremental
     Create(create::Args),
-    /// Show which clusters have a backup at a URL, and how far each reaches
+    /// List the backups at a URL, and the range of history that each covers
     List(list::Args),
-    /// Read all of a backup and check every checksum, hash and digest
+    /// Read a whole backup and verify every checksum, hash and digest
     Verify(verify::Args),
 }
 
@@ -36,9 +36,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 
 /// What a URL of an archive may be.
 pub const URLS: &str = "\
-A URL is file:///DIR or s3://BUCKET/PREFIX. Credentials and endpoint come from the environment: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, \
-AWS_REGION, AWS_ENDPOINT (with AWS_ALLOW_HTTP=true for one without TLS). gs://BUCKET/PREFIX (GOOGLE_SERVICE_ACCOUNT) and \
-az://CONTAINER/PREFIX (AZURE_STORAGE_ACCOUNT_NAME, AZURE_STORAGE_ACCOUNT_KEY) are taken too, but are not tested.";
+A URL is file:///DIR or s3://BUCKET/PREFIX. Credentials and endpoint come from the environment: AWS_ACCESS_KEY_ID, \
+AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT (with AWS_ALLOW_HTTP=true for an endpoint without TLS). gs://BUCKET/PREFIX \
+(GOOGLE_SERVICE_ACCOUNT) and az://CONTAINER/PREFIX (AZURE_STORAGE_ACCOUNT_NAME, AZURE_STORAGE_ACCOUNT_KEY) are also accepted, but are \
+untested.";
 
 /// How far a file-by-file work on a history has come; shown where a person looks.
 pub fn progress(last: u64) -> ProgressBar {

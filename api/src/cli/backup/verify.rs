@@ -1,4 +1,4 @@
-//! `reckon backup verify`: loads all of it, as a restore would, and throws that away.
+//! `reckon backup verify`: loads the whole backup as a restore would, then discards the result.
 
 use std::process::ExitCode;
 
@@ -16,20 +16,19 @@ use super::{URLS, progress, size};
 Examples:
   reckon backup verify --from s3://backups/reckon
 
-It reads every file, and takes room for the history in the directory of temporary files (TMPDIR) while it does. It says where there are gaps: \
-what was not archived for so long that the cluster no longer kept it. Files that are damaged, or missing between others, make it fail, unless \
-others have what they had. Remove what is damaged: 'reckon backup create', and a leader with --archive, write again what the cluster still has \
-of it.
+Reads every file, and needs temporary space for the history in $TMPDIR. Reports gaps: history that the cluster pruned before it was \
+archived. Fails if a file is corrupt, or is missing between other files, unless other files cover the same revisions. To repair a \
+backup, delete the corrupt files: 'reckon backup create', or a leader with --archive, rewrites the history that the cluster still has.
 
 {URLS}"))]
 pub struct Args {
-    /// Where the backup is
+    /// The URL of the backup
     #[arg(long, value_name = "URL")]
     from: String,
-    /// Of which cluster, where there are several
+    /// The id of the cluster to verify, if the URL has backups of several
     #[arg(long, value_name = "ID")]
     cluster: Option<Uuid>,
-    /// Print for programs
+    /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
 }
@@ -45,15 +44,15 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let folder = tempfile::Builder::new()
         .prefix("reckon-verify-")
         .tempdir()
-        .context("no directory for temporary files")?;
+        .context("failed to create a temporary directory; check $TMPDIR")?;
     let told = |revision| bar.set_position(revision);
     let report = tokio::select! {
         report = verify(&archive, &chains, folder.path(), told) => report,
         () = stop => {
             bar.finish_and_clear();
             let place = folder.path().display().to_string();
-            folder.close().with_context(|| format!("remove {place}: it has what was loaded"))?;
-            output::tell("Stopped: not all of the backup was checked.");
+            folder.close().with_context(|| format!("failed to remove {place}, which contains data from the backup; remove it manually"))?;
+            output::tell("Interrupted: the backup was only partly verified.");
             return Ok(ExitCode::from(STOPPED));
         }
     };
@@ -73,7 +72,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     output::print(args.output, &answer, || text(cluster, &report))?;
     match report.wrong.len() {
         0 => Ok(ExitCode::SUCCESS),
-        many => bail!("{many} of what the backup should have is damaged or missing"),
+        many => bail!("backup verification failed: {many} of its parts are corrupt or missing"),
     }
 }
 
@@ -96,10 +95,10 @@ fn text(cluster: Uuid, report: &Report) -> String {
         )
     });
     let gaps = report.gaps.iter();
-    let gaps = gaps.map(|gap| format!("There is a gap: {gap} are not in this backup.\n"));
+    let gaps = gaps.map(|gap| format!("Gap: {gap} are not in this backup.\n"));
     let broken_off = match report.broken_off {
         0 => String::new(),
-        pages => format!("{pages} pages are of bases that were never ended, and are not needed.\n"),
+        pages => format!("{pages} pages belong to incomplete base snapshots and are not needed.\n"),
     };
     let wrong = report.wrong.iter().chain(&report.needless);
     let wrong = wrong.map(|wrong| format!("{wrong}\n"));

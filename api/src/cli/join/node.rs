@@ -50,7 +50,7 @@ pub async fn join(
 ) -> Result<Joined> {
     let own = files(data_dir);
     let ask_all = async || {
-        let mut last = anyhow!("--server names no server");
+        let mut last = anyhow!("--server lists no servers");
         for server in servers {
             match ask(&own, server, token, name).await {
                 Err(Refusal::ForNow(error)) => last = error,

@@ -30,7 +30,7 @@ pub(super) async fn fetch_authority(server: &str, token: &Token) -> Result<Strin
         Ok(Err(error)) => return Err(Refusal::ForNow(error)),
         Err(_) => {
             return Err(Refusal::ForNow(anyhow::anyhow!(
-                "{server} did not answer in time"
+                "timed out waiting for {server}"
             )));
         }
     };
@@ -40,7 +40,7 @@ pub(super) async fn fetch_authority(server: &str, token: &Token) -> Result<Strin
     };
     if digest != token.pin() {
         return Err(Refusal::ForGood(anyhow::anyhow!(
-            "{server} is not of the cluster that gave this token: its certificate authority is another"
+            "{server} does not belong to the cluster that issued this token: its CA certificate does not match the token"
         )));
     }
     Ok(trusted)
@@ -51,7 +51,7 @@ async fn fetch(server: &str) -> Result<String> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
-        .context("TLS has no protocol version")?
+        .context("failed to configure TLS")?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Anybody(provider)))
         .with_no_client_auth();
@@ -64,21 +64,21 @@ async fn fetch(server: &str) -> Result<String> {
         legacy::Client::builder(TokioExecutor::new()).build(connector);
     let request = Request::get(format!("{server}/reckon/v1/ca"))
         .body(Full::default())
-        .with_context(|| format!("'{server}' is no URL"))?;
+        .with_context(|| format!("invalid server URL '{server}'"))?;
     let answer = http
         .request(request)
         .await
-        .with_context(|| format!("{server} cannot be reached"))?;
+        .with_context(|| format!("{server} is unreachable"))?;
     let body = Limited::new(answer.into_body(), AUTHORITY_BYTES_MAX)
         .collect()
         .await
-        .map_err(|error| anyhow::anyhow!("{server} broke off: {error}"))?
+        .map_err(|error| anyhow::anyhow!("failed to read the response from {server}: {error}"))?
         .to_bytes();
-    let answer: Value = serde_json::from_slice(&body)
-        .with_context(|| format!("{server} answered what cannot be read"))?;
+    let answer: Value =
+        serde_json::from_slice(&body).with_context(|| format!("invalid response from {server}"))?;
     let certificate = answer["certificate"].as_str();
     Ok(certificate
-        .with_context(|| format!("{server} told no certificate authority"))?
+        .with_context(|| format!("the response from {server} contains no CA certificate"))?
         .to_string())
 }
 

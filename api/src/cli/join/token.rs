@@ -9,10 +9,10 @@ const VARIABLE: &str = "RECKON_TOKEN";
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct TokenArgs {
-    /// The token to join with; needed only at the first start [default: $RECKON_TOKEN]
+    /// The join token; needed only at the first start [default: $RECKON_TOKEN]
     #[arg(long, conflicts_with = "token_file")]
     token: Option<String>,
-    /// Read the token from this file, which keeps it out of the process list
+    /// Read the join token from this file, which keeps it out of the process list
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
@@ -49,7 +49,7 @@ impl Token {
             [id, _, _] if id.starts_with("agent-") => Kind::Agent,
             [id, _, _] if id.parse::<u64>().is_ok() => Kind::Invitation,
             _ => bail!(
-                "the token is malformed: expected ID.SECRET.PIN, as 'reckon token create' and 'reckon member add' print it"
+                "the token is malformed: expected ID.SECRET.PIN, as printed by 'reckon token create' or 'reckon member add'"
             ),
         };
         let text = parts.join(".");

@@ -1,4 +1,4 @@
-//! `reckon member add`: invites a server, and says how to start it.
+//! `reckon member add`: invites a server and prints the command that starts it.
 
 use std::process::ExitCode;
 
@@ -16,18 +16,19 @@ Examples:
   reckon member add server-4 10.0.0.4:6443 --promote
   reckon member add server-4 10.0.0.4:6443 --ttl 1h -o json
 
-It prints the command to run on the new server's machine, with the flags that make it like the server that answered. The token in it is \
-good for this one server, until it expires; it is shown once. The new server receives the log as a learner; it votes once it was promoted.")]
+Prints the command to run on the new machine, including the cluster-wide flags of the server that handled the request. The token in it \
+is valid only for this server until it expires, and is shown only once. The new server joins as a learner, which receives the log but \
+does not vote until it is promoted.")]
 pub struct Args {
     /// The new server's name
     name: String,
-    /// Under which address the others reach it
+    /// The address at which the other servers reach the new server
     #[arg(value_name = "HOST:PORT")]
     address: String,
-    /// Give it its vote as soon as it has caught up
+    /// Promote the server to a voter as soon as it has caught up
     #[arg(long)]
     promote: bool,
-    /// How long the token is good
+    /// How long the token is valid
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration::seconds)]
     ttl: u64,
     #[command(flatten)]
@@ -62,30 +63,30 @@ fn text(added: &Value) -> String {
     let (name, address) = (shown("name"), shown("address"));
     let port = address.rsplit_once(':').map_or("6443", |(_, port)| port);
     let mut text = format!(
-        "{name} is invited, with the id {}. On its machine, with an empty directory:\n\n  reckon server --data-dir \
-         /var/lib/reckon --listen 0.0.0.0:{port} \\\n      --join {} \\\n      --token {}{like}\n\nThe token is good until {}.",
+        "{name} is invited as member {}. On its machine, with an empty data directory, run:\n\n  reckon server --data-dir \
+         /var/lib/reckon --listen 0.0.0.0:{port} \\\n      --join {} \\\n      --token {}{like}\n\nThe token is valid until {}.",
         added["id"],
         servers.join(","),
         shown("token"),
         shown("expires"),
     );
     text.push_str(match added["promote"].as_bool() {
-        Some(true) => " It votes once it has caught up.\n",
-        _ => " Once it has caught up:\n\n  reckon member promote ",
+        Some(true) => " The server becomes a voter once it has caught up.\n",
+        _ => " Once the server has caught up, run:\n\n  reckon member promote ",
     });
     if added["promote"] != true {
         text.push_str(&format!("{name}\n"));
     }
     if flags.iter().any(|flag| flag.starts_with("--archive=")) {
         text.push_str(
-            "\nWhoever leads archives: the new server needs the archive's credentials in its environment too.\n",
+            "\nThe leader writes the archive, so the new server also needs the archive's credentials in its environment.\n",
         );
     }
     if added["signs"] == false {
         text.push_str(
-            "\nThe server that answered can't sign certificates (it has no --ca-key). Where no other has it either, make the new \
-             server's own\n(CN its name, O system:reckon:servers, for its address) and give it --ca, --cert and --key in place of \
-             --token.\n",
+            "\nThe server that handled this request cannot sign certificates, because it has no --ca-key. If no other server\nhas it, \
+             issue a certificate for the new server yourself (CN=its name, O=system:reckon:servers, valid for\nits address), and pass \
+             --ca, --cert and --key instead of --token.\n",
         );
     }
     text

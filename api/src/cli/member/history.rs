@@ -1,4 +1,4 @@
-//! `reckon member history`: who did what to a server.
+//! `reckon member history`: lists the membership changes of a server.
 
 use std::process::ExitCode;
 
@@ -15,9 +15,9 @@ Examples:
   reckon member history server-4
   reckon member history 4 -o json
 
-Newest last. A server that is gone still has its history; by a name it is that of the last that had it.")]
+Changes are listed oldest first. A removed server keeps its history. A name that was reused refers to the latest member with that name.")]
 pub struct Args {
-    /// Its name, or its id
+    /// The member's name or id
     name: String,
     #[command(flatten)]
     connection: Connection,
@@ -29,7 +29,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let mut items = answer["items"].as_array().cloned().unwrap_or_default();
     items.sort_by_key(|item: &Value| item["revision"].as_u64());
     if items.is_empty() {
-        bail!("nobody has done anything to {} yet", args.name);
+        bail!("no membership changes are recorded for {}", args.name);
     }
     output::print(args.connection.output, &json!({ "items": items }), || {
         history::text(&items)

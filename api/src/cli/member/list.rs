@@ -1,4 +1,4 @@
-//! `reckon member list`: as the leader knows them.
+//! `reckon member list`: the members as the leader sees them.
 
 use std::process::ExitCode;
 
@@ -12,7 +12,8 @@ Examples:
   reckon member list
   reckon member list -o json
 
-A learner receives the log and doesn't vote. LAG is in entries of the log; ANSWERS says whether the leader has heard of it lately.")]
+A learner receives the log but does not vote. LAG is the number of log entries behind the leader. REACHABLE shows whether the member \
+has responded to the leader recently.")]
 pub struct Args {
     #[command(flatten)]
     connection: Connection,

@@ -1,4 +1,4 @@
-//! `reckon member`: who the servers are, and how they come and go. A command a file.
+//! `reckon member`: lists and changes the cluster's servers. One file per subcommand.
 
 mod add;
 mod history;
@@ -26,8 +26,8 @@ Examples:
   reckon member remove server-2
   reckon member transfer-leader server-3
 
-To replace a server that is dead: remove it, add one anew (the name may be the same, the id is another), and start that one with \
-an empty directory. When a majority is lost for good, see 'reckon server --help' about --recover-from-disk.")]
+To replace a dead server, remove it, add it again (the name can be reused; the id will be new), and start it with an empty data \
+directory. If a majority of the servers is permanently lost, see --recover-from-disk in 'reckon server --help'.")]
 pub struct Args {
     #[command(subcommand)]
     command: Command,
@@ -35,17 +35,17 @@ pub struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Show the members: role, address, how far each is behind the leader, who is invited
+    /// List the members and invited servers, with their role, address and replication lag
     List(list::Args),
-    /// Invite a server, and print how to start it
+    /// Invite a new server, and print the command that starts it
     Add(add::Args),
-    /// Give a server its vote that has caught up
+    /// Promote a learner that has caught up to a voter
     Promote(promote::Args),
-    /// Send a server away, dead or alive
+    /// Remove a server from the cluster, whether or not it is running
     Remove(remove::Args),
-    /// List what was done to a server: when, by whom
+    /// List the membership changes of a server, with their time and actor
     History(history::Args),
-    /// Let another server lead
+    /// Transfer leadership to another server
     TransferLeader(transfer_leader::Args),
 }
 
@@ -94,9 +94,9 @@ fn text(answer: &Value) -> String {
             "NAME",
             "ROLE",
             "ADDRESS",
-            "ANSWERS",
+            "REACHABLE",
             "LAG",
-            "TOKEN UNTIL",
+            "TOKEN EXPIRES",
         ],
         rows,
     )

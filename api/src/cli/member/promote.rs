@@ -13,9 +13,9 @@ use super::{Connection, act};
 Examples:
   reckon member promote server-4
 
-One that lags is refused, with by how much: it would hold up what is written.")]
+A learner that is still behind is not promoted, because it would delay writes. The error shows its lag.")]
 pub struct Args {
-    /// Its name, or its id
+    /// The member's name or id
     name: String,
     #[command(flatten)]
     connection: Connection,
@@ -23,6 +23,6 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let path = format!("/reckon/v1/members/{}/promote", escape(&args.name));
-    let done = format!("{} votes.", args.name);
+    let done = format!("{} is now a voter.", args.name);
     act(&args.connection, &path, &json!({}), &done).await
 }

@@ -1,4 +1,4 @@
-//! `reckon member remove`: a server leaves, or an invitation is taken back.
+//! `reckon member remove`: removes a server or revokes its invitation.
 
 use std::process::ExitCode;
 
@@ -14,10 +14,10 @@ Examples:
   reckon member remove server-2
   reckon member remove 2
 
-The leader hands over leadership before it goes. Refused is what would leave no majority of servers that answer. The id is used \
-up; the directory can be deleted. A server that was removed ends by itself, when it is told.")]
+A leader transfers leadership before it is removed. A removal that would leave no reachable majority is refused. The member id is never \
+reused, and the data directory can be deleted. A removed server exits when it learns of its removal.")]
 pub struct Args {
-    /// Its name, or its id
+    /// The member's name or id
     name: String,
     #[command(flatten)]
     connection: Connection,
@@ -25,6 +25,6 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let path = format!("/reckon/v1/members/{}/remove", escape(&args.name));
-    let done = format!("{} is no member any more.", args.name);
+    let done = format!("{} was removed from the cluster.", args.name);
     act(&args.connection, &path, &json!({}), &done).await
 }

@@ -1,4 +1,4 @@
-//! `reckon member transfer-leader`: another server leads.
+//! `reckon member transfer-leader`: transfers leadership to another voter.
 
 use std::process::ExitCode;
 
@@ -10,10 +10,10 @@ use super::{Connection, act};
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon member transfer-leader             to whichever voter is furthest
+  reckon member transfer-leader             to the most up-to-date voter
   reckon member transfer-leader server-3")]
 pub struct Args {
-    /// Who is to lead: a name, or an id
+    /// The name or id of the new leader [default: the most up-to-date voter]
     name: Option<String>,
     #[command(flatten)]
     connection: Connection,
@@ -25,5 +25,5 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         None => json!({}),
     };
     let path = "/reckon/v1/members/transfer-leader";
-    act(&args.connection, path, &body, "Leadership has moved.").await
+    act(&args.connection, path, &body, "Leadership transferred.").await
 }

@@ -1,5 +1,4 @@
-//! A restore on a living cluster, for as long as it takes: the server tells line by line how far it is. Where that breaks off, the next server
-//! is asked to go on with it, under the id that it has.
+//! A restore on a running cluster. The server streams its progress; if the stream breaks, the next server resumes the restore by its id.
 
 use std::time::Duration;
 
@@ -62,7 +61,7 @@ impl Restore {
                     rounds = 0;
                 }
             }
-            let failure = passed_over.context("a client has one server at least")?;
+            let failure = passed_over.context("a client has at least one server")?;
             rounds += 1;
             if !self.has_begun() || rounds > ROUNDS_MAX {
                 self.bar.finish_and_clear();
@@ -82,20 +81,20 @@ impl Restore {
         let done = match (self.has_begun(), &revisions[..]) {
             _ if self.asked["dryRun"] == true => return "nothing was changed".to_owned(),
             (false, _) if self.is_asked => {
-                return "what was asked for may be under way, or done. The same command goes on with the rest"
+                return "the restore may be in progress or complete. Run the same command to resume it"
                     .to_owned();
             }
             (false, _) => return "nothing was changed".to_owned(),
-            (true, []) => "nothing is restored yet".to_owned(),
+            (true, []) => "nothing has been restored yet".to_owned(),
             (true, some) => format!(
-                "{} of {} objects are restored, by revision {}",
+                "{} of {} objects were restored, in revision {}",
                 self.told["done"],
                 self.told["of"],
                 some.join(", ")
             ),
         };
         format!(
-            "{done}; what was under way may still be done ('reckon history --id {id}' tells). The same command goes on with the rest"
+            "{done}; the step in progress may still complete (check with 'reckon history --id {id}'). Run the same command to resume"
         )
     }
 
@@ -167,7 +166,7 @@ impl Restore {
                 .set_position(line["done"].as_u64().unwrap_or_default());
             self.told = line;
         }
-        Err(server.unreadable("the restore broke off before its end"))
+        Err(server.unreadable("the stream ended before the restore finished"))
     }
 }
 
@@ -180,7 +179,7 @@ mod tests {
         for (is_asked, dry_run, says) in [
             (false, false, "nothing was changed"),
             (true, true, "nothing was changed"),
-            (true, false, "may be under way, or done"),
+            (true, false, "may be in progress or complete"),
         ] {
             let mut restore = Restore::new(json!({ "dryRun": dry_run }));
             restore.is_asked = is_asked;

@@ -64,7 +64,7 @@ async fn create(client: &Client, data_dir: &Path) -> Result<()> {
             .await?;
         let token = created["token"]
             .as_str()
-            .context("the answer has no token")?;
+            .context("the response contains no token")?;
         let path = data_dir.join(format!("{role}-token"));
         files::replace(&path, format!("{token}\n").as_bytes(), 0o600, |_| Ok(()))?;
     }

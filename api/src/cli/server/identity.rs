@@ -25,7 +25,7 @@ pub fn found(args: &Args) -> Result<Place> {
     let known = join::known(directory)?;
     if directory.join(RAFT_IDENTITY).exists() {
         return known.filter(|place| place.has_authority_key).with_context(|| {
-            format!("the server in {shown} was not created with --init: start it with the flags that it had, or give another --data-dir")
+            format!("the server in {shown} was not created with --init: start it with its original flags, or use another --data-dir")
         });
     }
     let marker = first_tokens::marker(directory);
@@ -34,8 +34,8 @@ pub fn found(args: &Args) -> Result<Place> {
         let _ = std::fs::remove_file(&marker);
     } else if marker.exists() || known.is_some_and(|place| place.id != FIRST_ID) {
         bail!(
-            "{shown} has a cluster's certificates but not its log. If other servers are left, run 'reckon member remove' there, empty \
-             this directory and use --join. To found a new cluster, keep nothing in it but pki/ca.crt and pki/ca.key"
+            "{shown} has a cluster's certificates but not its log. If other servers remain, run 'reckon member remove' there, empty \
+             this directory and use --join. To create a new cluster, delete everything in it except pki/ca.crt and pki/ca.key"
         );
     }
     let (name, address) = (name(args)?, advertised(args)?);
@@ -68,7 +68,7 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Place> {
         };
         join::come_in(&asking)
             .await
-            .context("cannot join the cluster")
+            .context("failed to join the cluster")
     };
     if let Some(files) = given {
         // The cluster identifies the server by its certificate's name, and has yet to tell its address.
@@ -77,7 +77,7 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Place> {
         return come_in(How::Certificate(files)).await;
     }
     let token = args.token.read()?.context(
-        "to join takes --token ('reckon token create server' prints one), or --ca, --cert and --key",
+        "--join needs --token ('reckon token create server' prints one), or --ca, --cert and --key",
     )?;
     match token.kind {
         Kind::Invitation => come_in(How::Token(&token)).await,
@@ -88,12 +88,12 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Place> {
             if args.data_dir.join(RAFT_IDENTITY).exists() {
                 let shown = args.data_dir.display();
                 bail!(
-                    "{shown} already holds a server's log: a server joins with an empty directory"
+                    "{shown} already contains a server's log: a server must join with an empty data directory"
                 );
             }
             // A server that cannot start must not become a member.
             TcpListener::bind(args.listen)
-                .with_context(|| format!("cannot listen on {}", args.listen))?;
+                .with_context(|| format!("failed to listen on {}", args.listen))?;
             let (token, name, address) = (&token, &*name(args)?, &*advertised(args)?);
             come_in(How::ServerToken {
                 token,
@@ -111,7 +111,7 @@ fn name(args: &Args) -> Result<String> {
         None => address::hostname()?.split('.').take(1).collect(),
     };
     authority::check::server_name(&name)
-        .map_err(|why| anyhow::anyhow!("{why}: give another --name"))?;
+        .map_err(|why| anyhow::anyhow!("{why}: use another --name"))?;
     Ok(name)
 }
 
@@ -119,7 +119,7 @@ fn name(args: &Args) -> Result<String> {
 fn advertised(args: &Args) -> Result<String> {
     let port = args.listen.port();
     if let Some(text) = &args.advertise {
-        return address::with_port(text, port).context("cannot use --advertise");
+        return address::with_port(text, port).context("invalid --advertise");
     }
     let host = if !args.listen.ip().is_unspecified() {
         Ok(args.listen.ip())
@@ -127,6 +127,6 @@ fn advertised(args: &Args) -> Result<String> {
         let routes = args.join.iter().map(|server| address::towards(server));
         routes.reduce(Result::or).unwrap_or_else(address::primary)
     };
-    let host = host.context("cannot choose this server's address: give --advertise")?;
+    let host = host.context("failed to determine this server's address; set --advertise")?;
     Ok(SocketAddr::new(host, port).to_string())
 }

@@ -36,7 +36,9 @@ pub async fn config(args: Args) -> Result<Config> {
             (join::files(&args.data_dir), Some(ca_key))
         }
         (None, Some(_)) => (join::files(&args.data_dir), None),
-        (None, None) => bail!("--ca, --cert and --key are missing; --init creates them"),
+        (None, None) => bail!(
+            "--ca, --cert and --key are required; use --init to generate certificates instead"
+        ),
     };
     let host = address::host_of(&advertise);
     certificate::report_mismatches(&files, Usage::Server { name: &name, host });
@@ -99,7 +101,7 @@ pub async fn config(args: Args) -> Result<Config> {
         tracing::warn!(
             own = config.flags().join(" "),
             theirs = theirs.join(" "),
-            "this server's flags differ from those that the admitting server had at the join; the leader's flags apply"
+            "cluster-wide flags differ from those of the server that accepted the join; the leader's flags apply"
         );
     }
     Ok(config)
@@ -112,16 +114,16 @@ fn name_and_address(args: &Args, place: Option<&Place>) -> Result<(String, Strin
     let advertise =
         advertise.map(|text| address::with_port(&text, args.listen.port()).unwrap_or(text));
     let Some(place) = place else {
-        let name = args.name.clone().context("--name is missing")?;
+        let name = args.name.clone().context("--name is required")?;
         let mut members = args.initial_cluster.iter();
         let (_, address) = members
             .find(|(member, _)| *member == name)
-            .with_context(|| format!("--initial-cluster does not name this server, {name}"))?;
+            .with_context(|| format!("--initial-cluster does not include this server, {name}"))?;
         return Ok((name, advertise.unwrap_or_else(|| address.clone())));
     };
     if let Some(name) = args.name.as_ref().filter(|name| **name != place.name) {
         bail!(
-            "--name says {name}, and the cluster knows this server as {}",
+            "--name is {name}, but the cluster knows this server as {}",
             place.name
         );
     }
@@ -142,7 +144,7 @@ fn issue_own_credentials(args: &Args, place: &Place) -> Result<PathBuf> {
     // Without both files `Pki` would create another authority, which the cluster does not trust.
     if !ca.exists() && !ca.with_extension("key").exists() {
         bail!(
-            "{} and ca.key beside it are missing: copy them from another server or a backup",
+            "{} and ca.key in the same directory are missing: copy them from another server or a backup",
             ca.display()
         );
     }
@@ -162,10 +164,10 @@ fn issue_own_credentials(args: &Args, place: &Place) -> Result<PathBuf> {
 fn require_names(files: &Files, names: &[String]) -> Result<()> {
     let path = files.cert.display();
     for name in names {
-        let chain = std::fs::read(&files.cert).with_context(|| format!("cannot read {path}"))?;
+        let chain = std::fs::read(&files.cert).with_context(|| format!("failed to read {path}"))?;
         if !check::has_name(&chain, &name.replacen('*', "any", 1)) {
             bail!(
-                "{path} lacks the name {name} of --tls-san, and only a server started with --init or a server token can add it"
+                "{path} does not include the --tls-san name {name}, and only a server started with --init or a server token can add it"
             );
         }
     }

@@ -14,48 +14,49 @@ const UNUSABLE_RANGES: [&str; 4] = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16"
 /// What `reckon up` hands on to its servers.
 #[derive(clap::Args)]
 pub struct TunableArgs {
-    /// How long a node may be out of touch before it is NotReady
+    /// How long a node may be unreachable before it is marked NotReady
     #[arg(long, value_name = "DURATION", default_value = "40s", value_parser = duration::seconds)]
     pub node_grace: u64,
-    /// How long pods that say nothing else tolerate a node that is not ready
+    /// How long pods without their own toleration stay on a NotReady node before they are evicted
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(i64).range(0..))]
     pub default_not_ready_toleration_seconds: i64,
-    /// For how long every object's past can be read: a duration (90d), a number of revisions, or forever
+    /// How much history to keep for all objects: a duration (90d), a number of revisions, or 'forever'
     #[arg(long, value_name = "DURATION|REVISIONS", default_value = "forever", value_parser = retain)]
     pub history_retention: Retain,
-    /// The same for Events and Leases, which are many and seldom read later
+    /// Like --history-retention, for Events and Leases, which are numerous and seldom read later
     #[arg(long, value_name = "DURATION|REVISIONS", default_value = "forever", value_parser = retain)]
     pub ephemeral_history_retention: Retain,
-    /// Write history away as it is made, to go back to any moment of it: file:///DIR or s3://BUCKET/PREFIX; credentials come from
-    /// the environment (AWS_ACCESS_KEY_ID, …), see 'reckon backup --help'
+    /// Continuously back up history to this URL, for point-in-time recovery: file:///DIR or s3://BUCKET/PREFIX. Credentials come from the
+    /// environment (AWS_ACCESS_KEY_ID, …); see 'reckon backup create --help'
     #[arg(long, value_name = "URL")]
     pub archive: Option<String>,
-    /// How long the leader may be silent before another stands for election: at least three round trips between servers, and the same
-    /// on all of them. Heartbeats follow from it
+    /// How long a follower waits without hearing from the leader before it starts an election. Use at least three round trips between
+    /// servers, and the same value on every server. The heartbeat interval is derived from it
     #[arg(long, value_name = "MILLISECONDS", default_value_t = Config::ELECTION_TIMEOUT_MS,
         value_parser = clap::value_parser!(u64).range(Config::ELECTION_TIMEOUTS_MS))]
     pub election_timeout: u64,
-    /// Log that may gather before a snapshot of the state is taken, after which the log can be shortened
+    /// Take a snapshot after this many bytes of Raft log, so that the log can be truncated
     #[arg(long, value_name = "BYTES", default_value_t = Snapshots::default().log_bytes)]
     pub snapshot_log_bytes: u64,
-    /// Log entries to keep behind a snapshot: a server that lags by more is rebuilt from the snapshot. As long as this number is the default,
-    /// the leader keeps 512 MiB for one that lags
+    /// The number of log entries to keep after a snapshot is taken; a server that lags further is sent the snapshot. With the default
+    /// value, the leader keeps up to 512 MiB of log for a lagging server
     #[arg(long, value_name = "ENTRIES", default_value_t = Snapshots::default().keep_entries)]
     pub snapshot_keep_entries: u64,
-    /// And of them no more bytes than this
+    /// The maximum total size of the entries that --snapshot-keep-entries keeps
     #[arg(long, value_name = "BYTES", default_value_t = Snapshots::default().keep_bytes)]
     pub snapshot_keep_bytes: u64,
-    /// What is to stay free of the disk: below it users' writes are refused, with 507, and everything else goes on; below a quarter of it the server falls behind until there is room
+    /// The disk space to keep free. Below it, users' writes are rejected with HTTP 507 and everything else continues. Below a quarter of
+    /// it, the server stops storing log entries until space is freed
     #[arg(long, value_name = "PERCENT|BYTES", default_value = "5%", value_parser = reserve)]
     pub disk_reserve: DiskReserve,
-    /// The IPv4 range of pod addresses; each node gets a /24 of it [default: 10.44.0.0/14; a joining server takes the cluster's,
-    /// and 'reckon up' skips ranges that this machine routes]
+    /// The IPv4 range for pod addresses; each node gets a /24 of it [default: 10.44.0.0/14; a joining server uses the cluster's range, and
+    /// 'reckon up' skips ranges that this machine has routes for]
     #[arg(long, value_name = "CIDR", value_parser = cluster_cidr)]
     pub cluster_cidr: Option<Ipv4Net>,
-    /// Leave LoadBalancer Services to another controller, instead of giving them the nodes' addresses
+    /// Do not assign node addresses to LoadBalancer Services; leave them to another controller
     #[arg(long)]
     pub no_load_balancer: bool,
-    /// Be as old a program as knows no level of the log above this
+    /// For tests: the highest log format version (level) to support
     #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MOST_LEVEL)))]
     pub max_level: Option<u32>,
 }
@@ -108,7 +109,7 @@ fn retain(text: &str) -> Result<Retain, String> {
     }
     duration::seconds(text).map(Retain::AgeS).map_err(|_| {
         format!(
-            "'{text}' is neither a duration (90d, 12h), nor a number of revisions, nor 'forever'"
+            "invalid retention '{text}': expected a duration (90d, 12h), a number of revisions, or 'forever'"
         )
     })
 }
@@ -116,7 +117,7 @@ fn retain(text: &str) -> Result<Retain, String> {
 fn reserve(text: &str) -> Result<DiskReserve, String> {
     let wrong = || {
         format!(
-            "'{text}' is neither a part of the disk (5%) nor a number of bytes (1073741824, 1GiB, 500MiB)"
+            "invalid disk reserve '{text}': expected a percentage of the disk (5%) or a size (1073741824, 1GiB, 500MiB)"
         )
     };
     if let Some(percent) = text.strip_suffix('%') {

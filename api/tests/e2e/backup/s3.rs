@@ -187,7 +187,7 @@ fn an_archive_in_s3_follows_and_outlives_the_leader() {
     let said = said_by(&output);
     assert!(output.status.success(), "{said}");
     assert!(
-        said.contains("5000 revisions behind that are passed over"),
+        said.contains("The next 5000 revisions are skipped"),
         "{said}"
     );
     cluster.set("--servers", "1");

@@ -45,7 +45,11 @@ fn an_agent_joins_through_one_server_and_follows_the_others() {
     agent.stop(Signal::SIGTERM);
     agent.start_again();
     reports("after");
-    assert!(!agent.log().contains("does not fit"), "{}", agent.log());
+    assert!(
+        !agent.log().contains("certificate check failed"),
+        "{}",
+        agent.log()
+    );
 
     agent.stop(Signal::SIGTERM);
     stdout(site.run("agent --remove --data-dir agent"));

@@ -16,7 +16,7 @@ use crate::cluster::{run, said_by};
 type Authority = CertifiedIssuer<'static, KeyPair>;
 type Edit = fn(&mut CertificateParams);
 
-const OWN: &str = "certificate does not fit";
+const OWN: &str = "certificate check failed";
 const REJECTED: &str = "rejected a client certificate";
 
 fn authority(name: &str) -> Authority {
@@ -175,7 +175,7 @@ fn a_clients_certificate_is_named_by_itself_and_by_the_server() {
     let line = format!("server --name server-1 --data-dir x --initial-cluster server-1=a:1 {fits}");
     site.refused(
         &format!("{line} --tls-san lb.test"),
-        "lacks the name lb.test",
+        "does not include the --tls-san name lb.test",
     );
 }
 

@@ -48,7 +48,7 @@ fn servers_join_with_one_command_and_outlive_the_first() {
     site.admin(2, &format!("token delete {token}"));
     fs::remove_file(site.path("token")).unwrap();
     first.stop(Signal::SIGKILL);
-    let unreachable = format!("server-1 ({}) cannot be reached", site.url(1));
+    let unreachable = format!("server-1 ({}) is unreachable", site.url(1));
     for command in ["status", "verify"] {
         let said = site.admin(2, command);
         assert!(said.contains(&unreachable), "{said}");
@@ -83,7 +83,7 @@ fn servers_join_with_one_command_and_outlive_the_first() {
     for server in [first, second, third] {
         let log = server.log();
         assert!(
-            !log.contains("does not fit") && !log.contains(&token),
+            !log.contains("certificate check failed") && !log.contains(&token),
             "{log}"
         );
     }
@@ -115,10 +115,10 @@ fn wrong_tokens_names_and_directories_are_refused() {
         (
             "new",
             &site.read("server-2/server-token"),
-            "its certificate authority is another",
+            "its CA certificate does not match the token",
         ),
         ("server-1", &token, "is a member already"),
-        ("New", &token, "give another --name"),
+        ("New", &token, "use another --name"),
     ] {
         site.refused(&join(name, token), cause);
     }
