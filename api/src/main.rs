@@ -4,8 +4,11 @@
 
 mod address;
 mod cli;
+mod client;
+mod exit_code;
 mod files;
 mod kubeconfig;
+mod output;
 mod owner;
 mod pki;
 mod up;
@@ -18,7 +21,7 @@ fn main() -> ExitCode {
     match cli::parse().and_then(cli::run) {
         Ok(code) => code,
         Err(error) => {
-            cli::tell(&format!("error: {error:#}"));
+            output::tell(&format!("error: {error:#}"));
             ExitCode::FAILURE
         }
     }

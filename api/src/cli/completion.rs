@@ -32,6 +32,6 @@ pub fn run(args: Args) -> Result<ExitCode> {
     };
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut super::Cli::command(), "reckon", &mut script);
-    super::output::write(&String::from_utf8_lossy(&script))?;
+    crate::output::write(&String::from_utf8_lossy(&script))?;
     Ok(ExitCode::SUCCESS)
 }

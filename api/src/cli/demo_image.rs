@@ -40,7 +40,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
     let path = args.to.join(format!("{name}-{version}.tar"));
     build_archive(&busybox_image(&reference, &version)?, &path)
         .with_context(|| format!("failed to write {}", path.display()))?;
-    super::output::write(&format!("{reference} written to {}\n", path.display()))?;
+    crate::output::write(&format!("{reference} written to {}\n", path.display()))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -7,8 +7,10 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value, json};
 use similar::{ChangeTag, TextDiff};
 
+use super::Connection;
 use super::resource::{Target, escape};
-use super::{Client, Connection, output};
+use crate::client::Client;
+use crate::output;
 
 /// Lines shown around a change.
 const CONTEXT_LINES: usize = 3;

@@ -6,9 +6,10 @@ use anyhow::{Result, bail};
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::output::{self, table};
+use super::Connection;
 use super::resource::{Target, escape};
-use super::{Connection, Failure};
+use crate::client::Failure;
+use crate::output::{self, table};
 
 /// Changes that a server is asked for at once: some have large differences.
 const PAGE: usize = 100;

@@ -6,9 +6,10 @@ use anyhow::Result;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::output::{self, table};
+use super::Connection;
 use super::resource::escape;
-use super::{Client, Connection};
+use crate::client::Client;
+use crate::output::{self, table};
 
 const PATH: &str = "/reckon/v1/holds";
 

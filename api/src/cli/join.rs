@@ -21,9 +21,8 @@ use serde_json::{Value, json};
 use server::authority;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Client;
-use super::client::Failure;
-use super::kubeconfig::{NamedUser, User};
+use crate::client::{Client, Failure};
+use crate::kubeconfig::{NamedUser, User};
 use crate::{files, kubeconfig};
 
 pub use token::{Kind, Token, TokenArgs};

@@ -5,7 +5,6 @@
 mod agent;
 mod backup;
 mod certificate;
-mod client;
 mod completion;
 mod config_file;
 mod demo_image;
@@ -15,20 +14,16 @@ mod history;
 mod hold;
 mod join;
 mod kubeconfig;
-mod lines;
 mod member;
 mod offline;
-mod output;
 mod parent;
 mod resource;
 mod restore;
 mod server;
 mod simulate;
 mod status;
-mod survey;
 mod token;
 mod up;
-mod user_kubeconfig;
 mod verify;
 mod version;
 mod why;
@@ -40,14 +35,9 @@ use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
-pub use client::{Client, Failure};
-pub use kubeconfig::{
-    ALIAS, Cluster, Context as KubeContext, Kubeconfig, NamedCluster, NamedContext, NamedUser, User,
-};
-pub use output::{tell, yaml};
-pub use server::REMOVED;
-
-use output::Format;
+use crate::client::Client;
+use crate::kubeconfig::{ADMIN_FILE, Kubeconfig};
+use crate::output::Format;
 
 /// What members log unless told otherwise. openraft tells each message that did not get through.
 const DEFAULT_LOG: &str = "info,openraft=error";
@@ -90,7 +80,7 @@ enum Command {
     /// Create, list and delete join tokens for servers and agents
     Token(token::Args),
     /// Print a kubeconfig with a new client certificate for a user
-    Kubeconfig(user_kubeconfig::Args),
+    Kubeconfig(kubeconfig::Args),
     /// List the changes of an object, with their revision, time, actor and intent
     History(history::Args),
     /// Trace the causes of an object back to a user's request
@@ -129,7 +119,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Status(args) => block_on(status::run(args)),
         Command::Member(args) => block_on(member::run(args)),
         Command::Token(args) => block_on(token::run(args)),
-        Command::Kubeconfig(args) => block_on(user_kubeconfig::run(args)),
+        Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
         Command::History(args) => block_on(history::run(args)),
         Command::Why(args) => block_on(why::run(args)),
         Command::Diff(args) => block_on(diff::run(args)),
@@ -175,7 +165,7 @@ impl Connection {
             return paths;
         }
         let [of_up, of_server] = ["reckon-data", server::DATA_DIR]
-            .map(|directory| Path::new(directory).join(crate::kubeconfig::ADMIN_FILE));
+            .map(|directory| Path::new(directory).join(ADMIN_FILE));
         match !of_up.exists() && of_server.exists() {
             true => vec![of_server],
             false => vec![of_up],
@@ -212,9 +202,6 @@ fn log_to_stderr() {
         .log_internal_errors(false)
         .init();
 }
-
-/// As shells tell of a program that Ctrl-C has ended.
-const STOPPED: u8 = 130;
 
 /// Resolves at SIGTERM or Ctrl-C. Must be called on the runtime.
 fn asked_to_stop() -> Result<impl Future<Output = ()>> {

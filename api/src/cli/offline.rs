@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use server::offline::{self, Asked, Inspection, Recovery, Stands};
 
-use super::output::{self, Format, table};
+use crate::output::{self, Format, table};
 
 pub fn inspect(data_dir: &Path, format: Option<Format>) -> Result<ExitCode> {
     let found = offline::inspect(data_dir)

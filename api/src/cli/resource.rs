@@ -6,7 +6,7 @@
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use super::Client;
+use crate::client::Client;
 
 /// An object that a command names.
 #[derive(Debug, Clone, PartialEq)]

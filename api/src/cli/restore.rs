@@ -11,7 +11,9 @@ use uuid::Uuid;
 use super::backup::progress;
 use super::history::changes;
 use super::resource::Target;
-use super::{Connection, REVISION_GAP, STOPPED, asked_to_stop, operator, output};
+use super::{Connection, REVISION_GAP, asked_to_stop, operator};
+use crate::exit_code::INTERRUPTED;
+use crate::output;
 
 mod live;
 
@@ -82,7 +84,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 output::tell(&format!(
                     "Interrupted: no cluster was created. Empty {there} before you restore into it again."
                 ));
-                Ok(ExitCode::from(STOPPED))
+                Ok(ExitCode::from(INTERRUPTED))
             }
         };
     }
@@ -103,7 +105,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     };
     let Some(answer) = answer else {
         output::tell(&format!("Interrupted: {}.", restore.so_far()));
-        return Ok(ExitCode::from(STOPPED));
+        return Ok(ExitCode::from(INTERRUPTED));
     };
     output::print(args.connection.output, &answer, || text(&answer))?;
     Ok(match args.object.is_some() && is_undone(&answer) {

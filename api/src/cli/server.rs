@@ -16,15 +16,14 @@ use clap::ArgGroup;
 use server::offline::Asked;
 
 use super::join::TokenArgs;
-use super::output::{Format, tell};
 use super::{REVISION_GAP, offline, operator, parent};
 use crate::address;
+use crate::exit_code::REMOVED;
+use crate::output::{Format, tell};
 
 pub use tunables::TunableArgs;
 
 pub const DATA_DIR: &str = "/var/lib/reckon";
-/// With this status a server ends that was removed from its cluster.
-pub const REMOVED: u8 = 3;
 /// All is written by then, and what a thread still waits for may never come, as of a network share whose server is gone.
 const THREADS_END: Duration = Duration::from_secs(10);
 /// The flags that a token cannot be combined with.

@@ -36,7 +36,7 @@ pub struct Args {
 pub fn run(args: Args) -> Result<ExitCode> {
     log_in_virtual_time();
     if !simulations::REPRODUCIBLE {
-        super::tell(
+        crate::output::tell(
             "warning: seeds are not reproducible in this build: the checks run, but the same seed may give different results. Build in \
              a checkout, or with RUSTFLAGS='--cfg tokio_unstable'",
         );
@@ -47,7 +47,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         steps: args.steps,
         planted: args.planted,
     };
-    match simulate(&arguments, super::output::line) {
+    match simulate(&arguments, crate::output::line) {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(failure) => bail!(failure),
     }

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::output::{self, table};
-use super::{Connection, survey};
+use super::Connection;
+use crate::client::members;
+use crate::output::{self, table};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -23,7 +24,7 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let surveyed = survey::members(&args.connection.client()?).await?;
+    let surveyed = members::discover(&args.connection.client()?).await?;
     let answered = surveyed.iter().any(|member| member.status.is_ok());
     let mut members: Vec<Value> = surveyed
         .into_iter()

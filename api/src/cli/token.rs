@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::member::why;
-use super::{Connection, duration, output};
-use crate::up::quoted;
+use super::{Connection, duration};
+use crate::output::{self, quoted};
 
 const PATH: &str = "/reckon/v1/tokens";
 

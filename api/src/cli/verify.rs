@@ -9,8 +9,9 @@ use http_body_util::BodyExt;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
-use super::client::{Failure, Server};
-use super::{Connection, output, survey};
+use super::Connection;
+use crate::client::{Failure, Server, members};
+use crate::output;
 
 /// A line of the answer's stream.
 const MAX_LINE_BYTES: usize = 1 << 20;
@@ -33,7 +34,7 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let mut results = Vec::new();
-    for member in &survey::members(&client).await? {
+    for member in &members::discover(&client).await? {
         let server = &member.server;
         results.push(match verify(server).await {
             Ok(found) => found,

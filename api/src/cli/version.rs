@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use serde_json::json;
 
-use super::output::{self, Format};
+use crate::output::{self, Format};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

@@ -5,9 +5,10 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use serde_json::Value;
 
+use super::Connection;
 use super::history::{actor, changes, intent, time};
 use super::resource::Target;
-use super::{Connection, output};
+use crate::output;
 
 #[derive(clap::Args)]
 #[command(after_help = "\

@@ -5,8 +5,8 @@
 //! started them exits.
 
 mod directory;
-mod leftovers;
 mod member;
+mod orphans;
 mod pod_range;
 mod ports;
 mod preflight;
@@ -28,8 +28,9 @@ use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, timeout_at};
 
-use crate::cli::{ALIAS, Client, Failure, Kubeconfig, tell, yaml};
-use crate::kubeconfig::{self, ADMIN_FILE};
+use crate::client::{Client, Failure};
+use crate::kubeconfig::{self, ADMIN_FILE, ALIAS, Kubeconfig};
+use crate::output::{quoted, tell, yaml};
 use crate::owner::Owner;
 use crate::pki::Pki;
 
@@ -358,18 +359,6 @@ fn on_path(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|path| {
         std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
     })
-}
-
-/// As a shell takes it for one word.
-pub fn quoted(text: &str) -> String {
-    let plain = text
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "/._-+,:@=%".contains(c));
-    if plain {
-        text.to_string()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
 }
 
 /// `1 server`, `3 servers`.

@@ -8,8 +8,8 @@ use nix::unistd::geteuid;
 
 use super::directory::{Directory, Recorded};
 use super::specs::port;
-use super::{Request, leftovers, pod_range, ports};
-use crate::cli::tell;
+use super::{Request, orphans, pod_range, ports};
+use crate::output::tell;
 
 /// The default of a directory that has none recorded.
 const SERVERS: u32 = 3;
@@ -37,7 +37,7 @@ pub async fn check(request: &Request, root: &Path) -> Result<Recorded> {
         }
         agents()?;
     }
-    leftovers::wait_for_end(root).await?;
+    orphans::wait_for_end(root).await?;
     let ports = recorded.members().map(|number| port(number, &recorded));
     ports::check_free(request.listen, ports)?;
     Ok(recorded)

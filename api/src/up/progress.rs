@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::cli::tell;
+use crate::output::tell;
 
 pub struct Progress {
     spinner: Option<ProgressBar>,

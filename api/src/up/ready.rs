@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::cli::Client;
+use crate::client::Client;
 
 use super::progress::Progress;
 

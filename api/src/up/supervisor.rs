@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::cli::REMOVED;
+use crate::exit_code::REMOVED;
 
 use super::directory::Directory;
 use super::member::{self, Ended, Role, Running, Spec, pid_file};

@@ -11,9 +11,10 @@ use serde_json::{Value, json};
 use server::archive::{Archive, ArchiveError, Next, Source, Written, merge, write};
 use uuid::Uuid;
 
-use super::super::client::{Client, Failure};
-use super::super::{Connection, output};
+use super::super::Connection;
 use super::{URLS, progress, size};
+use crate::client::{Client, Failure};
+use crate::output;
 
 #[derive(clap::Args)]
 #[command(after_help = format!("\

@@ -6,8 +6,8 @@ use anyhow::Result;
 use serde_json::json;
 use server::archive::{Archive, Chains, Moment};
 
-use super::super::output::{self, Format, table};
 use super::{URLS, size};
+use crate::output::{self, Format, table};
 
 #[derive(clap::Args)]
 #[command(after_help = format!("\

@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 use server::archive::{Archive, Chain, Chains, Report, Verified, restore, verify};
 use uuid::Uuid;
 
-use super::super::output::{self, Format};
-use super::super::{STOPPED, asked_to_stop};
+use super::super::asked_to_stop;
 use super::{URLS, progress, size};
+use crate::exit_code::INTERRUPTED;
+use crate::output::{self, Format};
 
 #[derive(clap::Args)]
 #[command(after_help = format!("\
@@ -53,7 +54,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             let place = folder.path().display().to_string();
             folder.close().with_context(|| format!("failed to remove {place}, which contains data from the backup; remove it manually"))?;
             output::tell("Interrupted: the backup was only partly verified.");
-            return Ok(ExitCode::from(STOPPED));
+            return Ok(ExitCode::from(INTERRUPTED));
         }
     };
     bar.finish_and_clear();

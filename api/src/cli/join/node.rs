@@ -10,8 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{Files, Refusal, Token, client, pin, post, read, request, store_certificates};
-use crate::cli::User;
-use crate::kubeconfig::certificate_user;
+use crate::kubeconfig::{User, certificate_user};
 
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);

@@ -7,8 +7,8 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::super::duration;
-use super::{Connection, output, why};
-use crate::up::quoted;
+use super::{Connection, why};
+use crate::output::{self, quoted};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

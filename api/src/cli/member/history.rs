@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::super::history;
 use super::super::resource::escape;
-use super::{Connection, output, why};
+use super::{Connection, why};
+use crate::output;
 
 #[derive(clap::Args)]
 #[command(after_help = "\

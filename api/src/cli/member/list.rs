@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use super::{Connection, output, text, why};
+use super::{Connection, text, why};
+use crate::output;
 
 #[derive(clap::Args)]
 #[command(after_help = "\

@@ -15,8 +15,8 @@ use http::Method;
 use serde_json::Value;
 
 use super::Connection;
-use super::client::Failure;
-use super::output::{self, table};
+use crate::client::Failure;
+use crate::output::{self, table};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

@@ -8,8 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::cli::client::{Client, Failure, Server};
-use crate::cli::lines::Lines;
+use crate::client::{Client, Failure, Lines, Server};
 
 /// Rounds of all servers in which nothing more was done, and the pause between two: an election, or a server that is started again.
 const ROUNDS_MAX: usize = 30;

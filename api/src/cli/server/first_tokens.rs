@@ -8,8 +8,8 @@ use http::Method;
 use serde_json::json;
 use server::Config;
 
-use crate::cli::{ALIAS, Client, Kubeconfig};
-use crate::kubeconfig::ADMIN_FILE;
+use crate::client::Client;
+use crate::kubeconfig::{ADMIN_FILE, ALIAS, Kubeconfig};
 use crate::{address, files};
 
 const POLL: Duration = Duration::from_millis(100);

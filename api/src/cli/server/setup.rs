@@ -10,9 +10,10 @@ use server::config::{HistoryRetention, Joined, Member, Snapshots};
 use server::core::QueueLimits;
 
 use super::{Args, identity};
+use crate::cli::certificate;
 use crate::cli::join::{self, Files, Place};
-use crate::cli::{certificate, yaml};
 use crate::kubeconfig::{self, ADMIN_FILE};
+use crate::output::yaml;
 use crate::pki::Pki;
 use crate::{address, files};
 

@@ -13,8 +13,8 @@ use server::authority::{SERVERS_GROUP, ends_s};
 use tokio::time::{Instant, sleep};
 
 use super::super::join;
-use super::super::kubeconfig::User;
 use super::*;
+use crate::kubeconfig::User;
 
 #[derive(Parser)]
 struct Line {

@@ -7,7 +7,8 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use serde_json::Value;
 
-use super::client::{Failure, Server};
+use super::error::Failure;
+use super::server::Server;
 
 /// Some times what a server lets pass between two lines.
 const SILENCE_LIMIT: Duration = Duration::from_secs(30);

@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::future::join_all;
 use serde_json::Value;
 
-use super::client::{Client, Failure, Server};
+use super::{Client, Failure, Server};
 
 /// A server that hangs is reported sooner than a write would give up on it.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -19,7 +19,7 @@ pub struct Member {
 }
 
 /// Each server once, the kubeconfig's first.
-pub async fn members(client: &Client) -> Result<Vec<Member>> {
+pub async fn discover(client: &Client) -> Result<Vec<Member>> {
     let listed = client.servers().iter().cloned();
     let mut found: Vec<Member> = Vec::new();
     for member in join_all(listed.map(|server| ask(server, true))).await {

@@ -5,17 +5,14 @@ use std::path::Path;
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
 
-use crate::cli::{
-    ALIAS, Cluster, KubeContext, Kubeconfig, NamedCluster, NamedContext, NamedUser, User,
-};
-
+use super::{ALIAS, Cluster, Context, Kubeconfig, NamedCluster, NamedContext, NamedUser, User};
 use crate::pki::Pki;
 
 /// In a data directory. Each start writes it anew.
 pub const ADMIN_FILE: &str = "admin.kubeconfig";
 
 /// `servers`: name and `https://host:port` of each.
-pub fn administrators(pki: &Pki, servers: &[(String, String)]) -> Result<Kubeconfig> {
+fn administrators(pki: &Pki, servers: &[(String, String)]) -> Result<Kubeconfig> {
     let pair = pki.administrator()?;
     let user = NamedUser {
         name: "admin".to_owned(),
@@ -59,7 +56,7 @@ pub fn for_user(user: NamedUser, authority_pem: &str, servers: &[(String, String
     };
     let context = |(name, _): &(String, String)| NamedContext {
         name: name.clone(),
-        context: KubeContext {
+        context: Context {
             cluster: name.clone(),
             user: user.name.clone(),
             namespace: None,
@@ -91,9 +88,9 @@ mod tests {
     fn config(contexts: &[(&str, Option<&str>)]) -> Kubeconfig {
         let context = |(name, namespace): &(&str, Option<&str>)| NamedContext {
             name: name.to_string(),
-            context: KubeContext {
+            context: Context {
                 namespace: namespace.map(str::to_string),
-                ..KubeContext::default()
+                ..Context::default()
             },
         };
         Kubeconfig::new(

@@ -1,0 +1,204 @@
+//! Requests to one server.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use bytes::Bytes;
+use eventstore::json::MAX_DEPTH;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
+use http::{HeaderValue, Method, Request, Response};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use serde_json::Value;
+
+use super::error::Failure;
+use crate::kubeconfig::{Cluster, User};
+
+/// Until a server has begun to answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const CONNECT_LIMIT: Duration = Duration::from_secs(3);
+/// Of an answer that is read whole: the largest object is 3 MiB, a long history some times that.
+const MAX_ANSWER_BYTES: usize = 256 << 20;
+
+#[derive(Clone)]
+pub struct Server {
+    pub name: String,
+    url: String,
+    authorization: Option<HeaderValue>,
+    http: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+}
+
+impl Server {
+    pub(super) fn new(
+        name: &str,
+        cluster: &Cluster,
+        user: &User,
+        tls: &rustls::ClientConfig,
+    ) -> Result<Self> {
+        let url = cluster.server.trim_end_matches('/').to_string();
+        let uri: http::Uri = url
+            .parse()
+            .with_context(|| format!("invalid server URL '{url}' in the kubeconfig"))?;
+        if uri.scheme_str() != Some("https") {
+            bail!("the server URL {url} in the kubeconfig must use https");
+        }
+        let authorization = match user.token()? {
+            Some(token) => {
+                let mut value = HeaderValue::from_str(&format!("Bearer {token}"))
+                    .context("the token in the kubeconfig contains characters that are invalid in an HTTP header")?;
+                value.set_sensitive(true);
+                Some(value)
+            }
+            None => None,
+        };
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_connect_timeout(Some(CONNECT_LIMIT));
+        tcp.set_nodelay(true);
+        let builder = HttpsConnectorBuilder::new()
+            .with_tls_config(tls.clone())
+            .https_only();
+        let builder = match &cluster.tls_server_name {
+            Some(name) => {
+                builder.with_server_name_resolver(hyper_rustls::FixedServerNameResolver::new(
+                    rustls_pki_types::ServerName::try_from(name.clone())
+                        .context("invalid tls-server-name in the kubeconfig")?,
+                ))
+            }
+            None => builder,
+        };
+        let http = legacy::Client::builder(TokioExecutor::new())
+            .build(builder.enable_all_versions().wrap_connector(tcp));
+        Ok(Self {
+            name: name.to_string(),
+            url,
+            authorization,
+            http,
+        })
+    }
+
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    pub(super) async fn bytes(&self, path: &str) -> Result<Bytes, Failure> {
+        let answer = self.send(Method::GET, path).await?;
+        self.read(answer).await
+    }
+
+    pub async fn get(&self, path: &str) -> Result<Value, Failure> {
+        let body = self.bytes(path).await?;
+        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.unreadable(error))
+    }
+
+    /// Status 200 and any body.
+    pub async fn is_ok(&self, path: &str) -> bool {
+        self.send(Method::GET, path).await.is_ok()
+    }
+
+    pub async fn ask(&self, method: Method, path: &str, body: &Value) -> Result<Value, Failure> {
+        let body = if body.is_null() {
+            Bytes::new()
+        } else {
+            body.to_string().into()
+        };
+        let answer = self.exchange(method, path, body).await?;
+        let body = self.read(answer).await?;
+        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.unreadable(error))
+    }
+
+    /// An answer of 2xx, its body unread. Its end is not waited for within any limit.
+    pub async fn send(&self, method: Method, path: &str) -> Result<Response<Incoming>, Failure> {
+        self.exchange(method, path, Bytes::new()).await
+    }
+
+    /// The same with a body.
+    pub async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Response<Incoming>, Failure> {
+        let mut request = Request::builder()
+            .method(&method)
+            .uri(format!("{}{path}", self.url))
+            .header(USER_AGENT, concat!("reckon/", env!("CARGO_PKG_VERSION")))
+            .header(ACCEPT, "application/json");
+        if method == Method::POST {
+            request = request.header(CONTENT_TYPE, "application/json");
+        }
+        if let Some(authorization) = &self.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let request = request
+            .body(Full::new(body))
+            .map_err(|error| self.unreachable(false, error))?;
+        let answer = match tokio::time::timeout(ANSWER_LIMIT, self.http.request(request)).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(error)) => {
+                return Err(self.unreachable(!error.is_connect(), Sources(&error)));
+            }
+            Err(_) => {
+                let waited = format!("timed out after {} s", ANSWER_LIMIT.as_secs());
+                return Err(self.unreachable(true, waited));
+            }
+        };
+        if answer.status().is_success() {
+            return Ok(answer);
+        }
+        let code = answer.status();
+        let body = self.read(answer).await?;
+        let status: Value = serde_json::from_slice(&body).unwrap_or_default();
+        Err(Failure::refused(code, &status, &body))
+    }
+
+    async fn read(&self, answer: Response<Incoming>) -> Result<Bytes, Failure> {
+        match Limited::new(answer.into_body(), MAX_ANSWER_BYTES)
+            .collect()
+            .await
+        {
+            Ok(body) => Ok(body.to_bytes()),
+            Err(error) => Err(self.unreadable(error)),
+        }
+    }
+
+    pub fn unreachable(&self, connected: bool, reason: impl ToString) -> Failure {
+        Failure::Unreachable {
+            server: self.name.clone(),
+            url: self.url.clone(),
+            reason: reason.to_string(),
+            connected,
+        }
+    }
+
+    pub fn unreadable(&self, reason: impl ToString) -> Failure {
+        Failure::Unreadable {
+            server: self.name.clone(),
+            reason: reason.to_string(),
+        }
+    }
+}
+
+/// hyper says "client error (Connect)" and keeps the reason in its sources.
+struct Sources<'a>(&'a (dyn std::error::Error + 'static));
+
+impl std::fmt::Display for Sources<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut last = self.0;
+        while let Some(source) = last.source() {
+            last = source;
+        }
+        // Of a server that ends, rustls says much, and a link to its manual.
+        let ended = last
+            .downcast_ref::<std::io::Error>()
+            .is_some_and(|error| error.kind() == std::io::ErrorKind::UnexpectedEof);
+        if ended {
+            return f.write_str("connection closed by the server");
+        }
+        std::fmt::Display::fmt(last, f)
+    }
+}
