@@ -28,6 +28,7 @@ pub mod session;
 pub mod simulated;
 pub mod status;
 pub mod streams;
+pub mod unverified_tls;
 pub mod volumes;
 pub mod worker;
 

@@ -1,6 +1,6 @@
-//! The one binary. It reads the command line and hands over to the command's own file under `cli/`.
+//! The `reckon` binary: parses the command line and runs the command's module under `cli/`.
 //!
-//! Nothing is decided here: what `reckon up` starts is this same binary again, as `reckon server` and `reckon agent`.
+//! `reckon up` starts this same binary again, as `reckon server` and `reckon agent`.
 
 mod address;
 mod cli;
@@ -21,7 +21,7 @@ fn main() -> ExitCode {
     match cli::parse().and_then(cli::run) {
         Ok(code) => code,
         Err(error) => {
-            output::tell(&format!("error: {error:#}"));
+            output::eprint_line(&format!("error: {error:#}"));
             ExitCode::FAILURE
         }
     }

@@ -1,4 +1,4 @@
-//! What commands print: text for people, JSON or YAML for programs.
+//! Command output: text and tables for people, JSON or YAML for programs.
 
 use std::io::{ErrorKind, Write};
 
@@ -48,9 +48,8 @@ pub fn line(text: &str) {
     }
 }
 
-/// A line to standard error. Where nobody reads it any more (`reckon up 2>&1 | grep -m1 ready:`), or its terminal is gone, what is told of
-/// goes on; `eprintln!` would panic.
-pub fn tell(text: &str) {
+/// Writes a line to standard error. Unlike `eprintln!`, it does not panic when the reader is gone (`reckon up 2>&1 | grep -m1 ready:`).
+pub fn eprint_line(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
@@ -80,8 +79,8 @@ pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
         .collect()
 }
 
-/// As a shell takes it for one word.
-pub fn quoted(text: &str) -> String {
+/// Quotes `text` as one shell word, if it needs quoting.
+pub fn shell_quote(text: &str) -> String {
     let plain = text
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "/._-+,:@=%".contains(c));

@@ -13,8 +13,8 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// None: the files are whose the process is.
-    pub fn of_caller() -> Option<Self> {
+    /// The user who ran sudo, or `None` if files should belong to the process's own user.
+    pub fn from_sudo() -> Option<Self> {
         if !geteuid().is_root() {
             return None;
         }
@@ -25,7 +25,7 @@ impl Owner {
         }
     }
 
-    pub fn give(self, path: &Path) -> Result<()> {
+    pub fn chown(self, path: &Path) -> Result<()> {
         lchown(path, Some(self.uid), Some(self.gid)).with_context(|| {
             format!(
                 "failed to change the owner of {} to uid {}",
@@ -35,16 +35,16 @@ impl Owner {
         })
     }
 
-    /// A folder and what is in it. Passes over what is the owner's already, so that a second start is quick.
-    pub fn give_all(self, path: &Path) -> Result<()> {
+    /// Skips entries that already have this owner, so that a restart is fast.
+    pub fn chown_recursive(self, path: &Path) -> Result<()> {
         let reading = || format!("failed to read {}", path.display());
         let metadata = path.symlink_metadata().with_context(reading)?;
         if (metadata.uid(), metadata.gid()) != (self.uid, self.gid) {
-            self.give(path)?;
+            self.chown(path)?;
         }
         if metadata.is_dir() {
             for entry in path.read_dir().with_context(reading)? {
-                self.give_all(&entry.with_context(reading)?.path())?;
+                self.chown_recursive(&entry.with_context(reading)?.path())?;
             }
         }
         Ok(())

@@ -43,7 +43,7 @@ impl Directory {
 
     fn write(&self, name: &str, bytes: &[u8], mode: u32) -> Result<()> {
         files::replace(&self.path(name), bytes, mode, |beside| {
-            self.owner.map_or(Ok(()), |owner| owner.give(beside))
+            self.owner.map_or(Ok(()), |owner| owner.chown(beside))
         })
     }
 }
@@ -71,7 +71,7 @@ impl Pki {
         let folder = root.join("pki");
         std::fs::create_dir_all(&folder)
             .with_context(|| format!("failed to create the directory {}", folder.display()))?;
-        owner.map_or(Ok(()), |owner| owner.give_all(&folder))?;
+        owner.map_or(Ok(()), |owner| owner.chown_recursive(&folder))?;
         let root = root.to_owned();
         let directory = Directory { root, owner };
         let known = read(&directory, "ca.crt")?;
@@ -171,11 +171,11 @@ impl Pki {
         let key = key(&self.directory, file)?;
         let certificate = format!("pki/{file}.crt");
         let fits = |pem: &String| {
-            Said::by(pem).is_some_and(|said| {
-                said.key == key.public_key_raw()
-                    && said.begins_s <= self.now_s
-                    && said.ends_s == self.ends_s
-                    && names.as_ref().is_none_or(|names| said.names == *names)
+            CertificateInfo::parse(pem).is_some_and(|info| {
+                info.key == key.public_key_raw()
+                    && info.begins_s <= self.now_s
+                    && info.ends_s == self.ends_s
+                    && names.as_ref().is_none_or(|names| info.names == *names)
             })
         };
         let known = read(&self.directory, &format!("{file}.crt"))?.filter(fits);
@@ -265,27 +265,27 @@ fn params(
 /// When this key's authority ends; None when that is soon, and it is to be signed anew. An error where it is not what it should be.
 fn lasts(pem: &str, key: &KeyPair, now: DateTime<Utc>) -> Result<Option<i64>> {
     let anew = "remove the file to have it reissued with the same key, which existing clients will still trust";
-    let Some(said) = Said::by(pem) else {
+    let Some(info) = CertificateInfo::parse(pem) else {
         bail!("the file is corrupt: {anew}");
     };
-    if said.key != key.public_key_raw() {
+    if info.key != key.public_key_raw() {
         bail!("it does not match ca.key in the same directory: restore the matching key");
     }
-    if said.begins_s > now.timestamp() {
-        let begins = DateTime::from_timestamp(said.begins_s, 0).unwrap_or_default();
+    if info.begins_s > now.timestamp() {
+        let begins = DateTime::from_timestamp(info.begins_s, 0).unwrap_or_default();
         bail!(
             "it is not valid before {}, but the system date is {}: correct the clock. If the clock is correct, {anew}",
             begins.date_naive(),
             now.date_naive()
         );
     }
-    let ends_s = said.ends_s;
-    let is_due = said.common_name == AUTHORITY_NAME && ends_s - now.timestamp() < RENEW_S;
+    let ends_s = info.ends_s;
+    let is_due = info.common_name == AUTHORITY_NAME && ends_s - now.timestamp() < RENEW_S;
     Ok((!is_due).then_some(ends_s))
 }
 
-/// What a certificate says.
-struct Said {
+/// The fields of a parsed certificate.
+struct CertificateInfo {
     common_name: String,
     begins_s: i64,
     ends_s: i64,
@@ -294,9 +294,9 @@ struct Said {
     names: Vec<String>,
 }
 
-impl Said {
-    /// None: it is damaged.
-    fn by(pem: &str) -> Option<Self> {
+impl CertificateInfo {
+    /// Returns `None` if the certificate is corrupt.
+    fn parse(pem: &str) -> Option<Self> {
         let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
         let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
         let mut names: Vec<String> = match certificate.subject_alternative_name() {

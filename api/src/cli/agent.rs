@@ -118,7 +118,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
 }
 
 async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
-    let stop = super::asked_to_stop()?;
+    let stop = super::shutdown_signal()?;
     let dialer = credentials::of_simulated_nodes(&args)?;
     let defaults = SimulatedConfig::default();
     let prefix = args.name.unwrap_or(defaults.prefix.clone());
@@ -135,7 +135,7 @@ async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
 }
 
 async fn real(args: Args) -> Result<ExitCode> {
-    let mut stop = Box::pin(super::asked_to_stop()?);
+    let mut stop = Box::pin(super::shutdown_signal()?);
     let mut removal =
         signal(SignalKind::user_defined1()).context("failed to install the signal handlers")?;
     let node = tokio::select! {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Connection;
 use super::resource::{Target, escape};
-use crate::client::Failure;
+use crate::client::RequestError;
 use crate::output::{self, table};
 
 /// Changes that a server is asked for at once: some have large differences.
@@ -78,7 +78,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let value = json!({ "items": items, "before": older });
     output::print(args.connection.output, &value, || text(&items))?;
     if let (None, Some(older)) = (args.limit, older) {
-        output::tell(&format!(
+        output::eprint_line(&format!(
             "Showing the newest {most} changes; use '--before {older}' to list older ones."
         ));
     }
@@ -90,8 +90,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 async fn newest(
     most: usize,
     before: Option<u64>,
-    mut page: impl AsyncFnMut(usize, Option<u64>) -> Result<Value, Failure>,
-) -> Result<(Vec<Value>, Option<u64>), Failure> {
+    mut page: impl AsyncFnMut(usize, Option<u64>) -> Result<Value, RequestError>,
+) -> Result<(Vec<Value>, Option<u64>), RequestError> {
     let revision = |item: &Value| item["revision"].as_u64().unwrap_or_default();
     let mut items: Vec<Value> = Vec::new();
     let mut from = before;
@@ -99,7 +99,9 @@ async fn newest(
         let size = PAGE.min(most - items.len());
         let mut answer = match page(size, from).await {
             // History begins at the horizon, right behind which the last page ended.
-            Err(Failure::Refused { code, .. }) if code == StatusCode::GONE && from != before => {
+            Err(RequestError::Rejected { code, .. })
+                if code == StatusCode::GONE && from != before =>
+            {
                 break None;
             }
             answer => answer?,
@@ -270,11 +272,11 @@ mod tests {
     }
 
     /// As of a server whose history does not begin with the first event.
-    fn page_of(items: Vec<Value>) -> Result<Value, Failure> {
+    fn page_of(items: Vec<Value>) -> Result<Value, RequestError> {
         if !items.is_empty() {
             return Ok(json!({ "items": items }));
         }
-        Err(Failure::Refused {
+        Err(RequestError::Rejected {
             code: StatusCode::GONE,
             reason: "Expired".to_string(),
             message: "whatever happened to it lies before the horizon".to_string(),

@@ -21,27 +21,27 @@ use serde_json::{Value, json};
 use server::authority;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::{Client, Failure};
+use crate::client::{Client, RequestError};
 use crate::kubeconfig::{NamedUser, User};
 use crate::{files, kubeconfig};
 
 pub use token::{Kind, Token, TokenArgs};
 
-/// How long the others are asked again that can't be reached, or have no leader.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long to retry servers that are unreachable or have no leader.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(1);
 /// For each of those that may sign a certificate anew: a start waits for it.
 const SIGN_LIMIT: Duration = Duration::from_secs(3);
 
-/// What `--join` is asked with.
-pub struct Asking<'a> {
+/// The inputs of a join.
+pub struct JoinRequest<'a> {
     pub data_dir: &'a Path,
     /// `https://host:port` of servers that are there.
     pub servers: &'a [String],
-    pub how: How<'a>,
+    pub credential: JoinCredential<'a>,
 }
 
-pub enum How<'a> {
+pub enum JoinCredential<'a> {
     /// A token of `reckon member add`.
     Token(&'a Token),
     /// A reusable token, with which the server chooses its name and its `host:port`.
@@ -64,9 +64,9 @@ pub struct Files {
     pub key: PathBuf,
 }
 
-/// What a server is that came in.
+/// A server's identity in its cluster, stored in `pki/server.json`.
 #[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Place {
+pub struct Membership {
     pub id: u64,
     pub name: String,
     /// Under which the others know it.
@@ -92,13 +92,13 @@ pub fn files(data_dir: &Path) -> Files {
 }
 
 /// What this directory's server is, if it has come in before.
-pub fn known(data_dir: &Path) -> Result<Option<Place>> {
-    read_json(&place_file(data_dir))
+pub fn known(data_dir: &Path) -> Result<Option<Membership>> {
+    read_json(&membership_file(data_dir))
 }
 
 /// Records what this directory's server is.
-pub fn remember(data_dir: &Path, place: &Place) -> Result<()> {
-    write_json(&place_file(data_dir), place)
+pub fn remember(data_dir: &Path, membership: &Membership) -> Result<()> {
+    write_json(&membership_file(data_dir), membership)
 }
 
 fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
@@ -116,35 +116,36 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     }
 }
 
-fn place_file(data_dir: &Path) -> PathBuf {
+fn membership_file(data_dir: &Path) -> PathBuf {
     data_dir.join("pki/server.json")
 }
 
-/// Asks until one of the servers lets this one in, or says no.
-pub async fn come_in(asking: &Asking<'_>) -> Result<Place> {
-    let place = until_admitted(asking.data_dir, async || ask_all(asking).await).await?;
-    remember(asking.data_dir, &place)?;
-    Ok(place)
+/// Retries until a server accepts or rejects the join, and stores the result.
+pub async fn join_cluster(join_request: &JoinRequest<'_>) -> Result<Membership> {
+    let membership =
+        until_admitted(join_request.data_dir, async || ask_all(join_request).await).await?;
+    remember(join_request.data_dir, &membership)?;
+    Ok(membership)
 }
 
 async fn until_admitted<T>(
     data_dir: &Path,
-    ask: impl AsyncFn() -> Result<T, Refusal>,
+    ask: impl AsyncFn() -> Result<T, JoinError>,
 ) -> Result<T> {
     let pki = data_dir.join("pki");
     fs::create_dir_all(&pki)
         .with_context(|| format!("failed to create the directory {}", pki.display()))?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + JOIN_TIMEOUT;
     loop {
         let last = match ask().await {
             Ok(admitted) => return Ok(admitted),
-            Err(Refusal::ForGood(error)) => return Err(error),
-            Err(Refusal::ForNow(error)) => error,
+            Err(JoinError::Fatal(error)) => return Err(error),
+            Err(JoinError::Retryable(error)) => error,
         };
         if Instant::now() > deadline {
             return Err(last.context(format!(
                 "no server accepted the join request within {} s",
-                PATIENCE.as_secs()
+                JOIN_TIMEOUT.as_secs()
             )));
         }
         tracing::info!(error = format!("{last:#}"), "failed to join; retrying");
@@ -167,21 +168,25 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
     if ends_s >= authority_ends_s && left_s >= authority::RENEW_S {
         return;
     }
-    let patience = if left_s > 0 { Duration::ZERO } else { PATIENCE };
-    let deadline = Instant::now() + patience;
-    let asking = Asking {
+    let wait = if left_s > 0 {
+        Duration::ZERO
+    } else {
+        JOIN_TIMEOUT
+    };
+    let deadline = Instant::now() + wait;
+    let join_request = JoinRequest {
         data_dir,
         servers,
-        how: How::Key,
+        credential: JoinCredential::Key,
     };
     loop {
-        match ask_all(&asking).await {
+        match ask_all(&join_request).await {
             Ok(_) => {
                 tracing::info!("renewed the server certificate");
                 return;
             }
-            Err(Refusal::ForNow(_)) if Instant::now() < deadline => sleep(RETRY).await,
-            Err(Refusal::ForNow(error) | Refusal::ForGood(error)) => {
+            Err(JoinError::Retryable(_)) if Instant::now() < deadline => sleep(RETRY).await,
+            Err(JoinError::Retryable(error) | JoinError::Fatal(error)) => {
                 let error = format!("{error:#}");
                 tracing::warn!(
                     error,
@@ -194,97 +199,100 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
 }
 
 /// One after the other, until one lets this server in or says no for good.
-async fn ask_all(asking: &Asking<'_>) -> Result<Place, Refusal> {
+async fn ask_all(join_request: &JoinRequest<'_>) -> Result<Membership, JoinError> {
     let mut last = anyhow::anyhow!("--join lists no servers");
-    for server in asking.servers {
-        let asked = match asking.how {
-            How::Key => ask_shortly(asking, server).await,
-            _ => ask(asking, server).await,
+    for server in join_request.servers {
+        let asked = match join_request.credential {
+            JoinCredential::Key => ask_shortly(join_request, server).await,
+            _ => ask(join_request, server).await,
         };
         match asked {
-            Err(Refusal::ForNow(error)) => last = error,
+            Err(JoinError::Retryable(error)) => last = error,
             answered => return answered,
         }
     }
-    Err(Refusal::ForNow(last))
+    Err(JoinError::Retryable(last))
 }
 
 /// One that is starting itself takes connections and does not answer, and one of the release before wants a token: others may sign.
-async fn ask_shortly(asking: &Asking<'_>, server: &str) -> Result<Place, Refusal> {
-    match timeout(SIGN_LIMIT, ask(asking, server)).await {
-        Ok(Err(Refusal::ForGood(error))) => Err(Refusal::ForNow(error)),
+async fn ask_shortly(
+    join_request: &JoinRequest<'_>,
+    server: &str,
+) -> Result<Membership, JoinError> {
+    match timeout(SIGN_LIMIT, ask(join_request, server)).await {
+        Ok(Err(JoinError::Fatal(error))) => Err(JoinError::Retryable(error)),
         Ok(answered) => answered,
-        Err(_) => Err(Refusal::ForNow(anyhow::anyhow!(
+        Err(_) => Err(JoinError::Retryable(anyhow::anyhow!(
             "timed out waiting for {server}"
         ))),
     }
 }
 
-enum Refusal {
-    ForNow(anyhow::Error),
-    ForGood(anyhow::Error),
+enum JoinError {
+    Retryable(anyhow::Error),
+    Fatal(anyhow::Error),
 }
 
-impl From<anyhow::Error> for Refusal {
+impl From<anyhow::Error> for JoinError {
     fn from(error: anyhow::Error) -> Self {
-        Self::ForGood(error)
+        Self::Fatal(error)
     }
 }
 
-async fn ask(asking: &Asking<'_>, server: &str) -> Result<Place, Refusal> {
-    let own = files(asking.data_dir);
-    let (authority, user, body) = match asking.how {
-        How::Token(token) | How::ServerToken { token, .. } => {
+async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership, JoinError> {
+    let own = files(join_request.data_dir);
+    let (authority, user, body) = match join_request.credential {
+        JoinCredential::Token(token) | JoinCredential::ServerToken { token, .. } => {
             let authority = pin::fetch_authority(server, token).await?;
             let mut body = json!({ "token": token.text, "certificateRequest": request(&own.key)? });
-            if let How::ServerToken { name, address, .. } = asking.how {
+            if let JoinCredential::ServerToken { name, address, .. } = join_request.credential {
                 body["server"] = json!({ "name": name, "address": address });
             }
             (authority, User::default(), body)
         }
-        How::Key => {
+        JoinCredential::Key => {
             let body = json!({ "certificateRequest": request(&own.key)? });
             (read(&own.ca)?, User::default(), body)
         }
-        How::Certificate(files) => {
+        JoinCredential::Certificate(files) => {
             let user = kubeconfig::certificate_user(read(&files.cert)?, read(&files.key)?);
             (read(&files.ca)?, user, json!({}))
         }
     };
     let answer = post(server, &authority, user, &body).await?;
     // The cluster's name is taken as it is told: the authority vouches for who tells it, and need not be the one that it was made of any more.
-    let mut place: Place = serde_json::from_value(answer.clone())
+    let mut membership: Membership = serde_json::from_value(answer.clone())
         .with_context(|| format!("invalid response from {server}"))?;
-    if matches!(asking.how, How::Certificate(_)) {
-        return Ok(place);
+    if matches!(join_request.credential, JoinCredential::Certificate(_)) {
+        return Ok(membership);
     }
     store_certificates(&own, server, &answer, &authority)?;
     if let Some(key) = answer["authorityKey"].as_str() {
         write(&own.ca.with_extension("key"), key.as_bytes(), 0o600)?;
-        place.has_authority_key = true;
+        membership.has_authority_key = true;
     }
-    Ok(place)
+    Ok(membership)
 }
 
 /// One join request.
-async fn post(server: &str, authority: &str, user: User, body: &Value) -> Result<Value, Refusal> {
+async fn post(server: &str, authority: &str, user: User, body: &Value) -> Result<Value, JoinError> {
     let client = client(server, authority, user)?;
     match client.ask(Method::POST, "/reckon/v1/join", body).await {
         Ok(answer) => Ok(answer),
         // During an upgrade, another server may be new enough.
-        Err(Failure::Refused { message, .. }) if message.contains("unknown field") => {
-            Err(Refusal::ForNow(anyhow::anyhow!(
+        Err(RequestError::Rejected { message, .. }) if message.contains("unknown field") => {
+            Err(JoinError::Retryable(anyhow::anyhow!(
                 "{server} runs a release without reusable tokens: upgrade it, or join through another server"
             )))
         }
-        Err(Failure::Refused {
+        Err(RequestError::Rejected {
             code: StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST,
             message,
             ..
-        }) => Err(Refusal::ForGood(anyhow::anyhow!(
+        }) => Err(JoinError::Fatal(anyhow::anyhow!(
             "{server} rejected the join request: {message}"
         ))),
-        Err(failure) => Err(Refusal::ForNow(failure.into())),
+        Err(failure) => Err(JoinError::Retryable(failure.into())),
     }
 }
 

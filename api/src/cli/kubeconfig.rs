@@ -8,7 +8,7 @@ use rcgen::{CertificateParams, KeyPair};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::member::why;
+use super::member::server_message;
 use super::{Connection, duration};
 use crate::kubeconfig::{ALIAS, NamedUser};
 use crate::output::{self, Format};
@@ -64,7 +64,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .context("failed to create a certificate signing request")?;
     let body = json!({ "user": args.user, "groups": args.group, "ttlSeconds": args.ttl, "certificateRequest": request });
     let issued = client.ask(Method::POST, "/reckon/v1/certificates", &body);
-    let issued: Issued = serde_json::from_value(issued.await.map_err(why)?)
+    let issued: Issued = serde_json::from_value(issued.await.map_err(server_message)?)
         .context("invalid response from the server")?;
 
     let mut servers: Vec<(String, String)> = Vec::new();
@@ -92,13 +92,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let config = kubeconfig::for_user(user, &issued.authority, &servers);
     let format = args.connection.output.unwrap_or(Format::Yaml);
     output::print(Some(format), &config, String::new)?;
-    output::tell(&format!(
+    output::eprint_line(&format!(
         "The certificate is valid until {}.",
         issued.expires
     ));
     let mut groups = args.group.iter();
     if !groups.any(|group| PRIVILEGED_GROUPS.contains(&group.as_str())) {
-        output::tell(
+        output::eprint_line(
             "warning: there is no RBAC yet, so a user outside system:masters and system:monitoring can only use discovery",
         );
     }

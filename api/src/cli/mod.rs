@@ -204,7 +204,7 @@ fn log_to_stderr() {
 }
 
 /// Resolves at SIGTERM or Ctrl-C. Must be called on the runtime.
-fn asked_to_stop() -> Result<impl Future<Output = ()>> {
+fn shutdown_signal() -> Result<impl Future<Output = ()>> {
     let listen = |kind| signal(kind).context("failed to install the signal handlers");
     let (mut terminate, mut interrupt) = (
         listen(SignalKind::terminate())?,

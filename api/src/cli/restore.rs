@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::backup::progress;
 use super::history::changes;
 use super::resource::Target;
-use super::{Connection, REVISION_GAP, asked_to_stop, operator};
+use super::{Connection, REVISION_GAP, operator, shutdown_signal};
 use crate::exit_code::INTERRUPTED;
 use crate::output;
 
@@ -76,12 +76,12 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     if let (Some(from), Some(data_dir)) = (&args.from, &args.data_dir) {
-        let stop = asked_to_stop()?;
+        let stop = shutdown_signal()?;
         return tokio::select! {
             made = from_backup(&args, from, data_dir) => made,
             () = stop => {
                 let there = data_dir.display();
-                output::tell(&format!(
+                output::eprint_line(&format!(
                     "Interrupted: no cluster was created. Empty {there} before you restore into it again."
                 ));
                 Ok(ExitCode::from(INTERRUPTED))
@@ -98,13 +98,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         None => asked["namespace"] = json!(args.whole_namespace(client.namespace.as_deref())?),
     }
     let mut restore = live::Restore::new(asked);
-    let stop = asked_to_stop()?;
+    let stop = shutdown_signal()?;
     let answer = tokio::select! {
         answer = restore.run(&client) => Some(answer?),
         () = stop => None,
     };
     let Some(answer) = answer else {
-        output::tell(&format!("Interrupted: {}.", restore.so_far()));
+        output::eprint_line(&format!("Interrupted: {}.", restore.so_far()));
         return Ok(ExitCode::from(INTERRUPTED));
     };
     output::print(args.connection.output, &answer, || text(&answer))?;

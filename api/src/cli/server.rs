@@ -19,7 +19,7 @@ use super::join::TokenArgs;
 use super::{REVISION_GAP, offline, operator, parent};
 use crate::address;
 use crate::exit_code::REMOVED;
-use crate::output::{Format, tell};
+use crate::output::{Format, eprint_line};
 
 pub use tunables::TunableArgs;
 
@@ -163,7 +163,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         .build()
         .context("failed to start the async runtime")?;
     let ended = runtime.block_on(async {
-        let mut stop = Box::pin(super::asked_to_stop()?);
+        let mut stop = Box::pin(super::shutdown_signal()?);
         let init = args.init;
         let config = tokio::select! {
             config = setup::config(args) => config?,
@@ -176,7 +176,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         // Not here, on the thread that waits for it: whatever it follows would wake this one and then one of the runtime's.
         match tokio::spawn(server::run(config, stop)).await? {
             Err(error) if error.is_removal() => {
-                tell(&format!("error: {error}"));
+                eprint_line(&format!("error: {error}"));
                 Ok(ExitCode::from(REMOVED))
             }
             ended => Ok(ended.map(|()| ExitCode::SUCCESS)?),

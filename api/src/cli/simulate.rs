@@ -36,7 +36,7 @@ pub struct Args {
 pub fn run(args: Args) -> Result<ExitCode> {
     log_in_virtual_time();
     if !simulations::REPRODUCIBLE {
-        crate::output::tell(
+        crate::output::eprint_line(
             "warning: seeds are not reproducible in this build: the checks run, but the same seed may give different results. Build in \
              a checkout, or with RUSTFLAGS='--cfg tokio_unstable'",
         );

@@ -24,9 +24,9 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let surveyed = members::discover(&args.connection.client()?).await?;
-    let answered = surveyed.iter().any(|member| member.status.is_ok());
-    let mut members: Vec<Value> = surveyed
+    let discovered = members::discover(&args.connection.client()?).await?;
+    let answered = discovered.iter().any(|member| member.status.is_ok());
+    let mut members: Vec<Value> = discovered
         .into_iter()
         .map(|member| {
             member.status.unwrap_or_else(|failure| {

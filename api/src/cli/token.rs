@@ -8,9 +8,9 @@ use http::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::member::why;
+use super::member::server_message;
 use super::{Connection, duration};
-use crate::output::{self, quoted};
+use crate::output::{self, shell_quote};
 
 const PATH: &str = "/reckon/v1/tokens";
 
@@ -73,14 +73,21 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 connection.client()?,
                 json!({ "role": role, "ttlSeconds": ttl }),
             );
-            let created = client.ask(Method::POST, PATH, &body).await.map_err(why)?;
+            let created = client
+                .ask(Method::POST, PATH, &body)
+                .await
+                .map_err(server_message)?;
             output::print(connection.output, &created, || {
-                output::tell(&instructions(role, &created));
+                output::eprint_line(&instructions(role, &created));
                 format!("{}\n", text(&created["token"]))
             })?;
         }
         Command::List { connection } => {
-            let listed = connection.client()?.get(PATH).await.map_err(why)?;
+            let listed = connection
+                .client()?
+                .get(PATH)
+                .await
+                .map_err(server_message)?;
             output::print(connection.output, &listed, || {
                 let columns = ["id", "role", "expires", "createdBy"];
                 let row =
@@ -97,7 +104,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             }
             let (client, path) = (connection.client()?, format!("{PATH}/{id}"));
             let deleted = client.ask(Method::DELETE, &path, &Value::Null).await;
-            output::print(connection.output, &deleted.map_err(why)?, || {
+            output::print(connection.output, &deleted.map_err(server_message)?, || {
                 format!("token {id} deleted\n")
             })?;
         }
@@ -113,7 +120,7 @@ fn instructions(role: Role, created: &Value) -> String {
     let command = match role {
         Role::Agent => format!("reckon agent --server {servers} --token TOKEN"),
         Role::Server => {
-            let flags = items(&created["flags"]).map(|flag| quoted(text(flag)));
+            let flags = items(&created["flags"]).map(|flag| shell_quote(text(flag)));
             let command = format!("reckon server --join {servers} --token TOKEN");
             flags.fold(command, |command, flag| command + " " + &flag)
         }

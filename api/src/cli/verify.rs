@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
 use super::Connection;
-use crate::client::{Failure, Server, members};
+use crate::client::{RequestError, Server, members};
 use crate::output;
 
 /// A line of the answer's stream.
@@ -38,7 +38,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let server = &member.server;
         results.push(match verify(server).await {
             Ok(found) => found,
-            Err(failure @ Failure::Unreachable { .. }) => {
+            Err(failure @ RequestError::Unreachable { .. }) => {
                 json!({ "server": server.name, "error": failure.to_string() })
             }
             Err(failure) => {
@@ -80,7 +80,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// The server's last line, which tells how it ended, with the server's name.
-async fn verify(server: &Server) -> Result<Value, Failure> {
+async fn verify(server: &Server) -> Result<Value, RequestError> {
     let bar = ProgressBar::hidden();
     if std::io::stderr().is_terminal() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
@@ -97,23 +97,23 @@ async fn verify(server: &Server) -> Result<Value, Failure> {
     let mut buffer = Vec::new();
     let mut last = Value::Null;
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| server.unreadable(error))?;
+        let frame = frame.map_err(|error| server.invalid_response(error))?;
         buffer.extend_from_slice(frame.data_ref().map(|data| &data[..]).unwrap_or_default());
         while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = buffer.drain(..=end).collect();
-            last = serde_json::from_slice(&line).map_err(|error| server.unreadable(error))?;
+            last = serde_json::from_slice(&line).map_err(|error| server.invalid_response(error))?;
             if let (Some(done), Some(of)) = (last["revision"].as_u64(), last["of"].as_u64()) {
                 bar.set_length(of);
                 bar.set_position(done);
             }
         }
         if buffer.len() > MAX_LINE_BYTES {
-            return Err(server.unreadable("a line exceeds the size limit"));
+            return Err(server.invalid_response("a line exceeds the size limit"));
         }
     }
     bar.finish_and_clear();
     if last["ok"].is_null() {
-        return Err(server.unreadable("the stream ended before the verification finished"));
+        return Err(server.invalid_response("the stream ended before the verification finished"));
     }
     last["server"] = json!(server.name);
     Ok(last)

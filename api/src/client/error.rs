@@ -5,39 +5,39 @@ use serde_json::Value;
 use thiserror::Error;
 
 #[derive(Debug, Error)]
-pub enum Failure {
+pub enum RequestError {
     #[error("{server} ({url}) {}: {reason}", if *.connected { "did not respond" } else { "is unreachable" })]
     Unreachable {
         server: String,
         url: String,
         reason: String,
-        /// It was: what was asked may have been done.
+        /// The connection was established, so the request may have been applied.
         connected: bool,
     },
-    /// A Kubernetes Status, said as kubectl says it.
+    /// The server responded with an error, usually a Kubernetes Status.
     #[error("server responded ({reason}): {message}")]
-    Refused {
+    Rejected {
         code: StatusCode,
         reason: String,
         message: String,
     },
-    /// It has done nothing, and will not: another may.
+    /// The server is fenced and did not apply the request; another server may.
     #[error("{message}")]
     Diverged { message: String },
     #[error("invalid response from {server}: {reason}")]
-    Unreadable { server: String, reason: String },
+    InvalidResponse { server: String, reason: String },
 }
 
-/// Whether what was asked of one server, which may have done it, can be asked of another.
+/// Whether a request that one server may have applied can be repeated on another.
 #[derive(Clone, Copy)]
-pub(super) enum Again {
-    Harmless,
-    Harmful,
+pub(super) enum RequestKind {
+    Idempotent,
+    NonIdempotent,
 }
 
-impl Failure {
-    /// What a server refuses with, a Kubernetes Status as a rule.
-    pub fn refused(code: StatusCode, status: &Value, body: &[u8]) -> Self {
+impl RequestError {
+    /// Converts an error response. `body` is the message if `status` has none.
+    pub fn from_status(code: StatusCode, status: &Value, body: &[u8]) -> Self {
         let text = |field: &str| {
             status
                 .get(field)
@@ -48,7 +48,7 @@ impl Failure {
             let message = text("message").unwrap_or_default();
             return Self::Diverged { message };
         }
-        Self::Refused {
+        Self::Rejected {
             code,
             reason: text("reason")
                 .filter(|reason| !reason.is_empty())
@@ -58,26 +58,27 @@ impl Failure {
         }
     }
 
-    /// Whether another server is to be asked.
-    pub(super) fn passes_on(&self, again: Again) -> bool {
-        match (self, again) {
+    /// Whether to try the next server.
+    pub(super) fn should_fail_over(&self, kind: RequestKind) -> bool {
+        match (self, kind) {
             (Self::Diverged { .. }, _) => true,
-            (Self::Unreachable { .. }, Again::Harmless) => true,
-            (Self::Unreachable { connected, .. }, Again::Harmful) => !connected,
-            // It is cut off from the leader, or behind what was asked for: others need not be.
-            (Self::Refused { code, .. }, Again::Harmless) => matches!(
+            (Self::Unreachable { .. }, RequestKind::Idempotent) => true,
+            (Self::Unreachable { connected, .. }, RequestKind::NonIdempotent) => !connected,
+            // This server has no leader or lags behind the requested revision; another may not.
+            (Self::Rejected { code, .. }, RequestKind::Idempotent) => matches!(
                 *code,
                 StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT
             ),
-            (Self::Refused { .. }, Again::Harmful) | (Self::Unreadable { .. }, _) => false,
+            (Self::Rejected { .. }, RequestKind::NonIdempotent)
+            | (Self::InvalidResponse { .. }, _) => false,
         }
     }
 
-    /// Which of two is told, where one server after the other was passed over: that a majority is missing says more than that one of
-    /// those that are missing cannot be reached.
-    pub fn told_after(self, before: Option<Self>) -> Self {
+    /// Chooses the error to report after failover. An earlier rejection, such as "no quorum", explains more than a later unreachable
+    /// server.
+    pub fn or_earlier(self, before: Option<Self>) -> Self {
         match before {
-            Some(refused @ Self::Refused { .. }) => refused,
+            Some(rejected @ Self::Rejected { .. }) => rejected,
             _ => self,
         }
     }

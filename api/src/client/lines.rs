@@ -1,4 +1,4 @@
-//! An answer that comes in lines of JSON for as long as the work takes. Empty ones say that it goes on.
+//! Reads a streamed response of JSON lines. Empty lines are keep-alives.
 
 use std::time::Duration;
 
@@ -7,20 +7,20 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use serde_json::Value;
 
-use super::error::Failure;
+use super::error::RequestError;
 use super::server::Server;
 
-/// Some times what a server lets pass between two lines.
-const SILENCE_LIMIT: Duration = Duration::from_secs(30);
-/// An event's objects, each with what changed in it.
+/// Several times the server's keep-alive interval.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// One line holds all objects of an event, each with its diff.
 const MAX_LINE_BYTES: usize = 64 << 20;
 
 pub struct Lines<'a> {
     server: &'a Server,
     body: Incoming,
     buffer: Vec<u8>,
-    /// So much of the buffer has no end of a line in it.
-    looked_at: usize,
+    /// The length of the buffer's prefix that is known to contain no newline.
+    scanned: usize,
 }
 
 impl<'a> Lines<'a> {
@@ -29,43 +29,45 @@ impl<'a> Lines<'a> {
             server,
             body: answer.into_body(),
             buffer: Vec::new(),
-            looked_at: 0,
+            scanned: 0,
         }
     }
 
-    /// The next line that says something; None: it has ended.
-    pub async fn next(&mut self) -> Result<Option<Value>, Failure> {
+    /// The next non-empty line, or `None` at the end of the stream.
+    pub async fn next(&mut self) -> Result<Option<Value>, RequestError> {
         loop {
-            let rest = &self.buffer[self.looked_at..];
+            let rest = &self.buffer[self.scanned..];
             if let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-                let line: Vec<u8> = self.buffer.drain(..=self.looked_at + end).collect();
-                self.looked_at = 0;
+                let line: Vec<u8> = self.buffer.drain(..=self.scanned + end).collect();
+                self.scanned = 0;
                 if line.len() > 1 {
                     return self.read(&line).map(Some);
                 }
                 continue;
             }
-            self.looked_at = self.buffer.len();
+            self.scanned = self.buffer.len();
             if self.buffer.len() > MAX_LINE_BYTES {
-                return Err(self.server.unreadable("a line exceeds the size limit"));
+                return Err(self
+                    .server
+                    .invalid_response("a line exceeds the size limit"));
             }
-            let frame = tokio::time::timeout(SILENCE_LIMIT, self.body.frame()).await;
+            let frame = tokio::time::timeout(IDLE_TIMEOUT, self.body.frame()).await;
             let frame = frame.map_err(|_| {
-                let silence = format!("no data received for {} s", SILENCE_LIMIT.as_secs());
+                let silence = format!("no data received for {} s", IDLE_TIMEOUT.as_secs());
                 self.server.unreachable(true, silence)
             })?;
             let Some(frame) = frame else {
                 let last = std::mem::take(&mut self.buffer);
-                self.looked_at = 0;
+                self.scanned = 0;
                 return (!last.is_empty()).then(|| self.read(&last)).transpose();
             };
-            let frame = frame.map_err(|error| self.server.unreadable(error))?;
+            let frame = frame.map_err(|error| self.server.invalid_response(error))?;
             let data = frame.data_ref().map(|data| &data[..]);
             self.buffer.extend_from_slice(data.unwrap_or_default());
         }
     }
 
-    fn read(&self, line: &[u8]) -> Result<Value, Failure> {
-        serde_json::from_slice(line).map_err(|error| self.server.unreadable(error))
+    fn read(&self, line: &[u8]) -> Result<Value, RequestError> {
+        serde_json::from_slice(line).map_err(|error| self.server.invalid_response(error))
     }
 }

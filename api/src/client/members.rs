@@ -1,4 +1,4 @@
-//! Finds every member of a cluster: asks the kubeconfig's servers for their status, then the members that these name and that are missing.
+//! Discovers every member of a cluster: queries the kubeconfig's servers for their status, then any further members that they list.
 
 use std::time::Duration;
 
@@ -6,15 +6,15 @@ use anyhow::Result;
 use futures::future::join_all;
 use serde_json::Value;
 
-use super::{Client, Failure, Server};
+use super::{Client, RequestError, Server};
 
 /// A server that hangs is reported sooner than a write would give up on it.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Member {
     /// Named as the cluster names it, where that is known.
     pub server: Server,
-    pub status: Result<Value, Failure>,
+    pub status: Result<Value, RequestError>,
     pub in_kubeconfig: bool,
 }
 
@@ -57,9 +57,9 @@ pub async fn discover(client: &Client) -> Result<Vec<Member>> {
 }
 
 async fn ask(mut server: Server, in_kubeconfig: bool) -> Member {
-    let answer = tokio::time::timeout(ANSWER_LIMIT, server.get("/reckon/v1/status")).await;
+    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, server.get("/reckon/v1/status")).await;
     let status = answer.unwrap_or_else(|_| {
-        let waited = format!("timed out after {} s", ANSWER_LIMIT.as_secs());
+        let waited = format!("timed out after {} s", RESPONSE_TIMEOUT.as_secs());
         Err(server.unreachable(true, waited))
     });
     if let Some(name) = status.iter().find_map(|status| status["name"].as_str()) {

@@ -17,18 +17,18 @@ use http::{Method, StatusCode};
 use serde_json::Value;
 
 use crate::kubeconfig::{ALIAS, Cluster, Kubeconfig, User};
-use error::Again;
+use error::RequestKind;
 
-pub use error::Failure;
+pub use error::RequestError;
 pub use lines::Lines;
 pub use server::Server;
 
 pub struct Client {
-    /// The chosen context's first.
+    /// The chosen context's server comes first.
     servers: Vec<Server>,
-    /// The context's, if it names one.
+    /// The namespace of the context, if it sets one.
     pub namespace: Option<String>,
-    /// The chosen context's, for members that the kubeconfig does not list.
+    /// The chosen context's user, for members that the kubeconfig does not list.
     user: User,
     tls: rustls::ClientConfig,
 }
@@ -81,26 +81,30 @@ impl Client {
         Server::new(name, &cluster, &self.user, &self.tls)
     }
 
-    /// All of them, for what each has to say of itself.
+    /// Every server, for commands that query each one.
     pub fn servers(&self) -> &[Server] {
         &self.servers
     }
 
-    /// The first server that answers and serves.
-    pub async fn get(&self, path: &str) -> Result<Value, Failure> {
-        self.first(Again::Harmless, |server| server.get(path).boxed())
+    /// Reads JSON from the first server that can serve it.
+    pub async fn get(&self, path: &str) -> Result<Value, RequestError> {
+        self.with_failover(RequestKind::Idempotent, |server| server.get(path).boxed())
             .await
     }
 
-    /// A request with a JSON body, to the first server that can be reached and serves: the others only if it does not, for what one has
-    /// taken must not be asked of another.
-    pub async fn ask(&self, method: Method, path: &str, body: &Value) -> Result<Value, Failure> {
+    /// Sends a write with a JSON body. It fails over only if a server certainly did not apply it.
+    pub async fn ask(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<Value, RequestError> {
         let mut answer = self
-            .first(Again::Harmful, |server| {
+            .with_failover(RequestKind::NonIdempotent, |server| {
                 server.ask(method.clone(), path, body).boxed()
             })
             .await;
-        if let Err(Failure::Unreachable {
+        if let Err(RequestError::Unreachable {
             reason, connected, ..
         }) = &mut answer
             && *connected
@@ -110,35 +114,35 @@ impl Client {
         answer
     }
 
-    /// As `get`, the body as it is.
-    pub async fn bytes(&self, path: &str) -> Result<Bytes, Failure> {
-        self.first(Again::Harmless, |server| server.bytes(path).boxed())
+    /// Like `get`, but returns the raw body.
+    pub async fn bytes(&self, path: &str) -> Result<Bytes, RequestError> {
+        self.with_failover(RequestKind::Idempotent, |server| server.bytes(path).boxed())
             .await
     }
 
-    /// What the first server says that does not have to be passed over.
-    async fn first<'a, T>(
+    /// Tries each server in order, until one succeeds or fails with an error that rules out failover.
+    async fn with_failover<'a, T>(
         &'a self,
-        again: Again,
-        ask: impl Fn(&'a Server) -> BoxFuture<'a, Result<T, Failure>> + Send + Sync,
-    ) -> Result<T, Failure> {
-        let mut passed_over = None;
+        kind: RequestKind,
+        ask: impl Fn(&'a Server) -> BoxFuture<'a, Result<T, RequestError>> + Send + Sync,
+    ) -> Result<T, RequestError> {
+        let mut earlier_error = None;
         for server in &self.servers {
             match ask(server).await {
-                Err(failure) if failure.passes_on(again) => {
-                    passed_over = Some(failure.told_after(passed_over));
+                Err(failure) if failure.should_fail_over(kind) => {
+                    earlier_error = Some(failure.or_earlier(earlier_error));
                 }
                 answer => return answer,
             }
         }
-        Err(passed_over.expect("a client has at least one server"))
+        Err(earlier_error.expect("a client has at least one server"))
     }
 
-    /// As `get`, but nothing when the server says that it does not exist.
-    pub async fn find(&self, path: &str) -> Result<Option<Value>, Failure> {
+    /// Like `get`, but returns `None` on 404.
+    pub async fn find(&self, path: &str) -> Result<Option<Value>, RequestError> {
         match self.get(path).await {
             Ok(value) => Ok(Some(value)),
-            Err(Failure::Refused {
+            Err(RequestError::Rejected {
                 code: StatusCode::NOT_FOUND,
                 ..
             }) => Ok(None),

@@ -15,14 +15,14 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
-use super::error::Failure;
+use super::error::RequestError;
 use crate::kubeconfig::{Cluster, User};
 
-/// Until a server has begun to answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
-const CONNECT_LIMIT: Duration = Duration::from_secs(3);
-/// Of an answer that is read whole: the largest object is 3 MiB, a long history some times that.
-const MAX_ANSWER_BYTES: usize = 256 << 20;
+/// The time allowed until the response headers arrive.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The limit for a buffered response. The largest object is 3 MiB, and a long history is many times that.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
 #[derive(Clone)]
 pub struct Server {
@@ -57,7 +57,7 @@ impl Server {
         };
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
-        tcp.set_connect_timeout(Some(CONNECT_LIMIT));
+        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
         tcp.set_nodelay(true);
         let builder = HttpsConnectorBuilder::new()
             .with_tls_config(tls.clone())
@@ -85,22 +85,27 @@ impl Server {
         &self.url
     }
 
-    pub(super) async fn bytes(&self, path: &str) -> Result<Bytes, Failure> {
+    pub(super) async fn bytes(&self, path: &str) -> Result<Bytes, RequestError> {
         let answer = self.send(Method::GET, path).await?;
         self.read(answer).await
     }
 
-    pub async fn get(&self, path: &str) -> Result<Value, Failure> {
+    pub async fn get(&self, path: &str) -> Result<Value, RequestError> {
         let body = self.bytes(path).await?;
-        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.unreadable(error))
+        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.invalid_response(error))
     }
 
-    /// Status 200 and any body.
+    /// Whether a GET succeeds.
     pub async fn is_ok(&self, path: &str) -> bool {
         self.send(Method::GET, path).await.is_ok()
     }
 
-    pub async fn ask(&self, method: Method, path: &str, body: &Value) -> Result<Value, Failure> {
+    pub async fn ask(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<Value, RequestError> {
         let body = if body.is_null() {
             Bytes::new()
         } else {
@@ -108,21 +113,25 @@ impl Server {
         };
         let answer = self.exchange(method, path, body).await?;
         let body = self.read(answer).await?;
-        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.unreadable(error))
+        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.invalid_response(error))
     }
 
-    /// An answer of 2xx, its body unread. Its end is not waited for within any limit.
-    pub async fn send(&self, method: Method, path: &str) -> Result<Response<Incoming>, Failure> {
+    /// Returns a 2xx response with its body unread. No timeout applies to the body.
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+    ) -> Result<Response<Incoming>, RequestError> {
         self.exchange(method, path, Bytes::new()).await
     }
 
-    /// The same with a body.
+    /// Like `send`, with a request body.
     pub async fn exchange(
         &self,
         method: Method,
         path: &str,
         body: Bytes,
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Response<Incoming>, RequestError> {
         let mut request = Request::builder()
             .method(&method)
             .uri(format!("{}{path}", self.url))
@@ -137,13 +146,14 @@ impl Server {
         let request = request
             .body(Full::new(body))
             .map_err(|error| self.unreachable(false, error))?;
-        let answer = match tokio::time::timeout(ANSWER_LIMIT, self.http.request(request)).await {
+        let answer = match tokio::time::timeout(RESPONSE_TIMEOUT, self.http.request(request)).await
+        {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) => {
-                return Err(self.unreachable(!error.is_connect(), Sources(&error)));
+                return Err(self.unreachable(!error.is_connect(), RootCause(&error)));
             }
             Err(_) => {
-                let waited = format!("timed out after {} s", ANSWER_LIMIT.as_secs());
+                let waited = format!("timed out after {} s", RESPONSE_TIMEOUT.as_secs());
                 return Err(self.unreachable(true, waited));
             }
         };
@@ -153,21 +163,21 @@ impl Server {
         let code = answer.status();
         let body = self.read(answer).await?;
         let status: Value = serde_json::from_slice(&body).unwrap_or_default();
-        Err(Failure::refused(code, &status, &body))
+        Err(RequestError::from_status(code, &status, &body))
     }
 
-    async fn read(&self, answer: Response<Incoming>) -> Result<Bytes, Failure> {
-        match Limited::new(answer.into_body(), MAX_ANSWER_BYTES)
+    async fn read(&self, answer: Response<Incoming>) -> Result<Bytes, RequestError> {
+        match Limited::new(answer.into_body(), MAX_RESPONSE_BYTES)
             .collect()
             .await
         {
             Ok(body) => Ok(body.to_bytes()),
-            Err(error) => Err(self.unreadable(error)),
+            Err(error) => Err(self.invalid_response(error)),
         }
     }
 
-    pub fn unreachable(&self, connected: bool, reason: impl ToString) -> Failure {
-        Failure::Unreachable {
+    pub fn unreachable(&self, connected: bool, reason: impl ToString) -> RequestError {
+        RequestError::Unreachable {
             server: self.name.clone(),
             url: self.url.clone(),
             reason: reason.to_string(),
@@ -175,24 +185,24 @@ impl Server {
         }
     }
 
-    pub fn unreadable(&self, reason: impl ToString) -> Failure {
-        Failure::Unreadable {
+    pub fn invalid_response(&self, reason: impl ToString) -> RequestError {
+        RequestError::InvalidResponse {
             server: self.name.clone(),
             reason: reason.to_string(),
         }
     }
 }
 
-/// hyper says "client error (Connect)" and keeps the reason in its sources.
-struct Sources<'a>(&'a (dyn std::error::Error + 'static));
+/// Displays an error's root cause, because hyper itself only reports "client error (Connect)".
+struct RootCause<'a>(&'a (dyn std::error::Error + 'static));
 
-impl std::fmt::Display for Sources<'_> {
+impl std::fmt::Display for RootCause<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let mut last = self.0;
         while let Some(source) = last.source() {
             last = source;
         }
-        // Of a server that ends, rustls says much, and a link to its manual.
+        // rustls describes a closed connection at length, with a link to its manual.
         let ended = last
             .downcast_ref::<std::io::Error>()
             .is_some_and(|error| error.kind() == std::io::ErrorKind::UnexpectedEof);

@@ -81,12 +81,12 @@ fn a_server_has_its_own_name() {
 }
 
 /// What each server says: 0, that it cannot be reached; 1, that it was and did not answer; else the code that it answers with.
-fn answer(server: &Server, says: [u16; 3]) -> Result<String, Failure> {
+fn answer(server: &Server, says: [u16; 3]) -> Result<String, RequestError> {
     let index: usize = server.name.parse().unwrap();
     match says[index - 1] {
         code @ (0 | 1) => Err(server.unreachable(code == 1, "")),
         200 => Ok(server.name.clone()),
-        code => Err(Failure::Refused {
+        code => Err(RequestError::Rejected {
             code: StatusCode::from_u16(code).unwrap(),
             reason: String::new(),
             message: server.name.clone(),
@@ -95,30 +95,34 @@ fn answer(server: &Server, says: [u16; 3]) -> Result<String, Failure> {
 }
 
 #[tokio::test]
-async fn which_server_is_heard() {
+async fn failover_depends_on_the_error_and_the_request_kind() {
     let client = client();
-    for (again, says, expected) in [
-        (Again::Harmless, [200, 200, 200], "1"),
-        (Again::Harmless, [0, 1, 200], "3"),
-        (Again::Harmless, [404, 200, 200], "404 by 1"),
+    for (kind, says, expected) in [
+        (RequestKind::Idempotent, [200, 200, 200], "1"),
+        (RequestKind::Idempotent, [0, 1, 200], "3"),
+        (RequestKind::Idempotent, [404, 200, 200], "404 by 1"),
         // The first has no leader, and the others have one.
-        (Again::Harmless, [503, 200, 200], "2"),
-        (Again::Harmless, [504, 503, 200], "3"),
+        (RequestKind::Idempotent, [503, 200, 200], "2"),
+        (RequestKind::Idempotent, [504, 503, 200], "3"),
         // Two are gone: whoever is left says why it does not serve.
-        (Again::Harmless, [503, 0, 0], "503 by 1"),
-        (Again::Harmless, [0, 503, 0], "503 by 2"),
-        (Again::Harmless, [0, 0, 0], "3 is not reached"),
-        (Again::Harmful, [0, 200, 200], "2"),
-        (Again::Harmful, [1, 200, 200], "1 is not reached"),
-        (Again::Harmful, [503, 200, 200], "503 by 1"),
+        (RequestKind::Idempotent, [503, 0, 0], "503 by 1"),
+        (RequestKind::Idempotent, [0, 503, 0], "503 by 2"),
+        (RequestKind::Idempotent, [0, 0, 0], "3 is not reached"),
+        (RequestKind::NonIdempotent, [0, 200, 200], "2"),
+        (
+            RequestKind::NonIdempotent,
+            [1, 200, 200],
+            "1 is not reached",
+        ),
+        (RequestKind::NonIdempotent, [503, 200, 200], "503 by 1"),
     ] {
-        let heard = client.first(again, |server| ready(answer(server, says)).boxed());
+        let heard = client.with_failover(kind, |server| ready(answer(server, says)).boxed());
         let heard = match heard.await {
             Ok(name) => name,
-            Err(Failure::Refused { code, message, .. }) => {
+            Err(RequestError::Rejected { code, message, .. }) => {
                 format!("{} by {message}", code.as_u16())
             }
-            Err(Failure::Unreachable { server, .. }) => format!("{server} is not reached"),
+            Err(RequestError::Unreachable { server, .. }) => format!("{server} is not reached"),
             Err(other) => other.to_string(),
         };
         assert_eq!(heard, expected, "{says:?}");

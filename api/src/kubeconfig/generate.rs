@@ -1,4 +1,4 @@
-//! The kubeconfigs that Reckon writes: a context for each server, and `reckon`, which is the first's.
+//! The kubeconfigs that Reckon writes: one context for each server, and the context `reckon` for the first server.
 
 use std::path::Path;
 

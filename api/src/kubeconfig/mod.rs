@@ -1,7 +1,6 @@
-//! Kubeconfigs: as `kubectl` reads them, so far as this command line needs them, and as `reckon up` writes one.
+//! The kubeconfig format, and reading and merging files as kubectl does. <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>
 //!
-//! What kubectl would act on, these commands act on, and nothing else. Certificates and tokens, embedded or in files beside; no exec
-//! plugins, no proxies: those are refused by name, never passed over. <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>
+//! Certificates and tokens may be embedded or in files. Credential plugins and proxies are rejected with an error, never ignored.
 
 mod generate;
 

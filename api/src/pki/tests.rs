@@ -59,7 +59,7 @@ fn what_ends_before_the_authority_is_signed_anew() {
         .write("pki/admin.crt", a_year.as_bytes(), 0o644)
         .unwrap();
     let signed = pki.administrator().unwrap().certificate_pem;
-    let ends = |pem: &str| Said::by(pem).unwrap().ends_s;
+    let ends = |pem: &str| CertificateInfo::parse(pem).unwrap().ends_s;
     assert!(ends(&a_year) < ends(&signed));
     assert_eq!(ends(&signed), ends(pki.authority_pem()));
 }
@@ -118,7 +118,7 @@ fn an_authority_that_is_removed_is_signed_anew_with_its_key() {
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path();
     let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-    let key = |pki: Pki| Said::by(pki.authority_pem()).unwrap().key;
+    let key = |pki: Pki| CertificateInfo::parse(pki.authority_pem()).unwrap().key;
     let before = key(Pki::open(directory, None, now).unwrap());
     fs::remove_file(folder.path().join("pki/ca.crt")).unwrap();
     assert_eq!(key(Pki::open(directory, None, now).unwrap()), before);

@@ -1,9 +1,9 @@
-//! The directory that a cluster of `reckon up` lives in: what lies where, whose it is, and that one `up` at a time has it.
+//! The data directory of `reckon up`: its layout, its ownership, and the lock that allows one `up` at a time.
 //!
-//!     admin.kubeconfig   for kubectl                     server-1/      a server's log and state
-//!     cluster.json       what a second `up` must keep    server-1.log   what it said
-//!     images/            archives that agents import     server-1.pid   while it runs
-//!     pki/               certificates and keys           up.lock        held, with the pid, while `up` runs
+//!     admin.kubeconfig   for kubectl                     server-1/      a server's Raft log and database
+//!     cluster.json       settings that must not change   server-1.log   its output
+//!     images/            archives that agents import     server-1.pid   exists while it runs
+//!     pki/               certificates and keys           up.lock        locked while `up` runs; holds its PID
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read, Seek, Write};
@@ -28,10 +28,10 @@ pub struct Directory {
     _lock: Flock<File>,
 }
 
-/// What the servers' own state has been built on.
+/// The contents of `cluster.json`: the settings that the servers' stored state depends on.
 #[derive(Serialize, Deserialize, Clone, PartialEq, Debug)]
 #[serde(rename_all = "camelCase")]
-pub struct Recorded {
+pub struct ClusterLayout {
     /// How many there have been: they are numbered from 1 on.
     pub servers: u32,
     /// Those that were removed from the cluster. Their numbers are not given again.
@@ -48,7 +48,7 @@ pub struct Recorded {
     pub cluster_cidr: Option<String>,
 }
 
-impl Recorded {
+impl ClusterLayout {
     /// Those that are members.
     pub fn members(&self) -> impl Iterator<Item = u32> {
         (1..=self.servers).filter(|number| !self.removed.contains(number))
@@ -73,9 +73,9 @@ impl Directory {
             _lock: lock,
         };
         if fresh {
-            directory.give(root)?;
+            directory.chown(root)?;
         }
-        directory.give(&root.join("up.lock"))?;
+        directory.chown(&root.join("up.lock"))?;
         directory.folder("images")?;
         Ok(directory)
     }
@@ -89,7 +89,7 @@ impl Directory {
         }
     }
 
-    pub fn recorded(root: &Path) -> Result<Option<Recorded>> {
+    pub fn recorded(root: &Path) -> Result<Option<ClusterLayout>> {
         let path = root.join("cluster.json");
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
@@ -100,7 +100,7 @@ impl Directory {
         }
     }
 
-    pub fn record(&self, recorded: &Recorded) -> Result<()> {
+    pub fn record(&self, recorded: &ClusterLayout) -> Result<()> {
         let text = serde_json::to_string_pretty(recorded).context("failed to encode JSON")? + "\n";
         self.write("cluster.json", text.as_bytes(), 0o644)
     }
@@ -123,13 +123,13 @@ impl Directory {
         fs::create_dir_all(&path)
             .with_context(|| format!("failed to create the directory {}", path.display()))?;
         if let Some(owner) = self.owner {
-            owner.give_all(&path)?;
+            owner.chown_recursive(&path)?;
         }
         Ok(path)
     }
 
     pub fn write(&self, name: &str, bytes: &[u8], mode: u32) -> Result<()> {
-        files::replace(&self.path(name), bytes, mode, |beside| self.give(beside))
+        files::replace(&self.path(name), bytes, mode, |beside| self.chown(beside))
     }
 
     pub fn remove(&self, name: &str) {
@@ -148,7 +148,7 @@ impl Directory {
             .create(true)
             .open(&path)
             .with_context(|| format!("failed to write {}", path.display()))?;
-        self.give(&path)?;
+        self.chown(&path)?;
         Ok(file)
     }
 
@@ -167,8 +167,8 @@ impl Directory {
         tail().unwrap_or_default()
     }
 
-    fn give(&self, path: &Path) -> Result<()> {
-        self.owner.map_or(Ok(()), |owner| owner.give(path))
+    fn chown(&self, path: &Path) -> Result<()> {
+        self.owner.map_or(Ok(()), |owner| owner.chown(path))
     }
 }
 

@@ -41,7 +41,7 @@ pub struct Running {
     signals: mpsc::Sender<Signal>,
 }
 
-pub struct Ended {
+pub struct Exit {
     pub member: usize,
     pub status: std::io::Result<ExitStatus>,
 }
@@ -52,7 +52,7 @@ pub fn start(
     spec: &Spec,
     removal: Option<&str>,
     directory: &Directory,
-    ended: mpsc::Sender<Ended>,
+    ended: mpsc::Sender<Exit>,
 ) -> Result<Running> {
     let log = directory.log(&spec.name)?;
     let mut command = Command::new(program());
@@ -103,7 +103,7 @@ async fn watch(
     mut child: Child,
     pid: u32,
     mut signals: mpsc::Receiver<Signal>,
-    ended: mpsc::Sender<Ended>,
+    ended: mpsc::Sender<Exit>,
 ) {
     let status = loop {
         tokio::select! {
@@ -114,7 +114,7 @@ async fn watch(
             }
         }
     };
-    let _ = ended.send(Ended { member, status }).await;
+    let _ = ended.send(Exit { member, status }).await;
 }
 
 /// This binary, even when a build has replaced its file since we started.

@@ -28,16 +28,16 @@ use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, timeout_at};
 
-use crate::client::{Client, Failure};
+use crate::client::{Client, RequestError};
 use crate::kubeconfig::{self, ADMIN_FILE, ALIAS, Kubeconfig};
-use crate::output::{quoted, tell, yaml};
+use crate::output::{eprint_line, shell_quote, yaml};
 use crate::owner::Owner;
 use crate::pki::Pki;
 
-use directory::{Directory, Recorded};
+use directory::{ClusterLayout, Directory};
 use member::Role;
 use progress::Progress;
-use supervisor::{Happened, Supervisor};
+use supervisor::{ProcessEvent, Supervisor};
 
 /// For the servers to elect a leader and serve.
 const SERVERS_LIMIT: Duration = Duration::from_secs(90);
@@ -79,25 +79,25 @@ async fn up(request: Request) -> Result<ExitCode> {
     let root = std::path::absolute(&request.data_dir)
         .context("failed to resolve the path of the data directory")?;
     let mut recorded = preflight::check(&request, &root).await?;
-    let directory = Arc::new(Directory::open(&root, Owner::of_caller())?);
+    let directory = Arc::new(Directory::open(&root, Owner::from_sudo())?);
     directory.record(&recorded)?;
 
     let mut progress = Progress::new();
     let mut supervisor = Supervisor::new(directory.clone());
-    let came_up = tokio::select! {
-        result = come_up(&request, &mut recorded, &directory, &mut supervisor, &progress) => result.map(|()| true),
+    let started = tokio::select! {
+        result = start_cluster(&request, &mut recorded, &directory, &mut supervisor, &progress) => result.map(|()| true),
         () = interrupts.next() => Ok(false),
     };
-    match came_up {
+    match started {
         Ok(true) => {
             progress.rest();
             let line = ready_line(&request, &recorded, &directory);
             // Whether somebody still reads it is no reason to stop a cluster.
             let _ = writeln!(std::io::stdout(), "{line}");
             if !request.no_restart {
-                supervisor.restart_what_dies();
+                supervisor.enable_restarts();
             }
-            keep(&mut supervisor, &directory, &mut recorded, &mut interrupts).await;
+            supervise(&mut supervisor, &directory, &mut recorded, &mut interrupts).await;
             Ok(stop(&mut supervisor, &progress, &mut interrupts).await)
         }
         Ok(false) => {
@@ -107,16 +107,16 @@ async fn up(request: Request) -> Result<ExitCode> {
         }
         Err(error) => {
             progress.rest();
-            tell("the cluster failed to start; stopping its processes");
+            eprint_line("the cluster failed to start; stopping its processes");
             stop(&mut supervisor, &progress, &mut interrupts).await;
             Err(error)
         }
     }
 }
 
-async fn come_up(
+async fn start_cluster(
     request: &Request,
-    recorded: &mut Recorded,
+    recorded: &mut ClusterLayout,
     directory: &Directory,
     supervisor: &mut Supervisor,
     progress: &Progress,
@@ -151,7 +151,7 @@ async fn come_up(
         )
         .await?
         {
-            progress.done(&leave_out(&removed, directory, recorded)?);
+            progress.done(&record_removal(&removed, directory, recorded)?);
             names.retain(|name| *name != removed);
         }
     }
@@ -180,7 +180,7 @@ async fn come_up(
     )
     .await?
     {
-        progress.done(&leave_out(&removed, directory, recorded)?);
+        progress.done(&record_removal(&removed, directory, recorded)?);
     }
     Ok(())
 }
@@ -190,14 +190,23 @@ fn open_pki(directory: &Directory) -> Result<Pki> {
     Pki::open(directory.root(), directory.owner(), now)
 }
 
-fn write_kubeconfig(directory: &Directory, recorded: &Recorded, pki: &Pki) -> Result<Kubeconfig> {
+fn write_kubeconfig(
+    directory: &Directory,
+    recorded: &ClusterLayout,
+    pki: &Pki,
+) -> Result<Kubeconfig> {
     let config = kubeconfig::renewed(&directory.path(ADMIN_FILE), pki, &specs::urls(recorded))?;
     directory.write(ADMIN_FILE, yaml(&config)?.as_bytes(), 0o600)?;
     Ok(config)
 }
 
-/// A server was removed from the cluster: it is not started again, and the kubeconfig leads to those that are left. Says so.
-fn leave_out(name: &str, directory: &Directory, recorded: &mut Recorded) -> Result<String> {
+/// Records that a server was removed from the cluster, so that it is not started again, and drops it from the kubeconfig. Returns the
+/// message to print.
+fn record_removal(
+    name: &str,
+    directory: &Directory,
+    recorded: &mut ClusterLayout,
+) -> Result<String> {
     let number = (1..=recorded.servers).find(|number| specs::server_name(*number) == name);
     recorded.removed.extend(number);
     directory.record(recorded)?;
@@ -212,14 +221,14 @@ fn leave_out(name: &str, directory: &Directory, recorded: &mut Recorded) -> Resu
 }
 
 /// A server more than the cluster began with: it joins with the certificate that we make for it.
-async fn invite(client: &Client, number: u32, recorded: &Recorded) -> Result<()> {
+async fn invite(client: &Client, number: u32, recorded: &ClusterLayout) -> Result<()> {
     let name = specs::server_name(number);
     let body =
         json!({ "name": name, "address": specs::address(number, recorded), "promote": true });
     match client.ask(Method::POST, "/reckon/v1/members", &body).await {
         // A start before this one may have come so far.
         Ok(_)
-        | Err(Failure::Refused {
+        | Err(RequestError::Rejected {
             code: StatusCode::CONFLICT,
             ..
         }) => Ok(()),
@@ -243,9 +252,9 @@ async fn wait(
             result.with_context(|| format!("{failure} after {} s; the logs are in {}", limit.as_secs(), directory.root().display()))?;
             Ok(None)
         }
-        happened = supervisor.next() => match happened {
-            Happened::Removed { name } => Ok(Some(name)),
-            Happened::Died { name, how, .. } => bail!(
+        event = supervisor.next() => match event {
+            ProcessEvent::Removed { name } => Ok(Some(name)),
+            ProcessEvent::Exited { name, how, .. } => bail!(
                 "{name} exited ({how}). The end of its log, {}:\n{}",
                 directory.path(&format!("{name}.log")).display(),
                 directory.log_tail(&name)
@@ -255,20 +264,20 @@ async fn wait(
     }
 }
 
-/// Until someone wants it to end.
-async fn keep(
+/// Reports exits and restarts until a signal asks for shutdown.
+async fn supervise(
     supervisor: &mut Supervisor,
     directory: &Directory,
-    recorded: &mut Recorded,
+    recorded: &mut ClusterLayout,
     interrupts: &mut Interrupts,
 ) {
     loop {
-        let happened = tokio::select! {
-            happened = supervisor.next() => happened,
+        let event = tokio::select! {
+            event = supervisor.next() => event,
             () = interrupts.next() => return,
         };
-        match happened {
-            Happened::Died {
+        match event {
+            ProcessEvent::Exited {
                 name,
                 how,
                 again_in,
@@ -278,21 +287,23 @@ async fn keep(
                     Some(pause) => format!("restarting it in {:.1} s", pause.as_secs_f32()),
                     None => "not restarting it (--no-restart)".to_string(),
                 };
-                tell(&format!(
+                eprint_line(&format!(
                     "{name} exited ({how}); {next}; its log is {}",
                     log.display()
                 ));
             }
-            Happened::Removed { name } => match leave_out(&name, directory, recorded) {
-                Ok(said) => tell(&said),
-                Err(error) => tell(&format!("{name} was removed from the cluster; {error:#}")),
+            ProcessEvent::Removed { name } => match record_removal(&name, directory, recorded) {
+                Ok(said) => eprint_line(&said),
+                Err(error) => {
+                    eprint_line(&format!("{name} was removed from the cluster; {error:#}"))
+                }
             },
-            Happened::Restarted { name } => tell(&format!("{name} restarted")),
-            Happened::CannotStart {
+            ProcessEvent::Restarted { name } => eprint_line(&format!("{name} restarted")),
+            ProcessEvent::StartFailed {
                 name,
                 why,
                 again_in,
-            } => tell(&format!(
+            } => eprint_line(&format!(
                 "failed to start {name} ({why}); retrying in {:.1} s",
                 again_in.as_secs_f32()
             )),
@@ -326,15 +337,15 @@ async fn stop(
         };
     }
     if clean {
-        tell("stopped");
+        eprint_line("stopped");
         ExitCode::SUCCESS
     } else {
-        tell("stopped, but some processes did not shut down cleanly: see the logs");
+        eprint_line("stopped, but some processes did not shut down cleanly: see the logs");
         ExitCode::FAILURE
     }
 }
 
-fn ready_line(request: &Request, recorded: &Recorded, directory: &Directory) -> String {
+fn ready_line(request: &Request, recorded: &ClusterLayout, directory: &Directory) -> String {
     let mut parts = vec![count(recorded.members().count() as u32, "server")];
     if request.agents > 0 {
         parts.push(count(request.agents, "agent"));
@@ -351,7 +362,7 @@ fn ready_line(request: &Request, recorded: &Recorded, directory: &Directory) -> 
     format!(
         "ready: {}; next: export KUBECONFIG={} && {next}",
         parts.join(", "),
-        quoted(&kubeconfig.to_string_lossy())
+        shell_quote(&kubeconfig.to_string_lossy())
     )
 }
 
@@ -421,7 +432,7 @@ mod tests {
     use super::ignores_hangup;
 
     #[test]
-    fn who_outlives_the_terminal() {
+    fn an_ignored_sighup_is_detected() {
         for (status, expected) in [
             (
                 "SigBlk:\t0000000000000001\nSigIgn:\t0000000000001000\n",

@@ -1,6 +1,6 @@
-//! Members that an earlier `up` left behind when it was killed outright: they were sent SIGTERM by the kernel and are on their way out.
+//! Waits for the members of an earlier `reckon up` that was killed with SIGKILL. The kernel has already sent them SIGTERM.
 //!
-//! Only called while the directory's lock is free, so that whoever still runs from it belongs to nobody.
+//! Called only while the data directory is unlocked, so any process that still runs from it is an orphan.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 const KILL_LIMIT: Duration = Duration::from_secs(5);
 
 /// Returns once none is left, with how many there were.
-pub async fn wait_for_end(root: &Path) -> Result<usize> {
+pub async fn wait_for_exit(root: &Path) -> Result<usize> {
     let found = running(root);
     let started = Instant::now();
     let mut killed = false;
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_told_from_strangers() {
+    fn members_are_recognised_by_their_data_directory() {
         let member = "reckon\0server\0--data-dir\0/srv/data/server-1\0";
         for (root, command_line, expected) in [
             ("/srv/data", member, true),

@@ -6,24 +6,24 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use nix::unistd::geteuid;
 
-use super::directory::{Directory, Recorded};
+use super::directory::{ClusterLayout, Directory};
 use super::specs::port;
 use super::{Request, orphans, pod_range, ports};
-use crate::output::tell;
+use crate::output::eprint_line;
 
 /// The default of a directory that has none recorded.
 const SERVERS: u32 = 3;
 const API_PORT: u16 = 6443;
 
 /// Returns what the servers are built on. Makes nothing.
-pub async fn check(request: &Request, root: &Path) -> Result<Recorded> {
+pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
     if !cfg!(target_os = "linux") {
         bail!("'reckon up' runs on Linux only");
     }
     Directory::check_free(root)?;
     let before = Directory::recorded(root)?;
     let is_new = before.is_none();
-    let mut recorded = settle(request, before)?;
+    let mut recorded = resolve_layout(request, before)?;
     if request.cluster_cidr.is_some() {
         recorded.cluster_cidr.clone_from(&request.cluster_cidr);
     } else if is_new {
@@ -37,7 +37,7 @@ pub async fn check(request: &Request, root: &Path) -> Result<Recorded> {
         }
         agents()?;
     }
-    orphans::wait_for_end(root).await?;
+    orphans::wait_for_exit(root).await?;
     let ports = recorded.members().map(|number| port(number, &recorded));
     ports::check_free(request.listen, ports)?;
     Ok(recorded)
@@ -47,7 +47,7 @@ pub async fn check(request: &Request, root: &Path) -> Result<Recorded> {
 fn free_pod_range(request: &Request) -> Option<String> {
     let choice = pod_range::choose(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
     if choice.is_beside_another_cluster && request.agents > 0 {
-        tell(&format!(
+        eprint_line(&format!(
             "warning: another cluster runs pods on this machine. This cluster's pods get addresses from {}, but the two clusters' \
              Service addresses conflict",
             choice.range
@@ -56,15 +56,15 @@ fn free_pod_range(request: &Request) -> Option<String> {
     Some(choice.range.to_string()).filter(|range| range != server::Config::CLUSTER_CIDR)
 }
 
-/// What was asked for, held against what the directory's servers were built on: they know each other by it.
-fn settle(request: &Request, recorded: Option<Recorded>) -> Result<Recorded> {
+/// Checks the flags against the recorded layout, by which the existing servers address each other, and returns the layout to use.
+fn resolve_layout(request: &Request, recorded: Option<ClusterLayout>) -> Result<ClusterLayout> {
     let host = if request.listen.is_unspecified() {
         IpAddr::from([127, 0, 0, 1])
     } else {
         request.listen
     };
     let Some(recorded) = recorded else {
-        return Ok(Recorded {
+        return Ok(ClusterLayout {
             servers: request.servers.unwrap_or(SERVERS),
             removed: Vec::new(),
             first_members: None,
@@ -136,7 +136,7 @@ mod tests {
                 no_restart: false,
                 tunables: Tunables(Vec::new()),
             };
-            let recorded = Recorded {
+            let recorded = ClusterLayout {
                 servers: 6,
                 removed: vec![2],
                 first_members: None,
@@ -144,11 +144,11 @@ mod tests {
                 host: "127.0.0.1".into(),
                 cluster_cidr: None,
             };
-            let found = settle(&request, Some(recorded)).map_err(|error| error.to_string());
+            let found = resolve_layout(&request, Some(recorded)).map_err(|error| error.to_string());
             match (found, expected) {
                 (Ok(found), Ok((servers, api_port, host))) => assert_eq!(
                     found,
-                    Recorded {
+                    ClusterLayout {
                         servers,
                         removed: vec![2],
                         first_members: (servers != 6).then_some(6),

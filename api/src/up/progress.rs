@@ -1,11 +1,11 @@
-//! What `reckon up` says while it works: a spinner on a terminal, plain lines anywhere else. Always on standard error, but for `ready:`.
+//! Progress output of `reckon up` on standard error: a spinner on a terminal, plain lines otherwise.
 
 use std::io::IsTerminal;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::output::tell;
+use crate::output::eprint_line;
 
 pub struct Progress {
     spinner: Option<ProgressBar>,
@@ -29,15 +29,15 @@ impl Progress {
     pub fn doing(&self, what: &str) {
         match &self.spinner {
             Some(spinner) => spinner.set_message(what.to_string()),
-            None => tell(what),
+            None => eprint_line(what),
         }
     }
 
     /// What has happened.
     pub fn done(&self, what: &str) {
         match &self.spinner {
-            Some(spinner) => spinner.suspend(|| tell(what)),
-            None => tell(what),
+            Some(spinner) => spinner.suspend(|| eprint_line(what)),
+            None => eprint_line(what),
         }
     }
 

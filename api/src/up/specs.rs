@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 
-use super::directory::{Directory, Recorded};
+use super::directory::{ClusterLayout, Directory};
 use super::member::{Role, Spec};
 use super::{Request, SIMULATED_PREFIX};
 use crate::pki::{Pair, Pki};
@@ -21,7 +21,7 @@ pub fn agent_name(number: u32) -> String {
 }
 
 /// `host:port` under which the others know a server.
-pub fn address(number: u32, recorded: &Recorded) -> String {
+pub fn address(number: u32, recorded: &ClusterLayout) -> String {
     let host = match recorded.host.contains(':') {
         true => format!("[{}]", recorded.host),
         false => recorded.host.clone(),
@@ -30,7 +30,7 @@ pub fn address(number: u32, recorded: &Recorded) -> String {
 }
 
 /// Name and URL of each member.
-pub fn urls(recorded: &Recorded) -> Vec<(String, String)> {
+pub fn urls(recorded: &ClusterLayout) -> Vec<(String, String)> {
     recorded
         .members()
         .map(|number| {
@@ -43,7 +43,7 @@ pub fn urls(recorded: &Recorded) -> Vec<(String, String)> {
 pub fn server(
     number: u32,
     request: &Request,
-    recorded: &Recorded,
+    recorded: &ClusterLayout,
     directory: &Directory,
     pki: &Pki,
 ) -> Result<Spec> {
@@ -90,7 +90,12 @@ pub fn server(
     })
 }
 
-pub fn agent(name: &str, recorded: &Recorded, directory: &Directory, pki: &Pki) -> Result<Spec> {
+pub fn agent(
+    name: &str,
+    recorded: &ClusterLayout,
+    directory: &Directory,
+    pki: &Pki,
+) -> Result<Spec> {
     let pair = pki.agent(name)?;
     let data = directory.path(name);
     // containerd's, and so root's: not the caller's.
@@ -113,7 +118,7 @@ pub fn agent(name: &str, recorded: &Recorded, directory: &Directory, pki: &Pki) 
 }
 
 /// One process for all of them.
-pub fn simulated_nodes(nodes: u32, recorded: &Recorded, pki: &Pki) -> Result<Spec> {
+pub fn simulated_nodes(nodes: u32, recorded: &ClusterLayout, pki: &Pki) -> Result<Spec> {
     let pair = pki.simulated_nodes()?;
     let mut arguments = Arguments::new("agent");
     arguments.flag("--simulated", nodes.to_string());
@@ -149,12 +154,12 @@ impl Arguments {
     }
 }
 
-pub fn port(number: u32, recorded: &Recorded) -> u16 {
+pub fn port(number: u32, recorded: &ClusterLayout) -> u16 {
     // From a port of at most 65,000, and nine servers at a time.
     recorded.api_port + (number - 1) as u16
 }
 
-fn server_list(recorded: &Recorded) -> String {
+fn server_list(recorded: &ClusterLayout) -> String {
     urls(recorded)
         .into_iter()
         .map(|(_, url)| url)
@@ -163,7 +168,7 @@ fn server_list(recorded: &Recorded) -> String {
 }
 
 /// What a server's certificate must name: where it listens, which for "anywhere" is each of the machine's addresses.
-fn reachable_at(listen: IpAddr, recorded: &Recorded) -> Result<Vec<IpAddr>> {
+fn reachable_at(listen: IpAddr, recorded: &ClusterLayout) -> Result<Vec<IpAddr>> {
     let mut found = vec![
         recorded
             .host

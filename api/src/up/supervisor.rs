@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::exit_code::REMOVED;
 
 use super::directory::Directory;
-use super::member::{self, Ended, Role, Running, Spec, pid_file};
+use super::member::{self, Exit, Role, Running, Spec, pid_file};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ const ENDS: usize = 64;
 pub struct Supervisor {
     directory: Arc<Directory>,
     members: Vec<Member>,
-    ended: (mpsc::Sender<Ended>, mpsc::Receiver<Ended>),
+    ended: (mpsc::Sender<Exit>, mpsc::Receiver<Exit>),
     restarts: bool,
 }
 
@@ -51,9 +51,9 @@ enum State {
 }
 
 #[derive(Debug)]
-pub enum Happened {
+pub enum ProcessEvent {
     /// With when it is started again, if it is.
-    Died {
+    Exited {
         name: String,
         how: String,
         again_in: Option<Duration>,
@@ -65,7 +65,7 @@ pub enum Happened {
     Restarted {
         name: String,
     },
-    CannotStart {
+    StartFailed {
         name: String,
         why: String,
         again_in: Duration,
@@ -73,7 +73,7 @@ pub enum Happened {
 }
 
 impl Supervisor {
-    /// `restarts`: whether what dies is started again, once `keep` is called.
+    /// `restarts`: whether what dies is started again, once `supervise` is called.
     pub fn new(directory: Arc<Directory>) -> Self {
         Self {
             directory,
@@ -96,12 +96,12 @@ impl Supervisor {
     }
 
     /// From now on what dies is started again.
-    pub fn restart_what_dies(&mut self) {
+    pub fn enable_restarts(&mut self) {
         self.restarts = true;
     }
 
     /// The next thing that happens. Nothing is lost when it is dropped while it waits.
-    pub async fn next(&mut self) -> Happened {
+    pub async fn next(&mut self) -> ProcessEvent {
         let pausing = self
             .members
             .iter()
@@ -126,8 +126,8 @@ impl Supervisor {
         };
         let name = self.members[index].spec.name.clone();
         match self.run(index) {
-            Ok(()) => Happened::Restarted { name },
-            Err(error) => Happened::CannotStart {
+            Ok(()) => ProcessEvent::Restarted { name },
+            Err(error) => ProcessEvent::StartFailed {
                 name,
                 why: format!("{error:#}"),
                 again_in: self.pause(index),
@@ -220,7 +220,7 @@ impl Supervisor {
         Ok(())
     }
 
-    fn note(&mut self, ended: Ended) -> Happened {
+    fn note(&mut self, ended: Exit) -> ProcessEvent {
         let member = &mut self.members[ended.member];
         self.directory.remove(&pid_file(&member.spec.name));
         if matches!(member.state, State::Running { since, .. } if since.elapsed() >= STEADY) {
@@ -232,14 +232,14 @@ impl Supervisor {
         let name = member.spec.name.clone();
         let status = ended.status.as_ref().ok().and_then(ExitStatus::code);
         if member.spec.role == Role::Server && status == Some(REMOVED.into()) {
-            return Happened::Removed { name };
+            return ProcessEvent::Removed { name };
         }
         let how = match ended.status {
             Ok(status) => status.to_string(),
             Err(error) => format!("failed to wait for the process: {error}"),
         };
         let again_in = self.restarts.then(|| self.pause(ended.member));
-        Happened::Died {
+        ProcessEvent::Exited {
             name,
             how,
             again_in,

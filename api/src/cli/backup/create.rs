@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::super::Connection;
 use super::{URLS, progress, size};
-use crate::client::{Client, Failure};
+use crate::client::{Client, RequestError};
 use crate::output;
 
 #[derive(clap::Args)]
@@ -42,7 +42,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let status = client.get("/reckon/v1/status").await?;
     let newest = status["revision"].as_u64().unwrap_or_default();
     let bar = progress(newest);
-    let source = OfServer(&client);
+    let source = ApiSource(&client);
     let work = async {
         let told = |written: &Written| bar.set_position(written.revision.min(newest));
         let written = write(&archive, &source, None, told).await?;
@@ -54,12 +54,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     bar.finish_and_clear();
     let (written, merged) = done?;
     if let Some(why) = &written.unseen {
-        output::tell(&format!(
+        output::eprint_line(&format!(
             "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
         ));
     }
     if let Err(error) = merged {
-        output::tell(&format!(
+        output::eprint_line(&format!(
             "warning: the backup succeeded, but its small files could not be merged: {error}"
         ));
     }
@@ -89,10 +89,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 const IN_THE_FUTURE: &str = "Too large resource version";
 
 /// A server's API.
-struct OfServer<'a>(&'a Client);
+struct ApiSource<'a>(&'a Client);
 
 #[async_trait]
-impl Source for OfServer<'_> {
+impl Source for ApiSource<'_> {
     async fn cluster(&self) -> Result<Uuid, ArchiveError> {
         let status = self.0.get("/reckon/v1/status").await.map_err(failed)?;
         let cluster = status["cluster"]
@@ -112,9 +112,11 @@ impl Source for OfServer<'_> {
         let path = format!("/reckon/v1/backup/events?after={after}");
         match self.0.bytes(&path).await {
             Ok(answer) => Ok(file(answer)?.map_or(Next::Nothing, Next::Segment)),
-            Err(Failure::Refused { code, .. }) if code == StatusCode::GONE => Ok(Next::Pruned),
+            Err(RequestError::Rejected { code, .. }) if code == StatusCode::GONE => {
+                Ok(Next::Pruned)
+            }
             // The server has asked the others whether it is behind before it says so.
-            Err(Failure::Refused { message, .. }) if message.contains(IN_THE_FUTURE) => {
+            Err(RequestError::Rejected { message, .. }) if message.contains(IN_THE_FUTURE) => {
                 Err(ArchiveError::ahead(after))
             }
             Err(failure) => Err(failed(failure)),
@@ -130,7 +132,7 @@ fn file(answer: Bytes) -> Result<Option<Bytes>, ArchiveError> {
     })
 }
 
-fn failed(failure: Failure) -> ArchiveError {
+fn failed(failure: RequestError) -> ArchiveError {
     ArchiveError::Source(failure.to_string())
 }
 

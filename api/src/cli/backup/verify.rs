@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use server::archive::{Archive, Chain, Chains, Report, Verified, restore, verify};
 use uuid::Uuid;
 
-use super::super::asked_to_stop;
+use super::super::shutdown_signal;
 use super::{URLS, progress, size};
 use crate::exit_code::INTERRUPTED;
 use crate::output::{self, Format};
@@ -41,7 +41,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let newest = chains.all.iter().map(Chain::last).max();
     let bar = progress(newest.unwrap_or_default());
     // What is loaded has Secrets, and must not stay.
-    let stop = asked_to_stop()?;
+    let stop = shutdown_signal()?;
     let folder = tempfile::Builder::new()
         .prefix("reckon-verify-")
         .tempdir()
@@ -53,7 +53,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             bar.finish_and_clear();
             let place = folder.path().display().to_string();
             folder.close().with_context(|| format!("failed to remove {place}, which contains data from the backup; remove it manually"))?;
-            output::tell("Interrupted: the backup was only partly verified.");
+            output::eprint_line("Interrupted: the backup was only partly verified.");
             return Ok(ExitCode::from(INTERRUPTED));
         }
     };

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::{Files, Refusal, Token, client, pin, post, read, request, store_certificates};
+use super::{Files, JoinError, Token, client, pin, post, read, request, store_certificates};
 use crate::kubeconfig::{User, certificate_user};
 
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
@@ -52,11 +52,11 @@ pub async fn join(
         let mut last = anyhow!("--server lists no servers");
         for server in servers {
             match ask(&own, server, token, name).await {
-                Err(Refusal::ForNow(error)) => last = error,
+                Err(JoinError::Retryable(error)) => last = error,
                 answered => return answered,
             }
         }
-        Err(Refusal::ForNow(last))
+        Err(JoinError::Retryable(last))
     };
     let joined = super::until_admitted(data_dir, ask_all).await?;
     super::write_json(&joined_file(data_dir), &joined)?;
@@ -64,7 +64,7 @@ pub async fn join(
     Ok(joined)
 }
 
-async fn ask(own: &Files, server: &str, token: &Token, name: &str) -> Result<Joined, Refusal> {
+async fn ask(own: &Files, server: &str, token: &Token, name: &str) -> Result<Joined, JoinError> {
     let authority = pin::fetch_authority(server, token).await?;
     let body = json!({ "token": token.text, "certificateRequest": request(&own.key)?, "node": { "name": name } });
     let answer = post(server, &authority, User::default(), &body).await?;

@@ -7,8 +7,8 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::super::duration;
-use super::{Connection, why};
-use crate::output::{self, quoted};
+use super::{Connection, server_message};
+use crate::output::{self, shell_quote};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -43,7 +43,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let added = client
         .ask(Method::POST, "/reckon/v1/members", &body)
         .await
-        .map_err(why)?;
+        .map_err(server_message)?;
     output::print(args.connection.output, &added, || text(&added))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -58,7 +58,7 @@ fn text(added: &Value) -> String {
     let flags = texts("flags");
     let like: String = flags
         .iter()
-        .map(|flag| format!(" \\\n      {}", quoted(flag)))
+        .map(|flag| format!(" \\\n      {}", shell_quote(flag)))
         .collect();
     let (name, address) = (shown("name"), shown("address"));
     let port = address.rsplit_once(':').map_or("6443", |(_, port)| port);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::super::history;
 use super::super::resource::escape;
-use super::{Connection, why};
+use super::{Connection, server_message};
 use crate::output;
 
 #[derive(clap::Args)]
@@ -26,7 +26,12 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let path = format!("/reckon/v1/members/{}/history", escape(&args.name));
-    let answer = args.connection.client()?.get(&path).await.map_err(why)?;
+    let answer = args
+        .connection
+        .client()?
+        .get(&path)
+        .await
+        .map_err(server_message)?;
     let mut items = answer["items"].as_array().cloned().unwrap_or_default();
     items.sort_by_key(|item: &Value| item["revision"].as_u64());
     if items.is_empty() {

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use super::{Connection, text, why};
+use super::{Connection, server_message, text};
 use crate::output;
 
 #[derive(clap::Args)]
@@ -26,7 +26,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .client()?
         .get("/reckon/v1/members")
         .await
-        .map_err(why)?;
+        .map_err(server_message)?;
     output::print(args.connection.output, &members, || text(&members))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -15,7 +15,7 @@ use http::Method;
 use serde_json::Value;
 
 use super::Connection;
-use crate::client::Failure;
+use crate::client::RequestError;
 use crate::output::{self, table};
 
 #[derive(clap::Args)]
@@ -66,17 +66,17 @@ async fn act(connection: &Connection, path: &str, body: &Value, done: &str) -> R
         .client()?
         .ask(Method::POST, path, body)
         .await
-        .map_err(why)?;
+        .map_err(server_message)?;
     output::print(connection.output, &members, || {
         format!("{done}\n\n{}", text(&members))
     })?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// What a server refuses it explains by itself.
-pub(super) fn why(failure: Failure) -> anyhow::Error {
+/// Reports a rejection by the server's message alone, which already explains it.
+pub(super) fn server_message(failure: RequestError) -> anyhow::Error {
     match failure {
-        Failure::Refused { message, .. } => anyhow::anyhow!(message),
+        RequestError::Rejected { message, .. } => anyhow::anyhow!(message),
         other => other.into(),
     }
 }

@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::client::{Client, Failure, Lines, Server};
+use crate::client::{Client, Lines, RequestError, Server};
 
 /// Rounds of all servers in which nothing more was done, and the pause between two: an election, or a server that is started again.
 const ROUNDS_MAX: usize = 30;
@@ -42,7 +42,7 @@ impl Restore {
     pub async fn run(&mut self, client: &Client) -> Result<Value> {
         let mut rounds = 0;
         loop {
-            let mut passed_over = None;
+            let mut earlier_error = None;
             for server in client.servers() {
                 let before = self.revisions().len();
                 match self.listen(server).await {
@@ -54,13 +54,13 @@ impl Restore {
                         self.bar.finish_and_clear();
                         return Err(failure.into());
                     }
-                    Err(failure) => passed_over = Some(failure.told_after(passed_over)),
+                    Err(failure) => earlier_error = Some(failure.or_earlier(earlier_error)),
                 }
                 if self.revisions().len() > before {
                     rounds = 0;
                 }
             }
-            let failure = passed_over.context("a client has at least one server")?;
+            let failure = earlier_error.context("a client has at least one server")?;
             rounds += 1;
             if !self.has_begun() || rounds > ROUNDS_MAX {
                 self.bar.finish_and_clear();
@@ -108,13 +108,13 @@ impl Restore {
     }
 
     /// Whether another server, or the same one a moment later, may do what this one did not.
-    fn may_go_on(&self, failure: &Failure) -> bool {
+    fn may_go_on(&self, failure: &RequestError) -> bool {
         match failure {
-            Failure::Diverged { .. } => true,
-            Failure::Unreachable { connected, .. } => self.has_begun() || !connected,
-            Failure::Unreadable { .. } => self.has_begun(),
+            RequestError::Diverged { .. } => true,
+            RequestError::Unreachable { connected, .. } => self.has_begun() || !connected,
+            RequestError::InvalidResponse { .. } => self.has_begun(),
             // One that has not begun has done nothing when it says so.
-            Failure::Refused { code, .. } => [
+            RequestError::Rejected { code, .. } => [
                 StatusCode::TOO_MANY_REQUESTS,
                 StatusCode::SERVICE_UNAVAILABLE,
                 StatusCode::GATEWAY_TIMEOUT,
@@ -123,7 +123,7 @@ impl Restore {
         }
     }
 
-    async fn listen(&mut self, server: &Server) -> Result<Value, Failure> {
+    async fn listen(&mut self, server: &Server) -> Result<Value, RequestError> {
         if self.has_begun() {
             self.asked["id"] = self.told["id"].clone();
         }
@@ -133,9 +133,9 @@ impl Restore {
         let answer = server.exchange(Method::POST, path, body).await;
         let answer = answer.inspect_err(|failure| {
             let did_nothing = match failure {
-                Failure::Refused { .. } | Failure::Diverged { .. } => true,
-                Failure::Unreachable { connected, .. } => !connected,
-                Failure::Unreadable { .. } => false,
+                RequestError::Rejected { .. } | RequestError::Diverged { .. } => true,
+                RequestError::Unreachable { connected, .. } => !connected,
+                RequestError::InvalidResponse { .. } => false,
             };
             self.is_asked = was_asked || !did_nothing;
         })?;
@@ -147,7 +147,7 @@ impl Restore {
                 let code = status["code"].as_u64().unwrap_or_default();
                 let code = StatusCode::from_u16(code as u16);
                 let code = code.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-                return Err(Failure::refused(code, status, &[]));
+                return Err(RequestError::from_status(code, status, &[]));
             }
             if std::mem::take(&mut is_first) {
                 // It tells all that was done before, too.
@@ -165,7 +165,7 @@ impl Restore {
                 .set_position(line["done"].as_u64().unwrap_or_default());
             self.told = line;
         }
-        Err(server.unreadable("the stream ended before the restore finished"))
+        Err(server.invalid_response("the stream ended before the restore finished"))
     }
 }
 
@@ -189,8 +189,9 @@ mod tests {
 
     #[test]
     fn what_another_server_may_do() {
-        let refused =
-            |code: u16| Failure::refused(StatusCode::from_u16(code).unwrap(), &json!({}), &[]);
+        let refused = |code: u16| {
+            RequestError::from_status(StatusCode::from_u16(code).unwrap(), &json!({}), &[])
+        };
         for told in [Value::Null, json!({ "done": 0 })] {
             let mut restore = Restore::new(json!({}));
             restore.told = told;

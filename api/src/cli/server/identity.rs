@@ -9,7 +9,7 @@ use server::authority::{self, check::Usage};
 use super::{Args, first_tokens};
 use crate::address;
 use crate::cli::certificate;
-use crate::cli::join::{self, Asking, Files, How, Kind, Place};
+use crate::cli::join::{self, Files, JoinCredential, JoinRequest, Kind, Membership};
 use crate::pki::Pki;
 
 /// The id of the server that founds a cluster.
@@ -20,11 +20,11 @@ const RAFT_IDENTITY: &str = "node";
 const RESTORE_MARKER: &str = "restored";
 
 /// For `--init`. Creates the authority unless `pki/` has one.
-pub fn found(args: &Args) -> Result<Place> {
+pub fn bootstrap(args: &Args) -> Result<Membership> {
     let (directory, shown) = (&args.data_dir, args.data_dir.display());
     let known = join::known(directory)?;
     if directory.join(RAFT_IDENTITY).exists() {
-        return known.filter(|place| place.has_authority_key).with_context(|| {
+        return known.filter(|membership| membership.has_authority_key).with_context(|| {
             format!("the server in {shown} was not created with --init: start it with its original flags, or use another --data-dir")
         });
     }
@@ -32,7 +32,7 @@ pub fn found(args: &Args) -> Result<Place> {
     if directory.join(RESTORE_MARKER).exists() {
         // A restored cluster has no tokens. Usually the marker is not there either.
         let _ = std::fs::remove_file(&marker);
-    } else if marker.exists() || known.is_some_and(|place| place.id != FIRST_ID) {
+    } else if marker.exists() || known.is_some_and(|membership| membership.id != FIRST_ID) {
         bail!(
             "{shown} has a cluster's certificates but not its log. If other servers remain, run 'reckon member remove' there, empty \
              this directory and use --join. To create a new cluster, delete everything in it except pki/ca.crt and pki/ca.key"
@@ -40,7 +40,7 @@ pub fn found(args: &Args) -> Result<Place> {
     }
     let (name, address) = (name(args)?, advertised(args)?);
     let pki = Pki::open(directory, None, SystemTime::now().into())?;
-    let place = Place {
+    let membership = Membership {
         id: FIRST_ID,
         name,
         address,
@@ -48,25 +48,25 @@ pub fn found(args: &Args) -> Result<Place> {
         has_authority_key: true,
         flags: None,
     };
-    join::remember(directory, &place)?;
-    Ok(place)
+    join::remember(directory, &membership)?;
+    Ok(membership)
 }
 
 /// For `--join`. `given`: the certificates on the command line.
-pub async fn join(args: &Args, given: Option<&Files>) -> Result<Place> {
-    if let Some(place) = join::known(&args.data_dir)? {
-        if given.is_none() && !place.has_authority_key {
+pub async fn join(args: &Args, given: Option<&Files>) -> Result<Membership> {
+    if let Some(membership) = join::known(&args.data_dir)? {
+        if given.is_none() && !membership.has_authority_key {
             join::renew(&args.data_dir, &args.join).await;
         }
-        return Ok(place);
+        return Ok(membership);
     }
-    let come_in = async |how: How<'_>| {
-        let asking = Asking {
+    let join_cluster = async |credential: JoinCredential<'_>| {
+        let join_request = JoinRequest {
             data_dir: &args.data_dir,
             servers: &args.join,
-            how,
+            credential,
         };
-        join::come_in(&asking)
+        join::join_cluster(&join_request)
             .await
             .context("failed to join the cluster")
     };
@@ -74,13 +74,13 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Place> {
         // The cluster identifies the server by its certificate's name, and has yet to tell its address.
         let name = &certificate::common_name(files).unwrap_or_default();
         certificate::report_mismatches(files, Usage::Server { name, host: name });
-        return come_in(How::Certificate(files)).await;
+        return join_cluster(JoinCredential::Certificate(files)).await;
     }
     let token = args.token.read()?.context(
         "--join needs --token ('reckon token create server' prints one), or --ca, --cert and --key",
     )?;
     match token.kind {
-        Kind::Invitation => come_in(How::Token(&token)).await,
+        Kind::Invitation => join_cluster(JoinCredential::Token(&token)).await,
         Kind::Agent => {
             bail!("this token is for agents: a server needs one from 'reckon token create server'")
         }
@@ -95,7 +95,7 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Place> {
             TcpListener::bind(args.listen)
                 .with_context(|| format!("failed to listen on {}", args.listen))?;
             let (token, name, address) = (&token, &*name(args)?, &*advertised(args)?);
-            come_in(How::ServerToken {
+            join_cluster(JoinCredential::ServerToken {
                 token,
                 name,
                 address,

@@ -11,7 +11,7 @@ use server::core::QueueLimits;
 
 use super::{Args, identity};
 use crate::cli::certificate;
-use crate::cli::join::{self, Files, Place};
+use crate::cli::join::{self, Files, Membership};
 use crate::kubeconfig::{self, ADMIN_FILE};
 use crate::output::yaml;
 use crate::pki::Pki;
@@ -22,18 +22,18 @@ pub async fn config(args: Args) -> Result<Config> {
         (Some(ca), Some(cert), Some(key)) => Some(Files { ca, cert, key }),
         _ => None,
     };
-    let place = if args.init {
-        Some(identity::found(&args)?)
+    let membership = if args.init {
+        Some(identity::bootstrap(&args)?)
     } else if args.initial_cluster.is_empty() {
         Some(identity::join(&args, given.as_ref()).await?)
     } else {
         None
     };
-    let (name, advertise) = name_and_address(&args, place.as_ref())?;
-    let (files, ca_key) = match (given, &place) {
+    let (name, advertise) = name_and_address(&args, membership.as_ref())?;
+    let (files, ca_key) = match (given, &membership) {
         (Some(files), _) => (files, None),
-        (None, Some(place)) if place.has_authority_key => {
-            let ca_key = issue_own_credentials(&args, place)?;
+        (None, Some(membership)) if membership.has_authority_key => {
+            let ca_key = issue_own_credentials(&args, membership)?;
             (join::files(&args.data_dir), Some(ca_key))
         }
         (None, Some(_)) => (join::files(&args.data_dir), None),
@@ -47,12 +47,14 @@ pub async fn config(args: Args) -> Result<Config> {
         require_names(&files, &args.tls_san)?;
     }
 
-    let admitting_flags = place.as_ref().and_then(|place| place.flags.clone());
-    let (members, joined) = match place {
-        Some(place) if args.init && place.id == identity::FIRST_ID => {
-            (vec![(place.name, place.address)], None)
+    let admitting_flags = membership
+        .as_ref()
+        .and_then(|membership| membership.flags.clone());
+    let (members, joined) = match membership {
+        Some(membership) if args.init && membership.id == identity::FIRST_ID => {
+            (vec![(membership.name, membership.address)], None)
         }
-        Some(Place { id, cluster, .. }) => (Vec::new(), Some(Joined { id, cluster })),
+        Some(Membership { id, cluster, .. }) => (Vec::new(), Some(Joined { id, cluster })),
         None => (args.initial_cluster, None),
     };
     let members = members
@@ -109,12 +111,12 @@ pub async fn config(args: Args) -> Result<Config> {
 }
 
 /// The server's name and its advertised `host:port`.
-fn name_and_address(args: &Args, place: Option<&Place>) -> Result<(String, String)> {
+fn name_and_address(args: &Args, membership: Option<&Membership>) -> Result<(String, String)> {
     // A new member's address was validated when it was chosen. Here the flag only overrides what clients are told.
     let advertise = args.advertise.clone();
     let advertise =
         advertise.map(|text| address::with_port(&text, args.listen.port()).unwrap_or(text));
-    let Some(place) = place else {
+    let Some(membership) = membership else {
         let name = args.name.clone().context("--name is required")?;
         let mut members = args.initial_cluster.iter();
         let (_, address) = members
@@ -122,25 +124,25 @@ fn name_and_address(args: &Args, place: Option<&Place>) -> Result<(String, Strin
             .with_context(|| format!("--initial-cluster does not include this server, {name}"))?;
         return Ok((name, advertise.unwrap_or_else(|| address.clone())));
     };
-    if let Some(name) = args.name.as_ref().filter(|name| **name != place.name) {
+    if let Some(name) = args.name.as_ref().filter(|name| **name != membership.name) {
         bail!(
             "--name is {name}, but the cluster knows this server as {}",
-            place.name
+            membership.name
         );
     }
-    let advertise = advertise.unwrap_or_else(|| place.address.clone());
-    if place.has_authority_key && advertise != place.address {
+    let advertise = advertise.unwrap_or_else(|| membership.address.clone());
+    if membership.has_authority_key && advertise != membership.address {
         bail!(
             "--advertise is {advertise}, but the cluster knows this server at {}: to move it, remove the member and join again with an \
              empty directory",
-            place.address
+            membership.address
         );
     }
-    Ok((place.name.clone(), advertise))
+    Ok((membership.name.clone(), advertise))
 }
 
 /// Signs the server's certificate if its names changed, and writes the admin kubeconfig. Returns the path of the authority's key.
-fn issue_own_credentials(args: &Args, place: &Place) -> Result<PathBuf> {
+fn issue_own_credentials(args: &Args, membership: &Membership) -> Result<PathBuf> {
     let ca = join::files(&args.data_dir).ca;
     // Without both files `Pki` would create another authority, which the cluster does not trust.
     if !ca.exists() && !ca.with_extension("key").exists() {
@@ -151,11 +153,14 @@ fn issue_own_credentials(args: &Args, place: &Place) -> Result<PathBuf> {
     }
     let pki = Pki::open(&args.data_dir, None, SystemTime::now().into())?;
     let mut hosts = args.tls_san.clone();
-    hosts.push(address::host_of(&place.address).to_owned());
+    hosts.push(address::host_of(&membership.address).to_owned());
     hosts.push(address::of_listener(args.listen).ip().to_string());
-    pki.server("server", &place.name, &hosts)?;
+    pki.server("server", &membership.name, &hosts)?;
     let path = args.data_dir.join(ADMIN_FILE);
-    let servers = [(place.name.clone(), format!("https://{}", place.address))];
+    let servers = [(
+        membership.name.clone(),
+        format!("https://{}", membership.address),
+    )];
     let config = kubeconfig::renewed(&path, &pki, &servers)?;
     files::replace(&path, yaml(&config)?.as_bytes(), 0o600, |_| Ok(()))?;
     Ok(pki.authority_key())
