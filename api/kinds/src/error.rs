@@ -1,40 +1,17 @@
-//! Errors as Kubernetes says them: a `Status` with code, reason, message and details; and the field errors it is made of.
+//! API errors: a `Status` with code, reason, message and details.
 //!
 //! Clients compare these texts (kubectl prints them, controllers match reasons), so each constructor gives exactly what
-//! kube-apiserver gives for the same cause. Nothing here decides when to refuse; that is the caller's.
+//! kube-apiserver gives for the same cause.
 
 #[cfg(test)]
 mod tests;
 
 use serde_json::{Value, json};
 use std::fmt;
+use types::selector::SelectorError;
 
-/// One thing wrong with a field (Kubernetes: `field.Error`). Its text is `path: Kind: …`.
-#[derive(Clone, Debug, PartialEq)]
-pub struct FieldError {
-    /// `spec.containers[0].image`
-    pub path: String,
-    pub kind: FieldErrorKind,
-    /// What was there, as Go's `%v`/JSON prints it in the message; None for `Required` and `Forbidden`.
-    pub value: Option<Value>,
-    pub detail: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FieldErrorKind {
-    Required,
-    Invalid,
-    NotSupported,
-    Forbidden,
-    Duplicate,
-    TooLong,
-    TooShort,
-    TooMany,
-    TooFew,
-    NotFound,
-    TypeInvalid,
-    Internal,
-}
+pub use types::field_error::{FieldError, FieldErrorKind};
+pub use types::json::{go_json, go_quote};
 
 /// A refusal, typed: becomes one HTTP status and one `Status` object.
 #[derive(Clone, Debug, PartialEq)]
@@ -45,200 +22,6 @@ pub struct StatusError {
     pub message: String,
     /// `details` of the Status, whole; Null for none.
     pub details: Value,
-}
-
-impl FieldErrorKind {
-    /// The cause's `reason` in a Status.
-    pub const fn reason(self) -> &'static str {
-        match self {
-            Self::Required => "FieldValueRequired",
-            Self::Invalid => "FieldValueInvalid",
-            Self::NotSupported => "FieldValueNotSupported",
-            Self::Forbidden => "FieldValueForbidden",
-            Self::Duplicate => "FieldValueDuplicate",
-            Self::TooLong => "FieldValueTooLong",
-            Self::TooShort => "FieldValueTooShort",
-            Self::TooMany => "FieldValueTooMany",
-            Self::TooFew => "FieldValueTooFew",
-            Self::NotFound => "FieldValueNotFound",
-            Self::TypeInvalid => "FieldValueTypeInvalid",
-            Self::Internal => "InternalError",
-        }
-    }
-
-    const fn text(self) -> &'static str {
-        match self {
-            Self::Required => "Required value",
-            Self::Invalid | Self::TypeInvalid => "Invalid value",
-            Self::NotSupported => "Unsupported value",
-            Self::Forbidden => "Forbidden",
-            Self::Duplicate => "Duplicate value",
-            Self::TooLong => "Too long",
-            Self::TooShort => "Too short",
-            Self::TooMany => "Too many",
-            Self::TooFew => "Too few",
-            Self::NotFound => "Not found",
-            Self::Internal => "Internal error",
-        }
-    }
-
-    const fn shows_value(self) -> bool {
-        !matches!(
-            self,
-            Self::Required | Self::Forbidden | Self::TooLong | Self::TooShort | Self::Internal
-        )
-    }
-}
-
-impl FieldError {
-    fn new(
-        path: impl Into<String>,
-        kind: FieldErrorKind,
-        value: Option<Value>,
-        detail: impl Into<String>,
-    ) -> Self {
-        Self {
-            path: path.into(),
-            kind,
-            value,
-            detail: detail.into(),
-        }
-    }
-
-    /// `path: Required value: detail`
-    pub fn required(path: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(path, FieldErrorKind::Required, None, detail)
-    }
-
-    /// `path: Invalid value: "v": detail`
-    pub fn invalid(
-        path: impl Into<String>,
-        value: impl Into<Value>,
-        detail: impl Into<String>,
-    ) -> Self {
-        Self::new(path, FieldErrorKind::Invalid, Some(value.into()), detail)
-    }
-
-    /// `path: Unsupported value: "v": supported values: "A", "B"`. Kubernetes sorts `supported` in most places: the caller does.
-    pub fn not_supported<S: AsRef<str>>(
-        path: impl Into<String>,
-        value: impl Into<Value>,
-        supported: &[S],
-    ) -> Self {
-        let quoted: Vec<String> = supported
-            .iter()
-            .map(|value| go_quote(value.as_ref()))
-            .collect();
-        let detail = if quoted.is_empty() {
-            String::new()
-        } else {
-            format!("supported values: {}", quoted.join(", "))
-        };
-        Self::new(
-            path,
-            FieldErrorKind::NotSupported,
-            Some(value.into()),
-            detail,
-        )
-    }
-
-    /// `path: Forbidden: detail`
-    pub fn forbidden(path: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(path, FieldErrorKind::Forbidden, None, detail)
-    }
-
-    /// `path: Duplicate value: "v"`
-    pub fn duplicate(path: impl Into<String>, value: impl Into<Value>) -> Self {
-        Self::new(path, FieldErrorKind::Duplicate, Some(value.into()), "")
-    }
-
-    /// `path: Not found: "v"`
-    pub fn not_found(path: impl Into<String>, value: impl Into<Value>) -> Self {
-        Self::new(path, FieldErrorKind::NotFound, Some(value.into()), "")
-    }
-
-    /// `path: Too long: may not be more than N bytes`
-    pub fn too_long(path: impl Into<String>, max_bytes: usize) -> Self {
-        let unit = if max_bytes == 1 { "byte" } else { "bytes" };
-        Self::new(
-            path,
-            FieldErrorKind::TooLong,
-            None,
-            format!("may not be more than {max_bytes} {unit}"),
-        )
-    }
-
-    /// `path: Too long: may not be more than N characters`
-    pub fn too_long_characters(path: impl Into<String>, max: usize) -> Self {
-        let unit = if max == 1 { "character" } else { "characters" };
-        Self::new(
-            path,
-            FieldErrorKind::TooLong,
-            None,
-            format!("may not be more than {max} {unit}"),
-        )
-    }
-
-    /// `path: Too many: 4: must have at most 3 items`
-    pub fn too_many(path: impl Into<String>, actual: usize, max: usize) -> Self {
-        let unit = if max == 1 { "item" } else { "items" };
-        Self::new(
-            path,
-            FieldErrorKind::TooMany,
-            Some(json!(actual)),
-            format!("must have at most {max} {unit}"),
-        )
-    }
-
-    /// `path: Invalid value: …`, with the reason `FieldValueTypeInvalid`.
-    pub fn type_invalid(
-        path: impl Into<String>,
-        value: impl Into<Value>,
-        detail: impl Into<String>,
-    ) -> Self {
-        Self::new(
-            path,
-            FieldErrorKind::TypeInvalid,
-            Some(value.into()),
-            detail,
-        )
-    }
-
-    /// `path: Internal error: detail`
-    pub fn internal(path: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(path, FieldErrorKind::Internal, None, detail)
-    }
-
-    /// The text without the path: what a cause's `message` holds.
-    pub fn body(&self) -> String {
-        let mut text = self.kind.text().to_owned();
-        if let (true, Some(value)) = (self.kind.shows_value(), &self.value) {
-            text.push_str(": ");
-            text.push_str(&match value {
-                Value::String(value) => go_quote(value),
-                other => go_json(other),
-            });
-        }
-        if !self.detail.is_empty() {
-            text.push_str(": ");
-            text.push_str(&self.detail);
-        }
-        text
-    }
-
-    fn cause(&self) -> Value {
-        let mut cause = json!({"reason": self.kind.reason(), "message": self.body()});
-        if !self.path.is_empty() {
-            cause["field"] = json!(self.path);
-        }
-        cause
-    }
-}
-
-impl fmt::Display for FieldError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.path, self.body())
-    }
 }
 
 impl StatusError {
@@ -524,6 +307,12 @@ impl fmt::Display for StatusError {
 
 impl std::error::Error for StatusError {}
 
+impl From<SelectorError> for StatusError {
+    fn from(error: SelectorError) -> Self {
+        Self::bad_request(error.to_string())
+    }
+}
+
 const OBJECT_MODIFIED: &str =
     "the object has been modified; please apply your changes to the latest version and try again";
 
@@ -551,48 +340,5 @@ fn retry(after_s: u32) -> Value {
         json!({})
     } else {
         json!({"retryAfterSeconds": after_s})
-    }
-}
-
-/// A string as Go's `%q` prints it.
-pub fn go_quote(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => quoted.push_str("\\\""),
-            '\\' => quoted.push_str("\\\\"),
-            '\u{07}' => quoted.push_str("\\a"),
-            '\u{08}' => quoted.push_str("\\b"),
-            '\u{0c}' => quoted.push_str("\\f"),
-            '\n' => quoted.push_str("\\n"),
-            '\r' => quoted.push_str("\\r"),
-            '\t' => quoted.push_str("\\t"),
-            '\u{0b}' => quoted.push_str("\\v"),
-            c if (c as u32) < 0x20 || c as u32 == 0x7f => {
-                quoted.push_str(&format!("\\x{:02x}", c as u32))
-            }
-            c if c.is_control() || (c.is_whitespace() && c != ' ') => {
-                quoted.push_str(&format!("\\u{:04x}", c as u32))
-            }
-            c => quoted.push(c),
-        }
-    }
-    quoted.push('"');
-    quoted
-}
-
-/// A value as Go's `json.Marshal` prints it: keys of maps sorted, `<`, `>` and `&` escaped.
-pub fn go_json(value: &Value) -> String {
-    let mut sorted = value.clone();
-    sorted.sort_all_objects();
-    let plain = sorted.to_string();
-    if plain.contains(['<', '>', '&']) {
-        plain
-            .replace('<', "\\u003c")
-            .replace('>', "\\u003e")
-            .replace('&', "\\u0026")
-    } else {
-        plain
     }
 }

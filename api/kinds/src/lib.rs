@@ -12,7 +12,6 @@ pub mod error;
 pub mod kind;
 pub mod openapi;
 pub mod patch;
-pub mod quantity;
 pub mod resources;
 pub mod restore;
 pub mod schema;

@@ -1,13 +1,12 @@
 //! The rules of `metadata`, the same for every kind: what a client may set, how it is checked, what an update may change.
 //! Stamps (uid, resourceVersion, the times) are apply's: here they are only taken off, carried over and compared.
 
-use super::checks::{
-    Findings, IMMUTABLE, NOT_NEGATIVE, entries, items, object_at, take_from, text,
-};
-use super::names;
+use super::checks::{Findings, IMMUTABLE, NOT_NEGATIVE};
 use crate::error::FieldError;
-use crate::kind::{Context, Kind};
+use crate::kind::{Context, Kind, NameRule};
 use serde_json::{Value, json};
+use types::json::{entries, items, object_at, take_from, text};
+use types::names;
 
 /// Longest generated name, and how much of it is random (Kubernetes: `names.SimpleNameGenerator`).
 const GENERATED_MAX: usize = 63;
@@ -163,7 +162,7 @@ fn validate_name(kind: &Kind, metadata: &Value, found: &mut Findings) {
         found.all(
             "metadata.generateName",
             prefix,
-            names::object_name(kind.name_rule, prefix, true),
+            object_name(kind.name_rule, prefix, true),
         );
     }
     match text(&metadata["name"]) {
@@ -171,7 +170,7 @@ fn validate_name(kind: &Kind, metadata: &Value, found: &mut Findings) {
         name => found.all(
             "metadata.name",
             name,
-            names::object_name(kind.name_rule, name, false),
+            object_name(kind.name_rule, name, false),
         ),
     }
     match (kind.namespaced, text(&metadata["namespace"])) {
@@ -242,6 +241,36 @@ fn validate_finalizers(finalizers: &Value, found: &mut Findings) {
             path,
             finalizers.clone(),
             "finalizer orphan and foregroundDeletion cannot be both set",
+        );
+    }
+}
+
+/// The messages about an object's name. `prefix`: it is a `generateName`, which a suffix will follow.
+fn object_name(rule: NameRule, name: &str, prefix: bool) -> Vec<String> {
+    // A generated suffix starts with a letter or digit, so a trailing dash of a prefix is allowed.
+    let masked = if prefix && name.ends_with('-') {
+        format!("{}a", &name[..name.len() - 1])
+    } else {
+        name.to_owned()
+    };
+    match rule {
+        NameRule::Subdomain => names::subdomain(&masked),
+        NameRule::Label => names::label(&masked),
+        NameRule::PathSegment => names::path_segment(name, prefix),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes_may_end_in_a_dash() {
+        assert!(object_name(NameRule::Subdomain, "web-", true).is_empty());
+        assert_eq!(object_name(NameRule::Subdomain, "web-", false).len(), 1);
+        assert_eq!(
+            object_name(NameRule::PathSegment, "a/b", false),
+            ["may not contain '/'"]
         );
     }
 }

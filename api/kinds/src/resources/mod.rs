@@ -9,11 +9,12 @@ pub mod coordination;
 pub mod core;
 pub mod discovery;
 pub mod metadata;
-pub mod names;
 #[cfg(test)]
 pub mod recorded;
 pub mod reviews;
 pub mod strategy;
+
+pub use types::names;
 
 use crate::kind::{Kind, VirtualKind};
 

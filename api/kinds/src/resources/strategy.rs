@@ -2,11 +2,11 @@
 //! The object comes with schema defaults and the kind's own (`hooks.default`) already in it.
 //! Nothing here stores, authorizes or looks at another object: that is the server's.
 
-use super::checks::{object_at, take_from};
 use super::metadata;
 use crate::error::{FieldError, StatusError};
 use crate::kind::{Checked, Context, Kind};
 use serde_json::{Value, json};
+use types::json::{object_at, take_from};
 
 /// Makes the object one that can be created. Gives the warnings to answer with.
 pub fn create(kind: &Kind, object: &mut Value, context: &Context) -> Checked<Vec<String>> {

@@ -6,8 +6,8 @@ use super::decode::Converted;
 use super::json::MAX_STRICT_ERRORS;
 use super::{Field, Fields, Schema, Shape, Type, scalars};
 use crate::error::go_quote;
-use crate::quantity::Quantity;
 use serde_json::{Map, Value, json};
+use types::quantity::Quantity;
 
 /// A schema may contain itself, and a struct takes far more stack to walk than a level of free-form JSON.
 const MAX_STRUCT_DEPTH: usize = 100;

@@ -5,10 +5,10 @@
 use crate::age::since;
 use crate::error::StatusError;
 use crate::kind::{Column, Kind};
-use crate::resources::checks::{entries, items};
-use crate::selector::LabelSelector;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
+use types::json::{entries, items};
+use types::selector::LabelSelector;
 
 /// How much of an object rides along in a row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,13 +2,15 @@
 
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
-use crate::resources::checks::{Findings, items, map_at, object_at, set_default, text};
+use crate::resources::checks::Findings;
 use crate::resources::core::pod;
+use crate::resources::metadata;
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
-use crate::resources::{metadata, names};
-use crate::selector::LabelSelector;
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, selector};
 use serde_json::{Map, Value, json};
+use types::json::{items, map_at, object_at, set_default, text};
+use types::names;
+use types::selector::LabelSelector;
 
 pub static KIND: KindRow = KindRow {
     group: "apps",

@@ -2,9 +2,10 @@
 
 use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Nature};
-use crate::resources::checks::{Findings, POSITIVE, text};
+use crate::resources::checks::{Findings, POSITIVE};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::json::text;
 
 pub static KIND: KindRow = KindRow {
     group: "coordination.k8s.io",

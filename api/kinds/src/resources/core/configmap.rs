@@ -2,10 +2,11 @@
 
 use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
-use crate::resources::checks::{Findings, entries, text};
-use crate::resources::names;
+use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::json::{entries, text};
+use types::names;
 
 pub static KIND: KindRow = KindRow {
     kind: "ConfigMap",

@@ -4,10 +4,11 @@
 
 use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Nature};
-use crate::resources::checks::{Findings, text};
-use crate::resources::names;
+use crate::resources::checks::Findings;
 use crate::table::{column, name_column};
 use serde_json::{Value, json};
+use types::json::text;
+use types::names;
 
 pub static KIND: KindRow = KindRow {
     kind: "Event",

@@ -2,11 +2,12 @@
 
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Nature, Subresource};
-use crate::resources::checks::{Findings, entries, items, object_at, set_default, text};
-use crate::resources::names;
+use crate::resources::checks::Findings;
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
+use types::json::{entries, items, object_at, set_default, text};
+use types::names;
 
 pub static KIND: KindRow = KindRow {
     kind: "Node",
@@ -201,7 +202,7 @@ fn validate(object: &Value) -> Vec<FieldError> {
     }
     for kind in ["capacity", "allocatable"] {
         for (name, quantity) in entries(&object["status"][kind]) {
-            let negative = crate::quantity::Quantity::parse(text(quantity))
+            let negative = types::quantity::Quantity::parse(text(quantity))
                 .is_ok_and(|quantity| quantity.sign() < 0);
             if negative {
                 found.invalid(

@@ -3,14 +3,15 @@
 use super::configmap::{DATA_MAX_BYTES, decoded_len, immutable_once_set};
 use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
-use crate::resources::checks::{Findings, entries, map_at, set_default_zero, text};
-use crate::resources::names;
+use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::json::{entries, map_at, set_default_zero, text};
+use types::names;
 
 pub static KIND: KindRow = KindRow {
     kind: "Secret",

@@ -2,11 +2,12 @@
 
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Nature};
-use crate::resources::checks::{Findings, entries, items, range, set_default, text};
-use crate::resources::names;
+use crate::resources::checks::{Findings, range};
 use crate::resources::strategy::count_generation;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::json::{entries, items, set_default, text};
+use types::names;
 
 pub static KIND: KindRow = KindRow {
     group: "discovery.k8s.io",

@@ -1,8 +1,8 @@
 //! How a Deployment is restored: as one more rollout, so its revision counter is not rolled back.
 
-use crate::resources::checks::{map_at, object_at};
 use crate::restore::RestoreHooks;
 use serde_json::Value;
+use types::json::{map_at, object_at};
 
 /// The deployment controller's count of rollouts.
 const REVISION: &str = "deployment.kubernetes.io/revision";

@@ -2,8 +2,10 @@
 
 use crate::error::StatusError;
 use crate::kind::Checked;
-use crate::resources::checks::{Findings, entries, items, map_at, object_at, text};
+use crate::resources::checks::Findings;
 use serde_json::{Value, json};
+use types::conditions::{self, Condition};
+use types::json::{entries, items, map_at, object_at, text};
 
 const BINDING: &str = "pods/binding";
 
@@ -60,13 +62,13 @@ fn bound(pod: &Value, binding: &Value, now: &str) -> Value {
             }
         }
     }
-    if let Some(status) = object_at(&mut pod, "status") {
-        let conditions = status.entry("conditions").or_insert_with(|| json!([]));
-        if let Some(conditions) = conditions.as_array_mut() {
-            conditions.retain(|condition| condition["type"] != "PodScheduled");
-            conditions.push(json!({"type": "PodScheduled", "status": "True", "lastProbeTime": null, "lastTransitionTime": now}));
-        }
-    }
+    let scheduled = Condition::new("PodScheduled", "True", "", "");
+    conditions::set(
+        &mut pod["status"],
+        &scheduled,
+        &json!({"lastProbeTime": null}),
+        now,
+    );
     pod
 }
 
@@ -134,6 +136,18 @@ mod tests {
             let refused = bind(&pod, &binding, "now").unwrap_err();
             assert_eq!((refused.code, refused.message.as_str()), (code, message));
         }
+    }
+
+    #[test]
+    fn binding_replaces_the_condition_in_place() {
+        let conditions = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}, {"type": "Other"}]);
+        let pod =
+            json!({"metadata": {"name": "p"}, "spec": {}, "status": {"conditions": conditions}});
+        let bound = bind(&pod, &json!({"target": {"name": "n"}}), "now").unwrap();
+        assert_eq!(
+            bound["status"]["conditions"],
+            json!([{"type": "PodScheduled", "status": "True", "lastProbeTime": null, "lastTransitionTime": "now"}, {"type": "Other"}])
+        );
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! A pod's row in `kubectl get pods`: one word for the state of all its containers (Kubernetes: `printPod`).
 
 use crate::age::{human, millis};
-use crate::resources::checks::{items, text};
 use crate::table::{age, name, or_none};
 use serde_json::{Value, json};
+use types::json::{items, text};
 
 pub fn cells(object: &Value, now_ms: i64) -> Vec<Value> {
     let (spec, status) = (&object["spec"], &object["status"]);

@@ -1,10 +1,8 @@
 //! What a pod means by what it leaves out (Kubernetes: `SetDefaults_PodSpec` and its kin). A pod template means the same,
 //! but for what is settled only when a pod is made of it.
 
-use crate::resources::checks::{
-    entries, items, map_at, object_at, set_default, set_default_zero, text,
-};
 use serde_json::{Map, Value, json};
+use types::json::{entries, items, map_at, object_at, set_default, set_default_zero, text};
 
 const FILE_MODE: i64 = 0o644;
 const TOKEN_EXPIRATION_S: i64 = 3600;

@@ -3,17 +3,19 @@
 pub mod binding;
 mod cells;
 pub mod defaults;
-mod qos;
 mod restore;
 mod update;
 pub mod validation;
 pub mod warnings;
 
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
-use crate::resources::checks::{items, map_at, object_at, set_default, take_from, text};
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, column};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use types::json::{items, map_at, object_at, set_default, take_from, text};
+use types::pod::QosClass;
+use types::toleration::Toleration;
 
 /// Admission names the service account token volume with this prefix and a random suffix.
 pub const TOKEN_VOLUME_PREFIX: &str = "kube-api-access-";
@@ -143,7 +145,8 @@ fn field(object: &Value, path: &str) -> Option<String> {
 }
 
 fn prepare_create(object: &mut Value, _: &Context) {
-    object["status"] = json!({"phase": "Pending", "qosClass": qos::class(&object["spec"])});
+    object["status"] =
+        json!({"phase": "Pending", "qosClass": QosClass::of_spec(&object["spec"]).as_str()});
     if !items(&object["spec"]["schedulingGates"]).is_empty() {
         object["status"]["conditions"] = json!([{
             "type": "PodScheduled",
@@ -174,8 +177,8 @@ pub fn tolerate_a_lost_node(spec: &mut Map<String, Value>, seconds: i64) {
 }
 
 fn covers(toleration: &Value, taint: &str) -> bool {
-    let (key, effect) = (text(&toleration["key"]), text(&toleration["effect"]));
-    (key == taint || key.is_empty()) && (effect == "NoExecute" || effect.is_empty())
+    Toleration::deserialize(toleration)
+        .is_ok_and(|toleration| toleration.applies_to(taint, "NoExecute"))
 }
 
 fn prepare_update(old: &Value, new: &mut Value, _: &Context) {

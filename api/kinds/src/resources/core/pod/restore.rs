@@ -1,9 +1,9 @@
 //! How a Pod is restored: a live pod stays on its node, a re-created pod is scheduled again, and a finished pod does not run twice.
 
 use super::TOKEN_VOLUME_PREFIX;
-use crate::resources::checks::{items, take_from, text};
 use crate::restore::RestoreHooks;
 use serde_json::{Value, json};
+use types::json::{items, take_from, text};
 
 #[derive(Debug)]
 pub(super) struct PodRestore;

@@ -2,9 +2,10 @@
 
 use super::defaults::names as names_of;
 use crate::error::FieldError;
-use crate::resources::checks::{Findings, items, object_at, range, text};
-use crate::resources::names;
+use crate::resources::checks::{Findings, range};
 use serde_json::{Value, json};
+use types::json::{items, object_at, text};
+use types::names;
 
 const MAY_CHANGE: &str = "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,\
      `spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),\
@@ -122,7 +123,7 @@ fn copy_what_may_change(before: &Value, spec: &mut Value) {
         keys.push("terminationGracePeriodSeconds");
     }
     for key in keys {
-        crate::resources::checks::take_from(before, spec, key);
+        types::json::take_from(before, spec, key);
     }
     if spec["initContainers"].is_null()
         && let Some(map) = spec.as_object_mut()

@@ -2,9 +2,9 @@
 
 mod unsupported;
 
-use crate::quantity::Quantity;
-use crate::resources::checks::{entries, items, text};
 use serde_json::Value;
+use types::json::{entries, items, text};
+use types::quantity::Quantity;
 
 /// Labels of nodes that have a newer name.
 const RENAMED_LABELS: &[(&str, &str, &str)] = &[

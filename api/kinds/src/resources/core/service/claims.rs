@@ -4,9 +4,9 @@
 use super::{HEADLESS, needs_health_check_port, needs_node_port};
 use crate::error::FieldError;
 use crate::kind::{Claim, Want};
-use crate::resources::checks::{items, object_at, set_default, text};
 use serde_json::{Value, json};
 use std::net::IpAddr;
+use types::json::{items, object_at, set_default, text};
 
 /// All that the service holds.
 pub fn claims(object: &Value) -> Vec<Claim> {

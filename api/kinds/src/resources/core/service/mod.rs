@@ -5,10 +5,10 @@ mod restore;
 mod validation;
 
 use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
-use crate::resources::checks::{items, map_at, object_at, set_default, set_default_zero, text};
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, labels, name, or_none};
 use serde_json::{Map, Value, json};
+use types::json::{items, map_at, object_at, set_default, set_default_zero, text};
 
 pub use claims::{address_refused, address_taken, port_out_of_range, port_taken};
 

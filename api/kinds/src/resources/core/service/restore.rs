@@ -1,8 +1,8 @@
 //! How a Service is restored: a live Service keeps its cluster IP, and a re-created one gets its old IP and node ports if they are free.
 
-use crate::resources::checks::take_from;
 use crate::restore::RestoreHooks;
 use serde_json::Value;
+use types::json::take_from;
 
 const CLUSTER_IP_FIELDS: [&str; 2] = ["clusterIP", "clusterIPs"];
 

@@ -2,10 +2,12 @@
 
 use super::{HEADLESS, is_external, needs_health_check_port};
 use crate::error::FieldError;
-use crate::resources::checks::{Findings, items, range, text};
-use crate::resources::{metadata, names};
+use crate::resources::checks::{Findings, range};
+use crate::resources::metadata;
 use serde_json::{Value, json};
 use std::net::IpAddr;
+use types::json::{items, text};
+use types::names;
 
 const KUBELET_PORT: i64 = 10250;
 const AFFINITY_MAX_S: i64 = 86400;

@@ -1,10 +1,11 @@
 //! Containers: image, ports, environment, mounts, resources.
 
 use super::{handler, security};
-use crate::quantity::Quantity;
-use crate::resources::checks::{Findings, NOT_NEGATIVE, entries, items, range, text};
-use crate::resources::names;
+use crate::resources::checks::{Findings, NOT_NEGATIVE, range};
 use serde_json::{Map, Value};
+use types::json::{entries, items, text};
+use types::names;
+use types::quantity::Quantity;
 
 const PULL_POLICIES: &[&str] = &["Always", "IfNotPresent", "Never"];
 const PROTOCOLS: &[&str] = &["SCTP", "TCP", "UDP"];
@@ -416,7 +417,7 @@ pub fn resources(resources: &Value, path: &str, found: &mut Findings) {
         for (name, amount) in entries(amounts) {
             let at = format!("{path}.{kind}[{name}]");
             resource_name(name, &at, found);
-            let Some(quantity) = quantity(amount) else {
+            let Some(quantity) = Quantity::from_json(amount) else {
                 continue;
             };
             if quantity.sign() < 0 {
@@ -428,7 +429,10 @@ pub fn resources(resources: &Value, path: &str, found: &mut Findings) {
         }
     }
     for (name, amount) in entries(requests) {
-        let (Some(request), limit) = (quantity(amount), limits.get(name).and_then(quantity)) else {
+        let (Some(request), limit) = (
+            Quantity::from_json(amount),
+            limits.get(name).and_then(Quantity::from_json),
+        ) else {
             continue;
         };
         let at = format!("{path}.requests");
@@ -453,13 +457,6 @@ pub fn resources(resources: &Value, path: &str, found: &mut Findings) {
             ),
             _ => {}
         }
-    }
-}
-
-fn quantity(amount: &Value) -> Option<Quantity> {
-    match amount {
-        Value::Number(number) => Quantity::parse(&number.to_string()).ok(),
-        other => Quantity::parse(text(other)).ok(),
     }
 }
 

@@ -1,8 +1,9 @@
 //! What is called in or of a container: probes and lifecycle hooks.
 
-use crate::resources::checks::{Findings, POSITIVE, items, range, text};
-use crate::resources::names;
+use crate::resources::checks::{Findings, POSITIVE, range};
 use serde_json::Value;
+use types::json::{items, text};
+use types::names;
 
 pub fn probe(probe: &Value, path: &str, found: &mut Findings) {
     handler(

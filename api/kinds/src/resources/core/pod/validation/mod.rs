@@ -7,9 +7,11 @@ mod security;
 mod volume;
 
 use crate::error::FieldError;
-use crate::resources::checks::{Findings, items, range, text};
-use crate::resources::{metadata, names};
+use crate::resources::checks::{Findings, range};
+use crate::resources::metadata;
 use serde_json::Value;
+use types::json::{items, text};
+use types::names;
 
 const MIRROR: &str = "kubernetes.io/config.mirror";
 const NAMESERVERS_MAX: usize = 3;

@@ -1,9 +1,10 @@
 //! Where a pod may go: affinity, tolerations, spreading.
 
 use crate::resources::apps::replicaset::label_selector;
-use crate::resources::checks::{Findings, items, text};
-use crate::resources::names;
+use crate::resources::checks::Findings;
 use serde_json::Value;
+use types::json::{items, text};
+use types::names;
 
 const POSITIVE: &str = "must be greater than zero";
 const NO_KEY: &str = "can not be empty";

@@ -1,7 +1,8 @@
 //! Who the processes are to the kernel, and what they may do.
 
-use crate::resources::checks::{Findings, items, range, text};
+use crate::resources::checks::{Findings, range};
 use serde_json::Value;
+use types::json::{items, text};
 
 const ID_MAX: i64 = i32::MAX as i64;
 const PROFILES: &[&str] = &["Localhost", "RuntimeDefault", "Unconfined"];

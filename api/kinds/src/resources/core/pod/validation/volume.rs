@@ -1,9 +1,10 @@
 //! Volumes: each has a name and one source.
 
 use super::container::{field, resource_field};
-use crate::resources::checks::{Findings, items, text};
-use crate::resources::names;
+use crate::resources::checks::Findings;
 use serde_json::{Map, Value};
+use types::json::{items, text};
+use types::names;
 
 const MODE_MAX: i64 = 0o777;
 const HOST_PATH_TYPES: &[&str] = &[

@@ -1,8 +1,8 @@
 //! Warnings for pod fields that the API accepts and the agent does not carry out. The agent reports further ones as events
 //! (`runtime::unsupported`).
 
-use crate::resources::checks::items;
 use serde_json::Value;
+use types::json::items;
 
 const IGNORED: &str = "the field is ignored";
 const NO_FILE: &str = "the file will be missing";
