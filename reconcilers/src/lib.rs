@@ -7,7 +7,7 @@
 mod config;
 mod controllers;
 mod runtime;
-mod scheduler;
+pub mod scheduler;
 mod world;
 
 pub use config::{Config, all};
@@ -18,11 +18,9 @@ pub use runtime::{
     Triggers, Waiting, WorkQueue, run_round,
 };
 pub use world::{
-    CachedObject, Delta, Deployment, EndpointSlice, EventView, HostPort, Index, IntOrPercent, Meta,
-    Namespace, Node, NodeReadiness, NodeTerm, NodeUse, Operator, Owner, Phase, Pod, PodPhase,
-    PodTerm, PortUse, PreferredTerm, ReplicaSet, Requirement, Resources, Selector, Service,
-    ServicePort, Spread, Strategy, Taint, TargetPort, Toleration, Topology, TypedView, World,
-    WorldChange, resource,
+    CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Operator,
+    Owner, Pod, PodPhase, PodTerm, PortUse, PreferredTerm, Requirement, Resources, Selector,
+    Spread, Taint, Toleration, Topology, TypedView, World, WorldChange, resource,
 };
 
 // Former names that api/server still uses.

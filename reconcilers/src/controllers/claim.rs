@@ -5,10 +5,12 @@
 use super::selector_index;
 use crate::runtime::Draft;
 use crate::runtime::change::{controller_reference, expect, map_at, put, unchanged};
-use crate::world::{CachedObject, Delta, Index, Selector, TypedView, World};
+use crate::world::{CachedObject, Delta, Index, TypedView, World};
 use eventstore::{Expected, Intent, Key, Text};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::selector::{LabelSelector, Operator};
 
 /// How many adoptions, and how many releases, one decision proposes.
 const MAX_CLAIMS: usize = 200;
@@ -50,7 +52,12 @@ impl Ownership {
         keys
     }
 
-    pub fn claim(self, world: &World, controller: &CachedObject, selector: &Selector) -> Claim {
+    pub fn claim(
+        self,
+        world: &World,
+        controller: &CachedObject,
+        selector: &LabelSelector,
+    ) -> Claim {
         let key = &controller.object.key;
         let mut claim = Claim::default();
         for cached in world.controlled(controller.object.uid(), self.dependents) {
@@ -100,22 +107,29 @@ fn is_orphan(cached: &CachedObject) -> bool {
     cached.meta.controller().is_none() && !matches!(cached.view, TypedView::Unreadable(_))
 }
 
-fn selector_of(owner: &CachedObject) -> Option<Selector> {
-    match &owner.view {
-        TypedView::ReplicaSet(set) => Some(set.selector.clone()),
-        TypedView::Deployment(deployment) => Some(deployment.selector.clone()),
-        _ => None,
+/// Decodes only `spec.selector`, which every workload kind has in the same place.
+fn selector_of(owner: &CachedObject) -> Option<LabelSelector> {
+    #[derive(Deserialize)]
+    struct Workload {
+        spec: Spec,
     }
+    #[derive(Deserialize)]
+    struct Spec {
+        selector: LabelSelector,
+    }
+    let workload: Workload = owner.decode(|json| serde_json::from_slice(json)).ok()?;
+    Some(workload.spec.selector)
 }
 
 /// None for an empty selector, which adopts nothing.
 fn match_labels_key(owner: &CachedObject) -> Option<Text> {
     let selector = selector_of(owner).filter(|selector| !selector.is_empty())?;
-    let labels = selector.match_labels.iter();
-    Some(selector_index::index_key(
-        owner,
-        labels.map(|(name, value)| (&**name, &**value)),
-    ))
+    let labels = selector
+        .requirements()
+        .iter()
+        .filter(|requirement| requirement.operator == Operator::Equals)
+        .filter_map(|requirement| Some((&*requirement.key, &**requirement.values.first()?)));
+    Some(selector_index::index_key(owner, labels))
 }
 
 fn adopt(controller: &CachedObject, cached: &CachedObject) -> Draft {

@@ -1,9 +1,11 @@
-//! Event objects go some time after they were last seen, so that they stay few. In etcd's place a lease does this.
+//! Removes Event objects some time after they were last seen. Kubernetes does this with etcd leases.
 
 use crate::runtime::change::{remove, unchanged};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
-use crate::world::{TypedView, World, resource};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{World, resource};
 use eventstore::{Intent, Key, Time};
+use types::decode;
+use types::k8s_openapi::api::core::v1::Event;
 
 pub const NAME: &str = "event-retention";
 
@@ -26,11 +28,11 @@ impl Reconciler for EventRetention {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        let TypedView::Event(event) = &cached.view else {
-            return Decision::nothing();
+        let event = match cached.decode(decode::event) {
+            Ok(event) => event,
+            Err(why) => return Decision::wait(Waiting::Unreadable { why }),
         };
-        let until = event
-            .last_seen
+        let until = last_seen(&event)
             .unwrap_or(cached.object.stamps.created)
             .max(cached.object.stamps.created)
             .plus_ms(self.ttl_ms);
@@ -49,4 +51,19 @@ impl Reconciler for EventRetention {
             changes: vec![remove(key)],
         })
     }
+}
+
+/// The latest of `lastTimestamp`, `eventTime` and `series.lastObservedTime`.
+fn last_seen(event: &Event) -> Option<Time> {
+    let in_series = event
+        .series
+        .as_ref()
+        .and_then(|series| series.last_observed_time.as_ref());
+    let times = [
+        event.last_timestamp.as_ref().map(|time| time.0),
+        event.event_time.as_ref().map(|time| time.0),
+        in_series.map(|time| time.0),
+    ];
+    let latest = times.into_iter().flatten().max()?;
+    Some(Time::from_ms(latest.as_millisecond()))
 }

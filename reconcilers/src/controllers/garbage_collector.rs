@@ -7,7 +7,7 @@
 
 use crate::runtime::change::{bump_generation, delete, put, put_deleted, remove, unchanged};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Delta, Owner, TypedView, World, resource};
+use crate::world::{CachedObject, Delta, Owner, World, resource};
 use eventstore::{Change, Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -171,7 +171,7 @@ fn hold_or_collect(world: &World, kinds: &[ServedKind], cached: &Arc<CachedObjec
         Some(without_owners(cached, &lacking))
     } else if states.contains(&State::Waits)
         && world.dependents(cached.object.uid()).next().is_some()
-        && !matches!(cached.view, TypedView::Namespace(_))
+        && !cached.is_namespace()
     {
         // It is waited for, and has dependents of its own: they go first, too. A namespace waits for what lies in it anyway.
         Some(delete_in_foreground(cached))
@@ -273,7 +273,7 @@ fn without_finalizer(owner: &CachedObject, finalizer: &str) -> Draft {
         .stamps
         .deletion
         .is_some_and(|deletion| deletion.grace_s > 0);
-    let (intent, change) = if owner.finalizers().all(|other| &**other == finalizer) && !grace_left {
+    let (intent, change) = if owner.finalizers().all(|other| other == finalizer) && !grace_left {
         (
             Intent::Remove {
                 reason: format!("the finalizer {finalizer} is done").into(),

@@ -5,6 +5,7 @@ pub mod deployment;
 pub mod endpoint_slice;
 pub mod event_retention;
 pub mod garbage_collector;
+mod generated_name;
 pub mod load_balancer;
 pub mod namespace;
 pub mod node_health;

@@ -1,16 +1,18 @@
-//! A namespace's end: all that lies in it is deleted, finalizers and graces respected; when nothing is left, its finalizer is taken off and
-//! it goes. Nothing new can come into it, for every creation expects its namespace to be living.
+//! Namespace deletion: deletes every object in a terminating namespace, respecting finalizers and grace periods, then removes its finalizer.
 //!
-//! What is left, and what holds it, is told in the namespace's conditions. Source: pkg/controller/namespace, its conditions.
+//! No object can be added meanwhile, because every creation expects its namespace to be active. The namespace's conditions report what
+//! remains. Follows Kubernetes' pkg/controller/namespace.
 
 use crate::runtime::change::{delete, put, remove, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Namespace, TypedView, World, resource};
+use crate::world::{CachedObject, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use types::decode;
+use types::k8s_openapi::api::core::v1::Namespace;
 
 pub const NAME: &str = "namespace-controller";
 
@@ -18,7 +20,7 @@ pub const NAME: &str = "namespace-controller";
 const FINALIZER: &str = "kubernetes";
 
 /// How many objects one decision deletes; more follow once these are folded.
-const MOST: usize = 1000;
+const MAX_DELETIONS: usize = 1000;
 
 #[derive(Debug)]
 pub struct Namespaces;
@@ -44,21 +46,22 @@ impl Reconciler for Namespaces {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        let TypedView::Namespace(namespace) = &cached.view else {
-            return Decision::nothing();
-        };
         if cached.object.living() {
             return Decision::nothing();
         }
+        let namespace = match cached.decode(decode::namespace) {
+            Ok(namespace) => namespace,
+            Err(why) => return Decision::wait(Waiting::Unreadable { why }),
+        };
         let contents: Vec<&Arc<CachedObject>> = world.in_namespace(&key.name).collect();
         if contents.is_empty() {
-            return finish(cached, namespace);
+            return finish(cached, &namespace);
         }
         let mut drafts = Vec::new();
         for cached in contents
             .iter()
             .filter(|cached| cached.object.living())
-            .take(MOST)
+            .take(MAX_DELETIONS)
         {
             let Some(change) = delete(cached) else {
                 continue;
@@ -91,7 +94,7 @@ fn finish(cached: &Arc<CachedObject>, namespace: &Namespace) -> Decision {
     let key = &cached.object.key;
     let others: Vec<String> = cached
         .finalizers()
-        .map(ToString::to_string)
+        .map(String::from)
         .filter(|name| name != FINALIZER)
         .collect();
     if others.is_empty() {
@@ -105,11 +108,12 @@ fn finish(cached: &Arc<CachedObject>, namespace: &Namespace) -> Decision {
         });
     }
     let waiting = Waiting::Finalizers { finalizers: others };
-    if !namespace
-        .finalizers
+    let mut in_spec = namespace
+        .spec
         .iter()
-        .any(|finalizer| &**finalizer == FINALIZER)
-    {
+        .flat_map(|spec| &spec.finalizers)
+        .flatten();
+    if !in_spec.any(|finalizer| finalizer == FINALIZER) {
         return Decision::wait(waiting);
     }
     let mut object = cached.object.to_value();

@@ -58,10 +58,10 @@ pub fn delete_with(cached: &CachedObject, mut object: Value) -> Option<Change> {
     }
     let grace_s = match &cached.view {
         TypedView::Pod(pod) if pod.node.is_some() && !pod.finished() => pod.grace_s,
-        TypedView::Namespace(_) => Deletion::WITHOUT_GRACE,
+        _ if cached.is_namespace() => Deletion::WITHOUT_GRACE,
         _ => 0,
     };
-    if let TypedView::Namespace(_) = &cached.view {
+    if cached.is_namespace() {
         object["status"]["phase"] = json!("Terminating");
     }
     if grace_s <= 0 && cached.finalizers().next().is_none() {

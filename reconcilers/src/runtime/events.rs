@@ -48,7 +48,7 @@ pub fn record_event(world: &World, about: &CachedObject, tale: &Tale, now: Time)
     let said = now.to_string();
     let before = world
         .get(&key)
-        .filter(|cached| matches!(cached.view, TypedView::Event(_)));
+        .filter(|cached| !matches!(cached.view, TypedView::Unreadable(_)));
     let object = match before {
         Some(before) => {
             let mut object = before.object.to_value();

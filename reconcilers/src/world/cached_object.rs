@@ -1,8 +1,8 @@
-//! One object in the world: the bytes that are served, its metadata, and its kind's view.
+//! One object in the world: its stored bytes, its metadata and, for a Pod or a Node, a compact view.
+//!
+//! Other kinds are decoded on demand and are not kept decoded. An object that cannot be decoded is reported, and never causes a panic.
 
-use super::{
-    Deployment, EndpointSlice, EventView, Meta, Namespace, Node, Pod, ReplicaSet, Service,
-};
+use super::{Meta, Node, Pod};
 use eventstore::{Object, Text};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -14,19 +14,14 @@ pub struct CachedObject {
     pub view: TypedView,
 }
 
-/// What decisions read of an object. Kinds that no reconciler decides about are `Other`: their metadata is all that is needed.
+/// The decoded form that is kept for the kinds that decisions read most often.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TypedView {
     Pod(Box<Pod>),
     Node(Box<Node>),
-    ReplicaSet(Box<ReplicaSet>),
-    Deployment(Box<Deployment>),
-    Namespace(Namespace),
-    Service(Box<Service>),
-    EndpointSlice(EndpointSlice),
-    Event(EventView),
+    /// Any other kind. See `CachedObject::decode`.
     Other,
-    /// It can't be read as its kind.
+    /// The metadata, or the view of a Pod or a Node, failed to decode for this reason.
     Unreadable(String),
 }
 
@@ -82,21 +77,38 @@ impl CachedObject {
         }
     }
 
-    pub fn service(&self) -> Option<&Service> {
+    /// Decodes the object with a function of `types::decode`, or with one that reads only the fields it needs. The result is not cached.
+    /// The error is the text for `Waiting::Unreadable`.
+    pub fn decode<T>(&self, decoder: fn(&[u8]) -> serde_json::Result<T>) -> Result<T, String> {
         match &self.view {
-            TypedView::Service(service) => Some(service),
-            _ => None,
+            TypedView::Unreadable(why) => Err(why.clone()),
+            _ => decode(&self.object, decoder),
         }
     }
 
-    /// All that holds its deletion: `metadata.finalizers`, and of a namespace `spec.finalizers` too.
-    pub fn finalizers(&self) -> impl Iterator<Item = &Text> {
-        let own = match &self.view {
-            TypedView::Namespace(namespace) => namespace.finalizers.as_slice(),
-            _ => &[],
-        };
-        own.iter().chain(&self.meta.finalizers)
+    pub fn is_namespace(&self) -> bool {
+        self.object.key.resource == resource::NAMESPACES
     }
+
+    /// Everything that blocks its removal: a Namespace's `spec.finalizers`, then `metadata.finalizers`.
+    pub fn finalizers(&self) -> impl Iterator<Item = Text> {
+        let mut in_spec = Vec::new();
+        if self.is_namespace() {
+            let namespace = self.object.to_value();
+            let listed = types::json::items(&namespace["spec"]["finalizers"]).iter();
+            in_spec.extend(listed.filter_map(|name| name.as_str()).map(Text::from));
+        }
+        in_spec
+            .into_iter()
+            .chain(self.meta.finalizers.iter().cloned())
+    }
+}
+
+fn decode<T>(object: &Object, decoder: fn(&[u8]) -> serde_json::Result<T>) -> Result<T, String> {
+    // `managedFields` may be nested deeper than serde_json reads.
+    decoder(&object.bytes)
+        .or_else(|_| decoder(&object.shallow_bytes()))
+        .map_err(|error| error.to_string())
 }
 
 impl TypedView {
@@ -104,27 +116,14 @@ impl TypedView {
         match &*object.key.resource {
             resource::PODS => Self::of(object, |pod| Self::Pod(Box::new(pod))),
             resource::NODES => Self::of(object, |node| Self::Node(Box::new(node))),
-            resource::REPLICA_SETS => Self::of(object, |replica_set| {
-                Self::ReplicaSet(Box::new(replica_set))
-            }),
-            resource::DEPLOYMENTS => {
-                Self::of(object, |deployment| Self::Deployment(Box::new(deployment)))
-            }
-            resource::NAMESPACES => Self::of(object, Self::Namespace),
-            resource::SERVICES => Self::of(object, |service| Self::Service(Box::new(service))),
-            resource::ENDPOINT_SLICES => Self::of(object, Self::EndpointSlice),
-            resource::EVENTS => Self::of(object, Self::Event),
             _ => Self::Other,
         }
     }
 
     fn of<T: Read>(object: &Object, wrap: impl FnOnce(T) -> Self) -> Self {
-        // The managedFields of a template may be deeper than serde_json reads.
-        let read = serde_json::from_slice(&object.bytes)
-            .or_else(|_| serde_json::from_slice(&object.shallow_bytes()));
-        match read {
+        match decode(object, |json| serde_json::from_slice(json)) {
             Ok(raw) => wrap(T::of(raw)),
-            Err(error) => Self::Unreadable(error.to_string()),
+            Err(why) => Self::Unreadable(why),
         }
     }
 }

@@ -1,47 +1,32 @@
-//! The world: the one projection that all reconcilers share.
+//! The world: the cache of all objects that the reconcilers share, with its indexes.
 //!
-//! Every object once, as the bytes that are served anyway and a small typed view parsed once per change, with the indexes that decisions
-//! ask for. Persistent: a clone copies pointers, so a round reads one world on a thread of its own while the next events are folded.
-//! `from_view` and folding every event give the same world; a test holds that. An object that can't be read as its kind is kept as
-//! `TypedView::Unreadable` and skipped with that reason; it must never be a panic.
+//! The maps are persistent, so a round reads a clone on its own thread while further events are folded. Building the world from a view
+//! and folding every event give the same result. Indexes that are hot or shared are built in; controllers declare the others.
 
 mod cached_object;
 mod delta;
-mod deployment;
-mod endpoint_slice;
-mod event;
 mod index;
 mod json;
 mod meta;
-mod namespace;
 mod node;
 mod node_readiness;
 mod node_use;
 mod pod;
 mod quantity;
-mod replica_set;
 mod selector;
-mod service;
-pub mod template;
 mod topology;
 
 pub use cached_object::{CachedObject, TypedView, resource};
 pub use delta::{Delta, WorldChange};
-pub use deployment::{Deployment, IntOrPercent, Strategy};
-pub use endpoint_slice::EndpointSlice;
-pub use event::Event as EventView;
 pub use index::Index;
 pub use json::rfc3339;
 pub use meta::{Meta, Owner};
-pub use namespace::{Namespace, Phase};
 pub use node::{Node, Taint};
 pub use node_readiness::NodeReadiness;
 pub use node_use::{NodeUse, PortUse, weight_of};
 pub use pod::{HostPort, NodeTerm, Pod, PodPhase, PreferredTerm, Toleration};
 pub use quantity::Resources;
-pub use replica_set::ReplicaSet;
 pub use selector::{Operator, Requirement, Selector};
-pub use service::{Service, ServicePort, TargetPort};
 pub use topology::{PodTerm, Spread, Topology};
 
 use eventstore::{Event, Happened, Key, Object, Session, Text, View};

@@ -1,34 +1,34 @@
-//! Deployment: rolls its pods from one template to the next, through ReplicaSets.
+//! The Deployment controller: rolls pods from one template to the next by resizing ReplicaSets. It never writes pods.
 //!
-//! Where is what: `sizes` is the arithmetic of rollouts and scaling, pure numbers in and out; `version` finds or makes the ReplicaSet of
-//! the template; `status` counts and writes conditions; here they are put together. A decision is one proposal: all ReplicaSets it
-//! resizes and the Deployment's own status and revision, expecting each as it was read, so that a rollout's step is taken whole or not at
-//! all. It never touches pods. Behaviour: Kubernetes 1.36, pkg/controller/deployment.
+//! `sizes` is the arithmetic, `version` finds or creates the template's ReplicaSet, `status` writes counts and conditions, and `draft`
+//! turns the result into one proposal, so that a step of a rollout is atomic. Follows Kubernetes 1.36, pkg/controller/deployment.
 
+mod draft;
 mod sizes;
 mod status;
+mod template;
 mod version;
 mod written;
 
 use crate::controllers::claim::Ownership;
-use crate::runtime::change::{delete, put, unchanged};
-use crate::runtime::events::{Severity, Tale, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{
-    CachedObject, Delta, Deployment, Index, ReplicaSet, Strategy, TypedView, World, resource,
-};
-use eventstore::{Change, Expectation, Intent, Key, Time};
+use crate::runtime::{Decision, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Delta, Index, TypedView, World, resource};
+use eventstore::{Key, Time};
 use serde_json::{Value, json};
 use sizes::{Budget, Counts};
 use std::sync::Arc;
-use written::Written;
+use template::Fingerprint;
+use types::decode;
+use types::k8s_openapi::api::apps::v1::DeploymentSpec;
+use types::selector::LabelSelector;
+use version::Version;
 
 pub const NAME: &str = "deployment-controller";
 
 const REPLICA_SETS: Ownership = Ownership {
     owners: resource::DEPLOYMENTS,
     dependents: resource::REPLICA_SETS,
-    adoptable: |set| set.object.living(),
+    adoptable: |set| set.object.living() && set.decode(decode::replica_set).is_ok(),
 };
 
 #[derive(Debug)]
@@ -49,19 +49,28 @@ impl Reconciler for Deployments {
     }
 
     fn indexes(&self) -> Vec<Index> {
-        REPLICA_SETS.indexes()
+        [REPLICA_SETS.indexes(), vec![template::BY_TEMPLATE]].concat()
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        match &cached.view {
-            TypedView::Deployment(deployment) => decide(world, cached, deployment, now),
-            TypedView::Unreadable(why) => Decision::wait(Waiting::Unreadable { why: why.clone() }),
-            _ => Decision::nothing(),
+        match decode_spec(cached) {
+            Ok((spec, selector)) => decide(world, cached, &spec, &selector, now),
+            Err(why) => Decision::wait(Waiting::Unreadable { why }),
         }
     }
+}
+
+/// The spec, and its selector in the form that matches labels.
+fn decode_spec(cached: &CachedObject) -> Result<(DeploymentSpec, LabelSelector), String> {
+    let spec = cached
+        .decode(decode::deployment)?
+        .spec
+        .ok_or("missing field `spec`")?;
+    let selector = LabelSelector::try_from(&spec.selector).map_err(|error| error.to_string())?;
+    Ok((spec, selector))
 }
 
 /// The Deployment that controls a pod's ReplicaSet. A rollout counts pods itself, because a ReplicaSet's status may lag.
@@ -78,44 +87,12 @@ fn deployments_of_pod(delta: &Delta, world: &World) -> Vec<Key> {
         .collect()
 }
 
-/// A ReplicaSet of the Deployment, as it was read and as it is to be.
-#[derive(Clone, Debug)]
-pub(crate) struct Version {
-    /// None: it is made by this decision.
-    cached: Option<Arc<CachedObject>>,
-    key: Key,
-    view: ReplicaSet,
-    written: Written,
-    /// Its number in the Deployment's history; 0: it has none.
-    revision: i64,
-    /// `spec.replicas` as it is to be.
-    size: i64,
-    /// How many pods it has that are neither finished nor being deleted.
-    pods: i64,
-    /// How many of its pods are available, by the least favourable of what is known.
-    available: i64,
-    made_at: Time,
-}
-
-impl Version {
-    fn resized(&self) -> bool {
-        self.cached.is_none() || self.size != self.view.replicas
-    }
-
-    fn counts(&self) -> Counts {
-        Counts {
-            size: self.size,
-            pods: self.pods,
-            available: self.available.min(self.size),
-        }
-    }
-}
-
 /// All that a decision about one Deployment works on.
 pub(crate) struct Rollout<'a> {
     world: &'a World,
     cached: &'a Arc<CachedObject>,
-    deployment: &'a Deployment,
+    spec: &'a DeploymentSpec,
+    template: Fingerprint,
     budget: Budget,
     now: Time,
     /// The Deployment as it was read.
@@ -134,21 +111,22 @@ pub(crate) struct Rollout<'a> {
 fn decide(
     world: &World,
     cached: &Arc<CachedObject>,
-    deployment: &Deployment,
+    spec: &DeploymentSpec,
+    selector: &LabelSelector,
     now: Time,
 ) -> Decision {
-    if deployment.selector.is_empty() {
+    if selector.is_empty() {
         // It would select every pod there is: Kubernetes only takes note of it.
         return status::observe_only(cached);
     }
-    let claim = REPLICA_SETS.claim(world, cached, &deployment.selector);
+    let claim = REPLICA_SETS.claim(world, cached, selector);
     if !claim.drafts.is_empty() {
         return Decision {
             drafts: claim.drafts,
             ..Decision::default()
         };
     }
-    let mut rollout = Rollout::read(world, cached, deployment, &claim.held, now);
+    let mut rollout = Rollout::read(world, cached, spec, &claim.held, now);
     if cached.object.living() {
         rollout.plan();
     } else {
@@ -161,17 +139,19 @@ impl<'a> Rollout<'a> {
     fn read(
         world: &'a World,
         cached: &'a Arc<CachedObject>,
-        deployment: &'a Deployment,
+        spec: &'a DeploymentSpec,
         held: &[Arc<CachedObject>],
         now: Time,
     ) -> Self {
-        let (new, old) = version::split(world, deployment, held, now);
-        let budget = Budget::of(deployment);
         let before = cached.object.to_value();
+        let template = Fingerprint::of(&before["spec"]["template"]);
+        let (new, old) = version::split(world, cached, template, held, now);
+        let budget = Budget::of(spec);
         Self {
             world,
             cached,
-            deployment,
+            spec,
+            template,
             budget,
             now,
             new,
@@ -183,22 +163,37 @@ impl<'a> Rollout<'a> {
         }
     }
 
+    fn paused(&self) -> bool {
+        self.spec.paused == Some(true)
+    }
+
+    fn min_ready_s(&self) -> i64 {
+        self.spec.min_ready_seconds.unwrap_or(0).into()
+    }
+
+    /// None: there is no deadline. As in Kubernetes, the largest number means that too.
+    fn progress_deadline_s(&self) -> Option<i64> {
+        let seconds = self.spec.progress_deadline_seconds?;
+        (seconds != i32::MAX).then_some(seconds.into())
+    }
+
     fn plan(&mut self) {
         status::pause_or_resume(self);
         let scaled = self.scaled_by_user();
-        if self.deployment.paused || scaled {
+        if self.paused() || scaled {
             version::adopt_revision(self);
             self.scale();
         }
-        if self.deployment.paused {
+        if self.paused() {
             self.limit_history();
             self.waiting = Some(Waiting::Paused);
             status::count(self);
             return;
         }
-        let acted = match self.deployment.strategy {
-            Strategy::RollingUpdate { .. } => self.roll(),
-            Strategy::Recreate => self.recreate(),
+        let acted = if sizes::is_rolling(self.spec) {
+            self.roll()
+        } else {
+            self.recreate()
         };
         if !acted && !scaled && self.complete() {
             self.limit_history();
@@ -213,12 +208,12 @@ impl<'a> Rollout<'a> {
             .filter(|version| version.size > 0)
             .any(|version| {
                 let desired = version.written.number(version::DESIRED);
-                desired.is_some_and(|desired| desired != self.deployment.replicas)
+                desired.is_some_and(|desired| desired != self.budget.replicas)
             })
     }
 
     fn scale(&mut self) {
-        let rolling = matches!(self.deployment.strategy, Strategy::RollingUpdate { .. });
+        let rolling = sizes::is_rolling(self.spec);
         let mut sets: Vec<sizes::Sized> = self.all().map(version::sized).collect();
         sizes::scale(&mut sets, self.new.is_some(), self.budget, rolling);
         for (version, sized) in self.all_mut().zip(&sets) {
@@ -257,8 +252,8 @@ impl<'a> Rollout<'a> {
         let Some(new) = &mut self.new else {
             return true;
         };
-        let grown = new.cached.is_none() || new.size != self.deployment.replicas;
-        new.size = self.deployment.replicas;
+        let grown = new.cached.is_none() || new.size != self.budget.replicas;
+        new.size = self.budget.replicas;
         grown
     }
 
@@ -274,24 +269,21 @@ impl<'a> Rollout<'a> {
         };
         self.old
             .iter()
-            .map(|version| pods(version).max(version.view.status_replicas.max(0) as usize))
+            .map(|version| pods(version).max(version.status_replicas().max(0) as usize))
             .sum()
     }
 
     /// Every replica is of the new version and available.
     fn complete(&self) -> bool {
-        let wanted = self.deployment.replicas;
-        let all: i64 = self.all().map(|version| version.view.status_replicas).sum();
-        let available: i64 = self
-            .all()
-            .map(|version| version.view.status_available)
-            .sum();
+        let wanted = self.budget.replicas;
+        let all: i64 = self.all().map(Version::status_replicas).sum();
+        let available: i64 = self.all().map(Version::status_available).sum();
         all == wanted
             && available == wanted
             && self
                 .new
                 .as_ref()
-                .is_some_and(|new| new.view.status_replicas == wanted)
+                .is_some_and(|new| new.status_replicas() == wanted)
     }
 
     /// Old versions past `spec.revisionHistoryLimit` go, once they are empty.
@@ -306,14 +298,12 @@ impl<'a> Rollout<'a> {
         living.sort_by_key(|version| (version.revision, version.made_at));
         let too_many = living
             .len()
-            .saturating_sub(self.deployment.revision_history_limit.max(0) as usize);
+            .saturating_sub(self.spec.revision_history_limit.unwrap_or(10).max(0) as usize);
         let doomed = living.into_iter().take(too_many).filter(|version| {
-            let view = &version.view;
-            let seen = version
-                .cached
-                .as_ref()
-                .is_some_and(|cached| cached.meta.generation <= view.observed_generation);
-            view.status_replicas == 0 && view.replicas == 0 && version.size == 0 && seen
+            let seen = version.cached.as_ref().is_some_and(|cached| {
+                cached.meta.generation <= version.status.observed_generation.unwrap_or(0)
+            });
+            version.status_replicas() == 0 && version.stored_size == 0 && version.size == 0 && seen
         });
         self.doomed = doomed
             .filter_map(|version| version.cached.clone())
@@ -327,80 +317,6 @@ impl<'a> Rollout<'a> {
 
     fn all_mut(&mut self) -> impl Iterator<Item = &mut Version> {
         self.new.iter_mut().chain(&mut self.old)
-    }
-
-    fn into_decision(self) -> Decision {
-        let requeue_at = status::look_again(&self);
-        let waiting = self.waiting.clone().or_else(|| status::waits_for(&self));
-        let mut expectations: Vec<Expectation> = Vec::new();
-        let mut changes: Vec<Change> = Vec::new();
-        let mut said: Vec<String> = Vec::new();
-        for version in self.all() {
-            if let Some(change) = version::write(version, self.deployment, self.budget) {
-                expectations.push(version.cached.as_ref().map_or_else(
-                    || crate::runtime::change::absent(&version.key),
-                    |cached| unchanged(cached),
-                ));
-                changes.push(change);
-            }
-            if version.resized() && (version.size != 0 || version.cached.is_some()) {
-                let from = version.cached.as_ref().map_or(0, |_| version.view.replicas);
-                said.push(format!(
-                    "scale {} from {from} to {}",
-                    version.key.name, version.size
-                ));
-                let up = if version.size > from { "up" } else { "down" };
-                let message = format!(
-                    "Scaled {up} replica set {} from {from} to {}",
-                    version.key.name, version.size
-                );
-                let tale = Tale {
-                    component: NAME,
-                    severity: Severity::Normal,
-                    reason: "ScalingReplicaSet",
-                    message,
-                };
-                changes.extend(record_event(self.world, self.cached, &tale, self.now));
-            }
-        }
-        for doomed in &self.doomed {
-            expectations.push(unchanged(doomed));
-            changes.extend(delete(doomed));
-            said.push(format!("forget {}", doomed.object.key.name));
-        }
-        if self.object != self.before {
-            changes.push(put(&self.cached.object.key, &self.object));
-        }
-        let mut decision = Decision {
-            drafts: Vec::new(),
-            waiting,
-            requeue_at,
-        };
-        if changes.is_empty() {
-            return decision;
-        }
-        expectations.push(unchanged(self.cached));
-        if self.new.as_ref().is_some_and(|new| new.cached.is_none()) {
-            expectations.push(crate::runtime::change::active_namespace(
-                &self.cached.object.key.namespace,
-            ));
-        }
-        if let Some(new) = self.new.as_ref().filter(|new| new.cached.is_none()) {
-            said.insert(0, format!("roll out revision {}", new.revision));
-        }
-        let intent = if said.is_empty() {
-            Intent::Status
-        } else {
-            Intent::Reconcile {
-                what: said.join(", ").into(),
-            }
-        };
-        decision.drafts.push(Draft {
-            intent,
-            expectations,
-            changes,
-        });
-        decision
     }
 }
 

@@ -4,7 +4,8 @@
 //! `replicas - max_unavailable` by what the rollout does itself. Source: Kubernetes 1.36, pkg/controller/deployment/rolling.go and
 //! util/deployment_util.go (NewRSNewReplicas, GetReplicaSetProportion), whose results these are; the way there is our own.
 
-use crate::world::{Deployment, Strategy};
+use types::k8s_openapi::api::apps::v1::DeploymentSpec;
+use types::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 /// A ReplicaSet's size, how many pods it has still or already, and how many of those it will keep are available.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,31 +25,35 @@ pub struct Budget {
 
 impl Budget {
     /// Surge is rounded up, unavailable down; if both come to 0 one may be unavailable, for else nothing could ever move.
-    pub fn of(deployment: &Deployment) -> Self {
-        let replicas = deployment.replicas;
-        match deployment.strategy {
-            Strategy::Recreate => Self {
+    pub fn of(spec: &DeploymentSpec) -> Self {
+        let replicas = i64::from(spec.replicas.unwrap_or(1));
+        if !is_rolling(spec) {
+            return Self {
                 replicas,
                 max_surge: 0,
                 max_unavailable: 0,
-            },
-            Strategy::RollingUpdate {
-                max_surge,
-                max_unavailable,
-            } => {
-                let surge = max_surge.of_rounded_up(replicas).max(0);
-                let unavailable = max_unavailable.of_rounded_down(replicas).max(0);
-                let unavailable = if surge == 0 && unavailable == 0 {
-                    1
-                } else {
-                    unavailable
-                };
-                Self {
-                    replicas,
-                    max_surge: surge,
-                    max_unavailable: unavailable.min(replicas),
-                }
-            }
+            };
+        }
+        let limits = spec
+            .strategy
+            .as_ref()
+            .and_then(|strategy| strategy.rolling_update.as_ref());
+        let surge = limits.and_then(|limits| limits.max_surge.as_ref());
+        let unavailable = limits.and_then(|limits| limits.max_unavailable.as_ref());
+        let max_surge = hundredths(surge, replicas)
+            .saturating_add(99)
+            .div_euclid(100)
+            .max(0);
+        let unavailable = hundredths(unavailable, replicas).div_euclid(100).max(0);
+        let unavailable = if max_surge == 0 && unavailable == 0 {
+            1
+        } else {
+            unavailable
+        };
+        Self {
+            replicas,
+            max_surge,
+            max_unavailable: unavailable.min(replicas),
         }
     }
 
@@ -59,6 +64,24 @@ impl Budget {
     pub fn least_available(self) -> i64 {
         self.replicas - self.max_unavailable
     }
+}
+
+pub fn is_rolling(spec: &DeploymentSpec) -> bool {
+    let strategy = spec.strategy.as_ref();
+    strategy.is_none_or(|strategy| strategy.type_.as_deref() != Some("Recreate"))
+}
+
+/// A count or a percentage of `replicas`, in hundredths of a pod. The default is 25%, and text that is no percentage counts as 0.
+fn hundredths(limit: Option<&IntOrString>, replicas: i64) -> i64 {
+    let percent = match limit {
+        Some(IntOrString::Int(count)) => return i64::from(*count) * 100,
+        Some(IntOrString::String(text)) => text
+            .strip_suffix('%')
+            .and_then(|number| number.parse().ok())
+            .unwrap_or(0),
+        None => 25,
+    };
+    replicas.saturating_mul(percent)
 }
 
 /// How often a step of one side may make room for a step of the other in one decision: each takes at least a pod of room, of which
@@ -228,48 +251,28 @@ fn proportion(set: &Sized, budget: Budget) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::world::IntOrPercent::{self, Int, Percent};
+    use serde_json::json;
 
     #[test]
     fn resolves_the_budget() {
         for (replicas, surge, unavailable, expected) in [
-            (3, Percent(25), Percent(25), (1, 0)),
-            (10, Percent(25), Percent(25), (3, 2)),
-            (1, Percent(0), Percent(25), (0, 1)),
-            (4, Int(0), Int(0), (0, 1)),
-            (2, Int(1), Int(5), (1, 2)),
-            (0, Percent(25), Percent(25), (0, 0)),
+            (3, json!("25%"), json!("25%"), (1, 0)),
+            (10, json!("25%"), json!("25%"), (3, 2)),
+            (1, json!("0%"), json!("25%"), (0, 1)),
+            (4, json!(0), json!(0), (0, 1)),
+            (2, json!(1), json!(5), (1, 2)),
+            (10, json!(null), json!(null), (3, 2)),
+            (0, json!("25%"), json!("25%"), (0, 0)),
         ] {
-            check_budget(replicas, surge, unavailable, expected);
+            let limits = json!({ "maxSurge": surge, "maxUnavailable": unavailable });
+            let spec = json!({ "replicas": replicas, "strategy": { "rollingUpdate": limits } });
+            let budget = Budget::of(&serde_json::from_value(spec.clone()).unwrap());
+            assert_eq!(
+                (budget.max_surge, budget.max_unavailable),
+                expected,
+                "{spec}"
+            );
         }
-    }
-
-    fn check_budget(
-        replicas: i64,
-        max_surge: IntOrPercent,
-        max_unavailable: IntOrPercent,
-        expected: (i64, i64),
-    ) {
-        let deployment = Deployment {
-            replicas,
-            strategy: Strategy::RollingUpdate {
-                max_surge,
-                max_unavailable,
-            },
-            min_ready_s: 0,
-            paused: false,
-            progress_deadline_s: None,
-            revision_history_limit: 10,
-            selector: Default::default(),
-            template: Default::default(),
-            collisions: None,
-        };
-        let budget = Budget::of(&deployment);
-        assert_eq!(
-            (budget.max_surge, budget.max_unavailable),
-            expected,
-            "{replicas} {max_surge:?} {max_unavailable:?}"
-        );
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! Only this reconciler writes it. Reasons and messages are Kubernetes'. Source: pkg/controller/deployment/progress.go, util.
 
 use super::Rollout;
+use super::version::Version;
 use crate::runtime::change::{map_at, put, set_unless_zero, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::{Decision, Draft, Waiting};
@@ -31,13 +32,13 @@ pub fn observe_only(cached: &CachedObject) -> Decision {
 
 /// Paused and resumed are told as conditions, so that a pause does not run into the deadline.
 pub fn pause_or_resume(rollout: &mut Rollout) {
-    if rollout.deployment.progress_deadline_s.is_none() {
+    if rollout.progress_deadline_s().is_none() {
         return;
     }
     let reason = progressing(&rollout.object)
         .map(|condition| condition["reason"].as_str().unwrap_or("").to_owned());
     let paused = reason.as_deref() == Some(PAUSED);
-    match (rollout.deployment.paused, paused) {
+    match (rollout.paused(), paused) {
         _ if reason.as_deref() == Some(TIMED_OUT) => {}
         (true, false) => set(
             rollout,
@@ -58,7 +59,7 @@ pub fn pause_or_resume(rollout: &mut Rollout) {
 
 /// A ReplicaSet of the template was there before.
 pub fn found(rollout: &mut Rollout, name: &str) {
-    if rollout.deployment.progress_deadline_s.is_some() && progressing(&rollout.object).is_none() {
+    if rollout.progress_deadline_s().is_some() && progressing(&rollout.object).is_none() {
         set(
             rollout,
             &Condition::new(
@@ -73,7 +74,7 @@ pub fn found(rollout: &mut Rollout, name: &str) {
 
 /// A ReplicaSet of the template is made by this decision.
 pub fn made(rollout: &mut Rollout, name: &str) {
-    if rollout.deployment.progress_deadline_s.is_some() {
+    if rollout.progress_deadline_s().is_some() {
         set(
             rollout,
             &Condition::new(
@@ -88,16 +89,13 @@ pub fn made(rollout: &mut Rollout, name: &str) {
 
 /// The numbers, and whether enough is available.
 pub fn count(rollout: &mut Rollout) {
-    let sum = |of: fn(&super::Version) -> i64| rollout.all().map(of).sum::<i64>();
-    let replicas = sum(|version| version.view.status_replicas);
-    let ready = sum(|version| version.view.status_ready);
-    let available = sum(|version| version.view.status_available);
+    let sum = |of: fn(&Version) -> i64| rollout.all().map(of).sum::<i64>();
+    let replicas = sum(Version::status_replicas);
+    let ready = sum(|version| version.status.ready_replicas.unwrap_or(0).into());
+    let available = sum(Version::status_available);
     let asked = sum(|version| version.size);
-    let terminating = sum(|version| version.view.status_terminating.unwrap_or(0));
-    let updated = rollout
-        .new
-        .as_ref()
-        .map_or(0, |new| new.view.status_replicas);
+    let terminating = sum(|version| version.status.terminating_replicas.unwrap_or(0).into());
+    let updated = rollout.new.as_ref().map_or(0, Version::status_replicas);
     let generation = rollout.cached.meta.generation;
     let status = map_at(&mut rollout.object, "status");
     set_unless_zero(status, "observedGeneration", generation);
@@ -128,7 +126,7 @@ pub fn count(rollout: &mut Rollout) {
 /// Whether the rollout is complete, moves, or has stood still for too long. After `count`.
 pub fn judge_progress(rollout: &mut Rollout) {
     copy_failure(rollout);
-    let Some(deadline_s) = rollout.deployment.progress_deadline_s else {
+    let Some(deadline_s) = rollout.progress_deadline_s() else {
         conditions::remove(&mut rollout.object["status"], "Progressing");
         return;
     };
@@ -142,7 +140,7 @@ pub fn judge_progress(rollout: &mut Rollout) {
     if number(&status, "replicas") == number(&status, "updatedReplicas") && reason == COMPLETE {
         return;
     }
-    let wanted = rollout.deployment.replicas;
+    let wanted = rollout.budget.replicas;
     let all_are = |field: &str| number(&status, field) == wanted;
     let old = |status: &Value| number(status, "replicas") - number(status, "updatedReplicas");
     let more = |field: &str| number(&status, field) > number(&before, field);
@@ -214,18 +212,21 @@ fn deadline(progressing: &Value, deadline_s: i64) -> Option<Time> {
 fn copy_failure(rollout: &mut Rollout) {
     let failure = rollout
         .all()
-        .find_map(|version| version.view.failure.clone());
+        .flat_map(|version| version.status.conditions.iter().flatten())
+        .find(|condition| condition.type_ == "ReplicaFailure")
+        .cloned();
     match failure {
         Some(failure) => {
-            let text = |field: &str| failure[field].as_str().unwrap_or("").to_owned();
-            let status = if failure["status"] == "True" {
+            let reason = failure.reason.unwrap_or_default();
+            let message = failure.message.unwrap_or_default();
+            let status = if failure.status == "True" {
                 "True"
             } else {
                 "False"
             };
             set(
                 rollout,
-                &Condition::new("ReplicaFailure", status, &text("reason"), text("message")),
+                &Condition::new("ReplicaFailure", status, &reason, message),
             );
         }
         None => {
@@ -240,9 +241,8 @@ pub fn look_again(rollout: &Rollout) -> Option<Time> {
     let runs = condition["status"] == "True" && condition["reason"] != COMPLETE
         || condition["reason"] == "DeploymentResumed";
     let deadline = rollout
-        .deployment
-        .progress_deadline_s
-        .filter(|_| runs && !rollout.deployment.paused);
+        .progress_deadline_s()
+        .filter(|_| runs && !rollout.paused());
     // Kubernetes, too, looks a second later, for times are written in whole seconds.
     deadline.and_then(|seconds| deadline_after(condition, seconds))
 }
@@ -259,7 +259,7 @@ pub fn waits_for(rollout: &Rollout) -> Option<Waiting> {
     let available = rollout.object["status"]["availableReplicas"]
         .as_i64()
         .unwrap_or(0);
-    let wanted = rollout.deployment.replicas;
+    let wanted = rollout.budget.replicas;
     (!rollout.complete()).then_some(Waiting::Pods { wanted, available })
 }
 

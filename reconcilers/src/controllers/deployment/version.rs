@@ -1,13 +1,17 @@
 //! The ReplicaSets of a Deployment: which is the template's, how it is made and numbered, and how a new size is written.
 
-use super::{Rollout, Version, Written, annotate, status};
+use super::template::{Fingerprint, HASH_LABEL};
+use super::written::Written;
+use super::{Rollout, annotate, status};
 use crate::controllers::deployment::sizes::{Budget, Counts, Sized};
 use crate::runtime::change::{controller_reference, map_at};
-use crate::world::template::HASH_LABEL;
-use crate::world::{CachedObject, Deployment, ReplicaSet, TypedView, World, resource};
+use crate::world::{CachedObject, TypedView, World, resource};
 use eventstore::{Change, Key, Time};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::json::or_default;
+use types::k8s_openapi::api::apps::v1::ReplicaSetStatus;
 
 pub const REVISION: &str = "deployment.kubernetes.io/revision";
 pub const REVISION_HISTORY: &str = "deployment.kubernetes.io/revision-history";
@@ -27,29 +31,98 @@ const NOT_COPIED: [&str; 6] = [
 /// How long the list of a version's earlier numbers may grow, in letters.
 const MAX_HISTORY: usize = 2000;
 
+/// A ReplicaSet of the Deployment, as it was read and as it is to be.
+#[derive(Clone, Debug)]
+pub struct Version {
+    /// None: it is made by this decision.
+    pub cached: Option<Arc<CachedObject>>,
+    pub key: Key,
+    /// `spec.replicas` as it was read; 0 for a new one.
+    pub stored_size: i64,
+    pub min_ready_s: i64,
+    pub status: ReplicaSetStatus,
+    /// Its template is the Deployment's.
+    pub current: bool,
+    pub(super) written: Written,
+    /// Its number in the Deployment's history; 0: it has none.
+    pub revision: i64,
+    /// `spec.replicas` as it is to be.
+    pub size: i64,
+    /// How many pods it has that are neither finished nor being deleted.
+    pub pods: i64,
+    /// How many of its pods are available, by the least favourable of what is known.
+    pub available: i64,
+    pub made_at: Time,
+}
+
+impl Version {
+    pub fn resized(&self) -> bool {
+        self.cached.is_none() || self.size != self.stored_size
+    }
+
+    pub fn status_replicas(&self) -> i64 {
+        self.status.replicas.into()
+    }
+
+    pub fn status_available(&self) -> i64 {
+        self.status.available_replicas.unwrap_or(0).into()
+    }
+
+    pub fn counts(&self) -> Counts {
+        Counts {
+            size: self.size,
+            pods: self.pods,
+            available: self.available.min(self.size),
+        }
+    }
+}
+
+/// The counters of a ReplicaSet. A decision reads every revision that is kept, so it skips their templates and metadata.
+#[derive(Deserialize)]
+struct Counters {
+    spec: SpecCounters,
+    #[serde(default, deserialize_with = "or_default")]
+    status: ReplicaSetStatus,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SpecCounters {
+    replicas: Option<i64>,
+    min_ready_seconds: Option<i64>,
+}
+
 /// The version of the template (the oldest, should there be several), and the others, oldest first.
 pub fn split(
     world: &World,
-    deployment: &Deployment,
+    owner: &CachedObject,
+    template: Fingerprint,
     held: &[Arc<CachedObject>],
     now: Time,
 ) -> (Option<Version>, Vec<Version>) {
+    let current = Vec::from_iter(
+        template
+            .replica_sets(world, owner.object.uid())
+            .map(|set| &set.object.key),
+    );
     let mut versions: Vec<Version> = held
         .iter()
-        .filter_map(|cached| read(world, cached, now))
+        .filter_map(|cached| read(world, cached, current.contains(&&cached.object.key), now))
         .collect();
     versions.sort_by(|left, right| (left.made_at, &left.key).cmp(&(right.made_at, &right.key)));
     let new = versions
         .iter()
-        .position(|version| version.view.template == deployment.template)
+        .position(|version| version.current)
         .map(|index| versions.remove(index));
     (new, versions)
 }
 
-fn read(world: &World, cached: &Arc<CachedObject>, now: Time) -> Option<Version> {
-    let TypedView::ReplicaSet(view) = &cached.view else {
-        return None;
-    };
+fn read(world: &World, cached: &Arc<CachedObject>, current: bool, now: Time) -> Option<Version> {
+    let Counters { spec, status } = cached.decode(|json| serde_json::from_slice(json)).ok()?;
+    let (size, min_ready_s) = (
+        spec.replicas.unwrap_or(1),
+        spec.min_ready_seconds.unwrap_or(0),
+    );
     let written = Written::read(cached);
     let active: Vec<bool> = world
         .controlled(cached.object.uid(), resource::PODS)
@@ -57,18 +130,23 @@ fn read(world: &World, cached: &Arc<CachedObject>, now: Time) -> Option<Version>
             TypedView::Pod(view) if view.active(pod) => Some(view),
             _ => None,
         })
-        .map(|pod| pod.available(view.min_ready_s, now).is_ok())
+        .map(|pod| pod.available(min_ready_s, now).is_ok())
         .collect();
     let available = active.iter().filter(|available| **available).count() as i64;
     Some(Version {
         key: cached.object.key.clone(),
         revision: written.number(REVISION).unwrap_or(0),
-        size: view.replicas,
+        size,
         pods: active.len() as i64,
         // Its status may be older than its pods, and its pods may be more than it is about to keep: the least of all three.
-        available: view.replicas.min(view.status_available).min(available),
+        available: size
+            .min(status.available_replicas.unwrap_or(0).into())
+            .min(available),
         made_at: cached.object.stamps.created,
-        view: (**view).clone(),
+        stored_size: size,
+        min_ready_s,
+        status,
+        current,
         cached: Some(cached.clone()),
         written,
     })
@@ -95,10 +173,11 @@ pub fn adopt_revision(rollout: &mut Rollout) {
         .map(|version| version.revision)
         .max()
         .unwrap_or(0);
+    let min_ready_s = rollout.min_ready_s();
     let Some(new) = &mut rollout.new else { return };
     describe(new, rollout.cached, next);
-    if new.view.min_ready_s != rollout.deployment.min_ready_s {
-        set_min_ready(new.written.change(), rollout.deployment.min_ready_s);
+    if new.min_ready_s != min_ready_s {
+        set_min_ready(new.written.change(), min_ready_s);
     }
     let revision = new.revision;
     let name = new.key.name.clone();
@@ -118,8 +197,8 @@ pub fn find_or_make(rollout: &mut Rollout) {
         .map(|version| version.revision)
         .max()
         .unwrap_or(0);
-    let deployment = rollout.deployment;
-    let hash = deployment.template.label(deployment.collisions);
+    let collisions = rollout.before["status"]["collisionCount"].as_i64();
+    let hash = rollout.template.label(collisions);
     let owner = &rollout.cached.object.key;
     let key = Key::new(
         resource::REPLICA_SETS,
@@ -128,14 +207,17 @@ pub fn find_or_make(rollout: &mut Rollout) {
     );
     if rollout.world.get(&key).is_some() {
         // The name is taken by something that is not this template's: count the collision, and the hash comes out another.
-        let collisions = deployment.collisions.unwrap_or(0) + 1;
+        let collisions = collisions.unwrap_or(0) + 1;
         map_at(&mut rollout.object, "status").insert("collisionCount".into(), json!(collisions));
         return;
     }
     let mut version = Version {
         cached: None,
-        view: ReplicaSet::default(),
-        written: Written::made(object(rollout.cached, deployment, &key, &hash)),
+        stored_size: 0,
+        min_ready_s: 0,
+        status: ReplicaSetStatus::default(),
+        current: true,
+        written: Written::made(object(rollout, &key, &hash)),
         key: key.clone(),
         revision: 0,
         size: 0,
@@ -149,15 +231,15 @@ pub fn find_or_make(rollout: &mut Rollout) {
     status::made(rollout, &key.name);
 }
 
-fn object(owner: &CachedObject, deployment: &Deployment, key: &Key, hash: &str) -> Value {
-    let written = owner.object.to_value();
+fn object(rollout: &Rollout, key: &Key, hash: &str) -> Value {
+    let (owner, written) = (rollout.cached, &rollout.before);
     let mut template = written["spec"]["template"].clone();
     map_at(map_at_value(&mut template, "metadata"), "labels")
         .insert(HASH_LABEL.into(), json!(hash));
     let mut selector = written["spec"]["selector"].clone();
     map_at(&mut selector, "matchLabels").insert(HASH_LABEL.into(), json!(hash));
     let mut spec = json!({ "replicas": 0, "selector": selector, "template": template });
-    set_min_ready_in(&mut spec, deployment.min_ready_s);
+    set_min_ready_in(&mut spec, rollout.min_ready_s());
     json!({
         "kind": "ReplicaSet", "apiVersion": "apps/v1",
         "metadata": {
@@ -216,12 +298,12 @@ fn describe(version: &mut Version, owner: &CachedObject, next: i64) {
 }
 
 /// The change that brings a version to its new size and annotations; None when it is so already.
-pub fn write(version: &Version, deployment: &Deployment, budget: Budget) -> Option<Change> {
+pub fn write(version: &Version, budget: Budget) -> Option<Change> {
     let mut written = version.written.clone();
     // The numbers that a later proportional scaling goes by; an empty version that stays empty keeps its old ones.
-    if version.resized() || version.size > 0 || version.view.template == deployment.template {
-        written.annotate(DESIRED, &deployment.replicas.to_string());
-        let most = deployment.replicas + budget.max_surge;
+    if version.resized() || version.size > 0 || version.current {
+        written.annotate(DESIRED, &budget.replicas.to_string());
+        let most = budget.replicas + budget.max_surge;
         written.annotate(MAX, &most.to_string());
     }
     if version.resized() {

@@ -1,8 +1,11 @@
 //! A Service's endpoints: one for each of its pods that has an address, grouped by the ports they listen on.
 
-use crate::world::{CachedObject, Pod, Service, TargetPort, TypedView, World, resource};
+use crate::world::{CachedObject, Pod, TypedView, World, resource};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use types::k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
+use types::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use types::selector::LabelSelector;
 
 /// Endpoints that listen on the same ports.
 pub struct Group {
@@ -13,21 +16,22 @@ pub struct Group {
 
 const ZONE: &str = "topology.kubernetes.io/zone";
 
-pub fn groups(world: &World, service: &CachedObject, view: &Service) -> Vec<Group> {
+pub fn groups(world: &World, service: &CachedObject, spec: &ServiceSpec) -> Vec<Group> {
+    let selector = LabelSelector::from_labels(spec.selector.iter().flatten());
     let mut groups: BTreeMap<String, Group> = BTreeMap::new();
     for cached in world.list(resource::PODS, Some(&service.object.key.namespace)) {
         let TypedView::Pod(pod) = &cached.view else {
             continue;
         };
-        if !view.selects(&cached.meta.labels) || pod.finished() {
+        if !selector.matches(&cached.meta.labels) || pod.finished() {
             continue;
         }
-        // Only IPv4 is laid out: a cluster of this issue has no other.
+        // Slices are published for IPv4 only.
         let Some(address) = pod.ips.iter().find(|ip| ip.contains('.')) else {
             continue;
         };
-        let ports = ports(view, pod);
-        let endpoint = endpoint(world, service, view, cached, pod, address);
+        let ports = ports(spec, pod);
+        let endpoint = endpoint(world, service, spec, cached, pod, address);
         let group = groups.entry(ports.to_string()).or_insert_with(|| Group {
             ports,
             endpoints: BTreeMap::new(),
@@ -48,15 +52,16 @@ pub fn name(endpoint: &Value) -> String {
 fn endpoint(
     world: &World,
     service: &CachedObject,
-    view: &Service,
+    spec: &ServiceSpec,
     cached: &CachedObject,
     pod: &Pod,
     address: &str,
 ) -> Value {
     let terminating = !cached.object.living();
+    let ready = spec.publish_not_ready_addresses == Some(true) || (pod.ready && !terminating);
     let mut endpoint = json!({
         "addresses": [address],
-        "conditions": { "ready": view.publish_not_ready || (pod.ready && !terminating), "serving": pod.ready, "terminating": terminating },
+        "conditions": { "ready": ready, "serving": pod.ready, "terminating": terminating },
     });
     if let Some(hostname) = pod
         .hostname
@@ -80,22 +85,27 @@ fn endpoint(
 }
 
 /// The Service's ports on this pod; one that names a port the pod does not have is left out.
-fn ports(view: &Service, pod: &Pod) -> Value {
-    let ports = view.ports.iter().filter_map(|port| {
-        let number = match &port.target {
-            TargetPort::Number(number) => *number,
-            TargetPort::Name(name) => *pod
-                .named_ports
-                .get(&(name.clone(), port.protocol.clone()))?,
+fn ports(spec: &ServiceSpec, pod: &Pod) -> Value {
+    let ports = spec.ports.iter().flatten().filter_map(|port| {
+        let number = match &port.target_port {
+            Some(IntOrString::String(name)) if !name.is_empty() => {
+                *pod.named_ports.get(&(name.into(), protocol(port).into()))?
+            }
+            Some(IntOrString::Int(number)) if *number > 0 => i64::from(*number),
+            _ => i64::from(port.port),
         };
         let mut written = Map::new();
-        written.insert("name".into(), json!(&*port.name));
-        written.insert("protocol".into(), json!(&*port.protocol));
+        written.insert("name".into(), json!(port.name.as_deref().unwrap_or("")));
+        written.insert("protocol".into(), json!(protocol(port)));
         written.insert("port".into(), json!(number));
         if let Some(protocol) = &port.app_protocol {
-            written.insert("appProtocol".into(), json!(&**protocol));
+            written.insert("appProtocol".into(), json!(protocol));
         }
         Some(Value::Object(written))
     });
     Value::Array(ports.collect())
+}
+
+pub fn protocol(port: &ServicePort) -> &str {
+    port.protocol.as_deref().unwrap_or("TCP")
 }

@@ -1,27 +1,28 @@
-//! EndpointSlices: where the pods of a Service are.
+//! The EndpointSlice controller: publishes the addresses of the pods that each Service selects.
 //!
-//! `endpoints` reads a Service and its pods into endpoints, grouped by the ports they listen on; here they are laid into slices of at most
-//! a hundred, moving as few as may be: an endpoint stays in the slice it is in. Source: KEP-752; k8s.io/endpointslice.
+//! `endpoints` groups the pods by the ports they listen on, and `layout` distributes them over slices. Follows KEP-752.
 
 mod endpoints;
+mod layout;
 
 use super::selector_index;
+use crate::controllers::generated_name::suffix;
 use crate::runtime::change::{
     absent, active_namespace, bump_generation, controller_reference, delete, map_at, put, unchanged,
 };
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::template::suffix;
-use crate::world::{CachedObject, Delta, Index, Service, TypedView, World, resource};
-use endpoints::Group;
+use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Expectation, Intent, Key, Time};
+use layout::{Slice, lay_out};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use types::decode;
+use types::k8s_openapi::api::core::v1::ServiceSpec;
+
+pub use endpoints::protocol;
 
 pub const NAME: &str = "endpointslice-controller";
-
-/// Endpoints a slice.
-const MAX_ENDPOINTS: usize = 100;
 
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 const MANAGED_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
@@ -33,17 +34,13 @@ const BY_SELECTOR: Index = Index {
     resource: resource::SERVICES,
     name: "selector",
     keys: |cached| {
-        let Some(service) = cached
-            .service()
-            .filter(|service| !service.selector.is_empty())
-        else {
-            return Vec::new();
-        };
-        let labels = service.selector.iter();
-        vec![selector_index::index_key(
-            cached,
-            labels.map(|(name, value)| (&**name, &**value)),
-        )]
+        let spec = cached
+            .decode(decode::service)
+            .ok()
+            .and_then(|service| service.spec);
+        let selector = spec.and_then(|spec| spec.selector).unwrap_or_default();
+        let labels = selector.iter().map(|(name, value)| (&**name, &**value));
+        Vec::from_iter((!selector.is_empty()).then(|| selector_index::index_key(cached, labels)))
     },
 };
 
@@ -66,14 +63,6 @@ pub fn service_of(slice: &CachedObject) -> Option<Key> {
         slice.object.key.namespace.clone(),
         name,
     ))
-}
-
-/// The slices of a Service as JSON, whoever manages them.
-pub fn slices_of<'a>(world: &'a World, service: &'a Key) -> impl Iterator<Item = Value> + 'a {
-    world
-        .list(resource::ENDPOINT_SLICES, Some(&service.namespace))
-        .filter(|slice| slice.meta.labels.get(SERVICE_LABEL) == Some(&service.name))
-        .map(|slice| slice.object.to_value())
 }
 
 /// The Service whose slices list the API servers. The leader writes them, not this controller.
@@ -108,25 +97,16 @@ impl Reconciler for EndpointSlices {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        match &cached.view {
-            TypedView::Service(service) => decide(world, cached, service),
-            TypedView::Unreadable(why) => Decision::wait(Waiting::Unreadable { why: why.clone() }),
-            _ => Decision::nothing(),
+        match cached.decode(decode::service) {
+            Ok(service) => decide(world, cached, &service.spec.unwrap_or_default()),
+            Err(why) => Decision::wait(Waiting::Unreadable { why }),
         }
     }
 }
 
-/// A slice as it is to be.
-struct Slice {
-    /// The one that is there already.
-    cached: Option<Arc<CachedObject>>,
-    ports: Value,
-    endpoints: Vec<Value>,
-}
-
-fn decide(world: &World, service: &Arc<CachedObject>, view: &Service) -> Decision {
-    if view.selector.is_empty()
-        || view.external_name
+fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Decision {
+    if spec.selector.as_ref().is_none_or(BTreeMap::is_empty)
+        || spec.type_.as_deref() == Some("ExternalName")
         || !service.object.living()
         || !world.namespace_is_active(&service.object.key.namespace)
     {
@@ -143,7 +123,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, view: &Service) -> Decisio
                     .is_some_and(|manager| &**manager == MANAGER)
         })
         .collect();
-    let slices = lay_out(&existing, endpoints::groups(world, service, view));
+    let slices = lay_out(&existing, endpoints::groups(world, service, spec));
     let mut expectations: Vec<Expectation> = Vec::new();
     let mut changes = Vec::new();
     let kept: BTreeSet<&Key> = slices
@@ -164,7 +144,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, view: &Service) -> Decisio
             Some(cached) => {
                 let before = cached.object.to_value();
                 let mut object = before.clone();
-                fill(&mut object, slice, service, view);
+                fill(&mut object, slice, service, spec);
                 if object != before {
                     bump_generation(&mut object);
                     expectations.push(unchanged(cached));
@@ -173,7 +153,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, view: &Service) -> Decisio
             }
             None => {
                 let (key, mut object) = new_slice(world, service, &mut made);
-                fill(&mut object, slice, service, view);
+                fill(&mut object, slice, service, spec);
                 expectations.push(absent(&key));
                 changes.push(put(&key, &object));
             }
@@ -195,66 +175,8 @@ fn decide(world: &World, service: &Arc<CachedObject>, view: &Service) -> Decisio
     })
 }
 
-/// Lays endpoints into slices: what is in a slice stays there, what is new fills the slices that are there, then new ones.
-fn lay_out(existing: &[&Arc<CachedObject>], groups: Vec<Group>) -> Vec<Slice> {
-    let mut free: Vec<(Arc<CachedObject>, Value)> = existing
-        .iter()
-        .map(|cached| ((*cached).clone(), cached.object.to_value()))
-        .collect();
-    let mut slices = Vec::new();
-    for group in groups {
-        let mut left: BTreeMap<String, Value> = group.endpoints;
-        let (same_ports, others): (Vec<_>, Vec<_>) = free
-            .into_iter()
-            .partition(|(_, object)| object["ports"] == group.ports);
-        free = others;
-        let mut laid: Vec<Slice> = Vec::new();
-        for (cached, object) in same_ports {
-            let written = object["endpoints"].as_array().cloned().unwrap_or_default();
-            let endpoints = written
-                .iter()
-                .filter_map(|endpoint| left.remove(&endpoints::name(endpoint)))
-                .take(MAX_ENDPOINTS)
-                .collect();
-            laid.push(Slice {
-                cached: Some(cached),
-                ports: group.ports.clone(),
-                endpoints,
-            });
-        }
-        let mut left = left.into_values();
-        for slice in &mut laid {
-            let room = MAX_ENDPOINTS.saturating_sub(slice.endpoints.len());
-            slice.endpoints.extend(left.by_ref().take(room));
-        }
-        laid.retain(|slice| !slice.endpoints.is_empty());
-        loop {
-            let endpoints: Vec<Value> = left.by_ref().take(MAX_ENDPOINTS).collect();
-            if endpoints.is_empty() {
-                break;
-            }
-            laid.push(Slice {
-                cached: free.pop().map(|(cached, _)| cached),
-                ports: group.ports.clone(),
-                endpoints,
-            });
-        }
-        slices.extend(laid);
-    }
-    if slices.is_empty() {
-        // A Service whose pods are nowhere has one empty slice, which says so.
-        let cached = existing.first().map(|cached| (*cached).clone());
-        slices.push(Slice {
-            cached,
-            ports: Value::Null,
-            endpoints: Vec::new(),
-        });
-    }
-    slices
-}
-
 /// Writes a slice's labels, ports and endpoints.
-fn fill(object: &mut Value, slice: &Slice, service: &CachedObject, view: &Service) {
+fn fill(object: &mut Value, slice: &Slice, service: &CachedObject, spec: &ServiceSpec) {
     let mut labels: Map<String, Value> = service
         .meta
         .labels
@@ -264,7 +186,7 @@ fn fill(object: &mut Value, slice: &Slice, service: &CachedObject, view: &Servic
     for ours in [SERVICE_LABEL, MANAGED_LABEL, HEADLESS_LABEL] {
         labels.shift_remove(ours);
     }
-    if view.headless {
+    if spec.cluster_ip.as_deref() == Some("None") {
         labels.insert(HEADLESS_LABEL.into(), json!(""));
     }
     labels.insert(MANAGED_LABEL.into(), json!(MANAGER));

@@ -4,18 +4,21 @@
 
 mod nodes;
 mod ports;
+mod services;
 
-use crate::controllers::endpoint_slice::{api_service, service_of};
+use crate::controllers::endpoint_slice::{api_service, protocol, service_of};
 use crate::runtime::change::{map_at, put, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::events::{Severity, Tale, record_event};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Delta, Service, World, resource};
+use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::json;
+use services::{PORTS_ERROR, is_ours, keeps_traffic_local, needs_reconciling};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use types::decode;
 
 use nodes::IngressNodes;
 use ports::PortConflicts;
@@ -29,16 +32,7 @@ pub struct LoadBalancers {
     pub server_port: Option<u16>,
 }
 
-fn is_ours(service: &Service) -> bool {
-    service.load_balancer && !service.has_class
-}
-
-/// It is served here, or its status has leftovers of an earlier type.
-fn concerns(service: &Service) -> bool {
-    is_ours(service) || (!service.load_balancer && (service.has_ingress || service.ports_error))
-}
-
-/// Stands for every Service that `concerns` this controller.
+/// The group key for every Service that `needs_reconciling`.
 fn all_services() -> Key {
     Key::new(resource::SERVICES, "", "*")
 }
@@ -50,7 +44,11 @@ impl Reconciler for LoadBalancers {
 
     fn triggers(&self) -> Triggers {
         Triggers::for_resource(resource::SERVICES)
-            .only(|cached, _| cached.service().is_some_and(concerns))
+            .only(|cached, _| {
+                cached
+                    .decode(decode::service)
+                    .is_ok_and(|service| needs_reconciling(&service))
+            })
             .watches(resource::SERVICES, |_, _| vec![all_services()])
             .when(|delta, _| {
                 claimed_ports(delta.before.as_ref()) != claimed_ports(delta.after.as_ref())
@@ -63,24 +61,27 @@ impl Reconciler for LoadBalancers {
             .watches(resource::ENDPOINT_SLICES, services_using_slice)
     }
 
+    fn indexes(&self) -> Vec<Index> {
+        services::INDEXES.into()
+    }
+
     fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
-        (*key == all_services()).then(|| {
-            world
-                .list(resource::SERVICES, None)
-                .filter(|cached| cached.service().is_some_and(concerns))
-                .map(|cached| cached.object.key.clone())
-                .collect()
-        })
+        let members = || services::reconciled(world).map(|cached| cached.object.key.clone());
+        (*key == all_services()).then(|| members().collect())
     }
 
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        let Some(service) = cached.service().filter(|service| concerns(service)) else {
-            return Decision::nothing();
+        let service = match cached.decode(decode::service) {
+            Ok(service) => service,
+            Err(why) => return Decision::wait(Waiting::Unreadable { why }),
         };
-        if !is_ours(service) {
+        if !needs_reconciling(&service) {
+            return Decision::nothing();
+        }
+        if !is_ours(&service) {
             return write_status(world, cached, &BTreeSet::new(), None, now);
         }
         let conflicts = round.get_or_insert_with(|| PortConflicts::read(world, self.server_port));
@@ -91,12 +92,12 @@ impl Reconciler for LoadBalancers {
             return write_status(world, cached, &BTreeSet::new(), Some(why), now).waiting(waiting);
         }
         let nodes = round.get_or_insert_with(|| IngressNodes::read(world));
-        let addresses = nodes.addresses(world, key, service);
+        let addresses = nodes.addresses(world, key, &service);
         let decision = write_status(world, cached, &addresses, None, now);
         if !addresses.is_empty() {
             return decision;
         }
-        let why = match service.external_local {
+        let why = match keeps_traffic_local(&service) {
             true => "no ready node has a ready endpoint",
             false => "no ready node has an address",
         };
@@ -114,24 +115,27 @@ fn services_using_slice(delta: &Delta, world: &World) -> Vec<Key> {
             if key == api_service() {
                 return Some(all_services());
             }
-            let service = world.get(&key)?.service()?;
-            (is_ours(service) && service.external_local).then_some(key)
+            let service = world.get(&key)?.decode(decode::service).ok()?;
+            (is_ours(&service) && keeps_traffic_local(&service)).then_some(key)
         })
         .collect()
 }
 
-/// What a Service takes of the nodes' addresses: protocol, load balancer port, node port.
-fn claimed_ports(cached: Option<&Arc<CachedObject>>) -> Vec<(&str, Option<i64>, Option<i64>)> {
-    let Some(service) = cached.and_then(|cached| cached.service()) else {
+/// The ports that a Service uses on the nodes' addresses: protocol, load balancer port, node port.
+fn claimed_ports(cached: Option<&Arc<CachedObject>>) -> Vec<(String, Option<i32>, Option<i32>)> {
+    let Some(Ok(service)) = cached.map(|cached| cached.decode(decode::service)) else {
         return Vec::new();
     };
-    let ours = is_ours(service);
-    let ports = service
-        .ports
-        .iter()
-        .filter(|port| ours || port.node_port.is_some());
-    ports
-        .map(|port| (&*port.protocol, ours.then_some(port.port), port.node_port))
+    let ours = is_ours(&service);
+    services::ports(&service)
+        .filter(|port| ours || port.node_port.is_some())
+        .map(|port| {
+            (
+                protocol(port).to_owned(),
+                ours.then_some(port.port),
+                port.node_port,
+            )
+        })
         .collect()
 }
 
@@ -160,9 +164,9 @@ fn write_status(
     }
     let mut event = None;
     let condition_changed = match conflict {
-        None => conditions::remove(status, Service::PORTS_ERROR),
+        None => conditions::remove(status, PORTS_ERROR),
         Some(why) => {
-            let condition = Condition::new(Service::PORTS_ERROR, "True", PORT_CONFLICT, why);
+            let condition = Condition::new(PORTS_ERROR, "True", PORT_CONFLICT, why);
             let changed = conditions::set(status, &condition, &json!({}), now);
             let tale = Tale {
                 component: NAME,

@@ -1,10 +1,11 @@
 //! The node addresses that a LoadBalancer Service is published at.
 
-use crate::controllers::endpoint_slice::slices_of;
-use crate::world::{CachedObject, Service, World};
+use super::services::{keeps_traffic_local, slices_of};
+use crate::world::{CachedObject, World};
 use eventstore::{Key, Text};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use types::k8s_openapi::api::core::v1::Service;
 
 const EXCLUDE_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 const SIMULATED_LABEL: &str = "reckon.dev/simulated";
@@ -28,9 +29,7 @@ impl IngressNodes {
     }
 
     pub fn addresses(&self, world: &World, key: &Key, service: &Service) -> BTreeSet<IpAddr> {
-        let local = service
-            .external_local
-            .then(|| nodes_with_endpoints(world, key));
+        let local = keeps_traffic_local(service).then(|| nodes_with_endpoints(world, key));
         let mut addresses = BTreeSet::new();
         for (node, address) in &self.0 {
             if local.as_ref().is_none_or(|local| local.contains(&**node)) {
@@ -66,12 +65,17 @@ fn address(cached: &CachedObject) -> Option<IpAddr> {
 }
 
 fn nodes_with_endpoints(world: &World, service: &Key) -> BTreeSet<String> {
-    let mut nodes = BTreeSet::new();
-    for slice in slices_of(world, service) {
-        let endpoints = slice["endpoints"].as_array().into_iter().flatten();
+    slices_of(world, service)
+        .flat_map(|slice| slice.endpoints)
+        .flatten()
         // A missing condition means ready.
-        let ready = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
-        nodes.extend(ready.filter_map(|endpoint| endpoint["nodeName"].as_str().map(str::to_owned)));
-    }
-    nodes
+        .filter(|endpoint| {
+            endpoint
+                .conditions
+                .as_ref()
+                .and_then(|conditions| conditions.ready)
+                != Some(false)
+        })
+        .filter_map(|endpoint| endpoint.node_name)
+        .collect()
 }

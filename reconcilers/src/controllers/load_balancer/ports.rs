@@ -1,15 +1,18 @@
 //! Which LoadBalancer Services cannot have their ports. All share the nodes' addresses, so each port and protocol has one user.
 
-use super::is_ours;
-use crate::controllers::endpoint_slice::{api_service, slices_of};
-use crate::world::{Service, World, resource};
+use super::services::{
+    has_ingress, has_ports_error, is_ours, ports, slices_of, using_node_addresses,
+};
+use crate::controllers::endpoint_slice::{api_service, protocol};
+use crate::world::World;
 use eventstore::Key;
 use std::collections::BTreeMap;
+use types::k8s_openapi::api::core::v1::Service;
 
 /// The UDP port of the pod network's VXLAN devices.
-const VXLAN_PORT: i64 = 8472;
+const VXLAN_PORT: i32 = 8472;
 
-/// Why each refused Service was refused. Computed once a round, in one pass over the Services.
+/// Why each refused Service was refused. Computed once a round, in one pass over the Services that use the nodes' addresses.
 #[derive(Debug)]
 pub struct PortConflicts(BTreeMap<Key, String>);
 
@@ -23,22 +26,20 @@ enum User<'a> {
 
 impl PortConflicts {
     pub fn read(world: &World, server_port: Option<u16>) -> Self {
-        let mut used: BTreeMap<(&str, i64), User> = BTreeMap::new();
+        let services = Vec::from_iter(using_node_addresses(world));
+        let mut used: BTreeMap<(&str, i32), User> = BTreeMap::new();
         let mut balancers = Vec::new();
-        for cached in world.list(resource::SERVICES, None) {
-            let Some(service) = cached.service() else {
-                continue;
-            };
-            for port in &service.ports {
+        for (cached, service) in &services {
+            for port in ports(service) {
                 if let Some(number) = port.node_port {
-                    used.insert((&port.protocol, number), User::NodePort(&cached.object.key));
+                    used.insert((protocol(port), number), User::NodePort(&cached.object.key));
                 }
             }
             if is_ours(service) {
                 balancers.push((cached, service));
             }
         }
-        for port in server_ports(world).chain(server_port.map(i64::from)) {
+        for port in server_ports(world).chain(server_port.map(i32::from)) {
             used.insert(("TCP", port), User::ApiServers);
         }
         used.insert(("UDP", VXLAN_PORT), User::PodNetwork);
@@ -46,8 +47,8 @@ impl PortConflicts {
         balancers.sort_by_key(|(cached, service)| {
             (
                 cached.object.stamps.created,
-                service.ports_error,
-                !service.has_ingress,
+                has_ports_error(service),
+                !has_ingress(service),
             )
         });
         let mut refused = BTreeMap::new();
@@ -58,8 +59,8 @@ impl PortConflicts {
                     refused.insert(key.clone(), why);
                 }
                 None => {
-                    for port in &service.ports {
-                        used.insert((&port.protocol, port.port), User::LoadBalancer(key));
+                    for port in ports(service) {
+                        used.insert((protocol(port), port.port), User::LoadBalancer(key));
                     }
                 }
             }
@@ -72,9 +73,9 @@ impl PortConflicts {
     }
 }
 
-fn conflict(used: &BTreeMap<(&str, i64), User>, key: &Key, service: &Service) -> Option<String> {
-    service.ports.iter().find_map(|port| {
-        let user = match *used.get(&(&*port.protocol, port.port))? {
+fn conflict(used: &BTreeMap<(&str, i32), User>, key: &Key, service: &Service) -> Option<String> {
+    ports(service).find_map(|port| {
+        let user = match *used.get(&(protocol(port), port.port))? {
             User::NodePort(own) if own == key => return None,
             User::ApiServers => "the port of the API servers".to_owned(),
             User::PodNetwork => "the VXLAN port of the pod network".to_owned(),
@@ -88,17 +89,15 @@ fn conflict(used: &BTreeMap<(&str, i64), User>, key: &Key, service: &Service) ->
         };
         Some(format!(
             "port {}/{} is {user}; choose another port",
-            port.port, port.protocol
+            port.port,
+            protocol(port)
         ))
     })
 }
 
 /// A server that is down keeps its slice, so its port stays reserved.
-fn server_ports(world: &World) -> impl Iterator<Item = i64> {
-    let mut ports = Vec::new();
-    for slice in slices_of(world, &api_service()) {
-        let listed = slice["ports"].as_array().into_iter().flatten();
-        ports.extend(listed.filter_map(|port| port["port"].as_i64()));
-    }
-    ports.into_iter()
+fn server_ports(world: &World) -> impl Iterator<Item = i32> {
+    let slices = Vec::from_iter(slices_of(world, &api_service()));
+    let ports = slices.into_iter().flat_map(|slice| slice.ports).flatten();
+    ports.filter_map(|port| port.port)
 }

@@ -1,21 +1,23 @@
-//! ReplicaSet: as many pods as asked for, neither more nor fewer.
+//! The ReplicaSet controller: keeps the number of active pods at `spec.replicas`, and writes the ReplicaSet's status.
 //!
-//! Pods that match and have no controller are adopted, pods that no longer match are released, finished ones are replaced. Each pod is
-//! made or deleted by a proposal of its own, so that its history says why, and expects the ReplicaSet as it was read: a scale that comes
-//! between is never undone by an older decision. It writes its own status and nothing else of itself.
+//! It adopts matching orphans, releases pods that no longer match, and replaces finished ones. Each pod is created or deleted by a proposal
+//! of its own, which expects the ReplicaSet's revision, so an older decision never undoes a concurrent scale.
 
 mod pod;
 mod rank;
 mod status;
 
 use crate::controllers::claim::Ownership;
+use crate::controllers::generated_name::suffix;
 use crate::runtime::change::{absent, active_namespace, delete, put, unchanged};
 use crate::runtime::events::{MAX_SINGLE_EVENTS, Severity, Tale, record_event};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::template::suffix;
-use crate::world::{CachedObject, Index, Pod, ReplicaSet, TypedView, World, resource};
+use crate::world::{CachedObject, Index, Pod, TypedView, World, resource};
 use eventstore::{Intent, Key, Time};
 use std::sync::Arc;
+use types::decode;
+use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
+use types::selector::LabelSelector;
 
 pub use pod::Admission;
 
@@ -55,12 +57,21 @@ impl Reconciler for ReplicaSets {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        match &cached.view {
-            TypedView::ReplicaSet(set) => self.decide_set(world, cached, set, now),
-            TypedView::Unreadable(why) => Decision::wait(Waiting::Unreadable { why: why.clone() }),
-            _ => Decision::nothing(),
+        match decode_spec(cached) {
+            Ok((spec, selector)) => self.decide_set(world, cached, &spec, &selector, now),
+            Err(why) => Decision::wait(Waiting::Unreadable { why }),
         }
     }
+}
+
+/// The spec, and its selector in the form that matches labels.
+fn decode_spec(cached: &CachedObject) -> Result<(ReplicaSetSpec, LabelSelector), String> {
+    let spec = cached
+        .decode(decode::replica_set)?
+        .spec
+        .ok_or("missing field `spec`")?;
+    let selector = LabelSelector::try_from(&spec.selector).map_err(|error| error.to_string())?;
+    Ok((spec, selector))
 }
 
 /// A pod of the set, with its view.
@@ -74,10 +85,11 @@ impl ReplicaSets {
         &self,
         world: &World,
         cached: &Arc<CachedObject>,
-        set: &ReplicaSet,
+        spec: &ReplicaSetSpec,
+        selector: &LabelSelector,
         now: Time,
     ) -> Decision {
-        let claim = PODS.claim(world, cached, &set.selector);
+        let claim = PODS.claim(world, cached, selector);
         if !claim.drafts.is_empty() {
             // Whose pods these are has to be settled before they are counted.
             return Decision {
@@ -94,10 +106,11 @@ impl ReplicaSets {
         });
         let (active, others): (Vec<Held>, Vec<Held>) =
             held.partition(|held| held.pod.active(&held.cached));
-        let mut counted = status::count(set, cached, &active, &others, now);
+        let replicas = i64::from(spec.replicas.unwrap_or(1));
+        let mut counted = status::count(spec, &active, &others, now);
         let mut decision = Decision::nothing();
         if cached.object.living() {
-            let missing = set.replicas - active.len() as i64;
+            let missing = replicas - active.len() as i64;
             if missing > 0 {
                 decision.drafts = self.create(world, cached, missing as usize, now);
                 counted.made(decision.drafts.len());
@@ -107,7 +120,7 @@ impl ReplicaSets {
                     .take(missing.unsigned_abs().min(BURST as u64) as usize)
                     .collect();
                 decision.drafts = scale_down(world, cached, &leaving, now);
-                counted.left(set, cached, &leaving, now);
+                counted.left(spec, &leaving, now);
             }
         }
         // Counted as these drafts will have it, so that the status is written once; should one be rejected, the next decision says so.
@@ -115,9 +128,9 @@ impl ReplicaSets {
         if let Some(at) = counted.available_at {
             decision = decision.requeue(at);
         }
-        if counted.available < set.replicas {
+        if counted.available < replicas {
             decision = decision.waiting(Waiting::Pods {
-                wanted: set.replicas,
+                wanted: replicas,
                 available: counted.available,
             });
         }

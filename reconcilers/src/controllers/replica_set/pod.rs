@@ -4,8 +4,8 @@
 //! its volume, the default tolerations, priority, quality of service. Whatever the template says already is left as it is, so that
 //! another admission finds nothing to add.
 
+use crate::controllers::generated_name::suffix;
 use crate::runtime::change::{controller_reference, map_at};
-use crate::world::template::suffix;
 use crate::world::{CachedObject, Resources, World};
 use eventstore::Key;
 use serde_json::{Map, Value, json};

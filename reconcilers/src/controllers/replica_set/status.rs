@@ -1,11 +1,12 @@
-//! A ReplicaSet's status: counted from its pods. Only this reconciler writes it.
+//! A ReplicaSet's status, counted from its pods. Only this controller writes it.
 
 use super::Held;
 use crate::runtime::Draft;
 use crate::runtime::change::{put, set_unless_zero, unchanged};
-use crate::world::{CachedObject, ReplicaSet, Selector};
+use crate::world::CachedObject;
 use eventstore::{Intent, Time};
 use serde_json::{Map, Value, json};
+use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counted {
@@ -18,18 +19,11 @@ pub struct Counted {
     pub available_at: Option<Time>,
 }
 
-pub(super) fn count(
-    set: &ReplicaSet,
-    cached: &CachedObject,
-    active: &[Held],
-    others: &[Held],
-    now: Time,
-) -> Counted {
-    let template = template(cached);
+pub(super) fn count(spec: &ReplicaSetSpec, active: &[Held], others: &[Held], now: Time) -> Counted {
     let mut counted = Counted::default();
     for held in active {
-        counted.add(set, &template, held, 1, now);
-        if let Err(Some(at)) = held.pod.available(set.min_ready_s, now) {
+        counted.add(spec, held, 1, now);
+        if let Err(Some(at)) = held.pod.available(min_ready_s(spec), now) {
             counted.available_at = Some(counted.available_at.map_or(at, |before| before.min(at)));
         }
     }
@@ -40,19 +34,23 @@ pub(super) fn count(
     counted
 }
 
-/// What a pod's labels must be for it to be fully labeled.
-fn template(cached: &CachedObject) -> Selector {
-    let written = cached.object.to_value();
-    let labels = json!({ "matchLabels": written["spec"]["template"]["metadata"]["labels"] });
-    serde_json::from_value(labels).unwrap_or_default()
+fn min_ready_s(spec: &ReplicaSetSpec) -> i64 {
+    spec.min_ready_seconds.unwrap_or(0).into()
+}
+
+/// Whether the pod has all labels of the template.
+fn fully_labeled(spec: &ReplicaSetSpec, pod: &CachedObject) -> bool {
+    let metadata = spec.template.iter().flat_map(|template| &template.metadata);
+    let mut labels = metadata.flat_map(|metadata| &metadata.labels).flatten();
+    labels.all(|(name, value)| pod.meta.labels.get(&**name).is_some_and(|has| has == value))
 }
 
 impl Counted {
-    fn add(&mut self, set: &ReplicaSet, template: &Selector, held: &Held, times: i64, now: Time) {
+    fn add(&mut self, spec: &ReplicaSetSpec, held: &Held, times: i64, now: Time) {
         self.replicas += times;
-        self.fully_labeled += times * i64::from(template.matches(&held.cached.meta.labels));
+        self.fully_labeled += times * i64::from(fully_labeled(spec, &held.cached));
         self.ready += times * i64::from(held.pod.ready);
-        self.available += times * i64::from(held.pod.available(set.min_ready_s, now).is_ok());
+        self.available += times * i64::from(held.pod.available(min_ready_s(spec), now).is_ok());
     }
 
     /// So many pods are made of the template.
@@ -62,16 +60,9 @@ impl Counted {
     }
 
     /// These pods are deleted: those with a node, or with finalizers, are still there for a while.
-    pub(super) fn left(
-        &mut self,
-        set: &ReplicaSet,
-        cached: &CachedObject,
-        leaving: &[&Held],
-        now: Time,
-    ) {
-        let template = template(cached);
+    pub(super) fn left(&mut self, spec: &ReplicaSetSpec, leaving: &[&Held], now: Time) {
         for held in leaving {
-            self.add(set, &template, held, -1, now);
+            self.add(spec, held, -1, now);
             let stays = (held.pod.node.is_some() && held.pod.grace_s > 0)
                 || !held.cached.meta.finalizers.is_empty();
             self.terminating += i64::from(stays);

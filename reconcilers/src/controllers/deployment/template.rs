@@ -1,10 +1,25 @@
-//! Pod templates: when two are the same, and the hash that names a version.
+//! Pod template fingerprints: which ReplicaSet has a Deployment's template, and the hash that names a new one.
 
+use crate::world::{CachedObject, Index, World, resource};
+use eventstore::Text;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
+use std::sync::Arc;
+use uuid::Uuid;
 
 /// The label that keeps the ReplicaSets of one Deployment apart.
 pub const HASH_LABEL: &str = "pod-template-hash";
+
+/// ReplicaSets by their controller and their template, so that a decision does not parse and hash the templates of old revisions.
+pub const BY_TEMPLATE: Index = Index {
+    resource: resource::REPLICA_SETS,
+    name: "template",
+    keys: |set| {
+        let key =
+            |owner| Fingerprint::of(&set.object.to_value()["spec"]["template"]).index_key(owner);
+        Vec::from_iter(set.meta.controller_uid().map(key))
+    },
+};
 
 /// SHA-256 of a template without its hash label: fields in the order of their names, nulls left out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,6 +30,19 @@ impl Fingerprint {
         let mut hash = Sha256::new();
         write(&mut hash, template, &mut Vec::new());
         Self(hash.finalize().into())
+    }
+
+    /// The ReplicaSets of a Deployment that have this template.
+    pub fn replica_sets(
+        self,
+        world: &World,
+        owner: Uuid,
+    ) -> impl Iterator<Item = &Arc<CachedObject>> {
+        world.lookup(&BY_TEMPLATE, &self.index_key(owner))
+    }
+
+    fn index_key(self, owner: Uuid) -> Text {
+        format!("{owner} {}", eventstore::Digest(self.0)).into()
     }
 
     /// The value of the hash label: a 32-bit number in letters that spell no words. `collisions` gives another for the same template.
@@ -28,21 +56,9 @@ impl Fingerprint {
         number
             .to_string()
             .bytes()
-            .map(|digit| SAFE[digit as usize % SAFE.len()] as char)
+            .map(|digit| types::names::safe_character(digit.into()))
             .collect()
     }
-}
-
-/// Letters and digits without vowels, and without what looks like one: generated names then hold no words.
-const SAFE: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
-
-/// Five letters that derive from `parts`: the end of a generated name.
-pub fn suffix(parts: &[&[u8]]) -> String {
-    let digest = eventstore::Digest::of(parts).0;
-    digest[..5]
-        .iter()
-        .map(|byte| SAFE[*byte as usize % SAFE.len()] as char)
-        .collect()
 }
 
 /// Writes a value so that no two differing values are written alike. `path` is where we are.

@@ -1,0 +1,26 @@
+//! Decoding of stored JSON into k8s-openapi types.
+//!
+//! Each kind has one non-generic function, so that its large `Deserialize` implementation is compiled once, in this package.
+//! The types drop fields that they do not know. Never write a decoded object back: edit the stored JSON instead.
+
+use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
+use k8s_openapi::api::core::v1::{Event, Namespace, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+
+macro_rules! decoders {
+    ($($name:ident: $kind:ty,)*) => {$(
+        #[inline(never)]
+        pub fn $name(json: &[u8]) -> Result<$kind, serde_json::Error> {
+            serde_json::from_slice(json)
+        }
+    )*};
+}
+
+decoders! {
+    deployment: Deployment,
+    endpoint_slice: EndpointSlice,
+    event: Event,
+    namespace: Namespace,
+    replica_set: ReplicaSet,
+    service: Service,
+}

@@ -1,0 +1,83 @@
+//! Turns a planned rollout step into one draft: the resized ReplicaSets, the pruned history, the Deployment itself and their Events.
+
+use super::{NAME, Rollout, status, version};
+use crate::runtime::change::{delete, put, unchanged};
+use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::{Decision, Draft};
+use eventstore::{Change, Expectation, Intent};
+
+impl Rollout<'_> {
+    pub(super) fn into_decision(self) -> Decision {
+        let requeue_at = status::look_again(&self);
+        let waiting = self.waiting.clone().or_else(|| status::waits_for(&self));
+        let mut expectations: Vec<Expectation> = Vec::new();
+        let mut changes: Vec<Change> = Vec::new();
+        let mut said: Vec<String> = Vec::new();
+        for version in self.all() {
+            if let Some(change) = version::write(version, self.budget) {
+                expectations.push(version.cached.as_ref().map_or_else(
+                    || crate::runtime::change::absent(&version.key),
+                    |cached| unchanged(cached),
+                ));
+                changes.push(change);
+            }
+            if version.resized() && (version.size != 0 || version.cached.is_some()) {
+                let from = version.stored_size;
+                said.push(format!(
+                    "scale {} from {from} to {}",
+                    version.key.name, version.size
+                ));
+                let up = if version.size > from { "up" } else { "down" };
+                let message = format!(
+                    "Scaled {up} replica set {} from {from} to {}",
+                    version.key.name, version.size
+                );
+                let tale = Tale {
+                    component: NAME,
+                    severity: Severity::Normal,
+                    reason: "ScalingReplicaSet",
+                    message,
+                };
+                changes.extend(record_event(self.world, self.cached, &tale, self.now));
+            }
+        }
+        for doomed in &self.doomed {
+            expectations.push(unchanged(doomed));
+            changes.extend(delete(doomed));
+            said.push(format!("forget {}", doomed.object.key.name));
+        }
+        if self.object != self.before {
+            changes.push(put(&self.cached.object.key, &self.object));
+        }
+        let mut decision = Decision {
+            drafts: Vec::new(),
+            waiting,
+            requeue_at,
+        };
+        if changes.is_empty() {
+            return decision;
+        }
+        expectations.push(unchanged(self.cached));
+        if self.new.as_ref().is_some_and(|new| new.cached.is_none()) {
+            expectations.push(crate::runtime::change::active_namespace(
+                &self.cached.object.key.namespace,
+            ));
+        }
+        if let Some(new) = self.new.as_ref().filter(|new| new.cached.is_none()) {
+            said.insert(0, format!("roll out revision {}", new.revision));
+        }
+        let intent = if said.is_empty() {
+            Intent::Status
+        } else {
+            Intent::Reconcile {
+                what: said.join(", ").into(),
+            }
+        };
+        decision.drafts.push(Draft {
+            intent,
+            expectations,
+            changes,
+        });
+        decision
+    }
+}
