@@ -693,3 +693,29 @@ fn a_condition_keeps_its_time_while_it_holds() {
     assert_eq!(time(&third, "Ready"), crate::rfc3339(now()));
     assert_eq!(time(&third, "Initialized"), crate::rfc3339(ago(50)));
 }
+
+/// The hash is stored with each container. If it changed, an upgraded agent would restart every pod.
+#[test]
+fn the_spec_hash_is_stable_across_releases() {
+    for (container, hash) in [
+        (
+            json!({"name": "web", "image": "nginx:1.27"}),
+            "3306829d54a37ec2",
+        ),
+        (
+            json!({"name": "web", "image": "nginx:1.27", "args": ["-v"], "resources": {"limits": {"cpu": "1"}}}),
+            "3306829d54a37ec2",
+        ),
+        (
+            json!({"name": "web", "image": "nginx:1.28"}),
+            "4cb290369467fe82",
+        ),
+        (
+            json!({"name": "db", "image": "nginx:1.27"}),
+            "52ab2990f056ce03",
+        ),
+    ] {
+        let pod = Pod::parse(&json!({"spec": {"containers": [container]}})).unwrap();
+        assert_eq!(spec_hash(&pod.spec.containers[0]), hash, "{container}");
+    }
+}
