@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use thiserror::Error;
+use types::pod::{Container, EnvSource, Pod, ResourceFieldRef};
+use types::quantity::Quantity;
 
 use crate::objects::{Missing, Objects, Source};
-use crate::pod::{Container, EnvSource, Pod, ResourceFieldRef};
-use crate::quantity;
 
 /// What the downward API can say about a pod on this node.
 pub struct Downward<'a> {
@@ -207,10 +207,13 @@ pub fn resource_value(
         "requests" => container.resources.requests.get(resource),
         _ => return Err(unsupported()),
     };
-    let divisor = quantity::milli(&reference.divisor)
+    let divisor = reference
+        .divisor
+        .as_ref()
+        .map(Quantity::milli_value)
         .filter(|divisor| *divisor > 0)
         .unwrap_or(1000);
-    let milli = match (held.and_then(quantity::milli), list, resource) {
+    let milli = match (held.map(Quantity::milli_value), list, resource) {
         (Some(milli), _, _) => milli,
         (None, "limits", "cpu") => downward.allocatable_cpu_milli,
         (None, "limits", "memory") => downward.allocatable_memory.saturating_mul(1000),

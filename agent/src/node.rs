@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::Path;
 
 use serde_json::{Value, json};
+use types::conditions::{Condition, status_of};
 
 use crate::{Timestamp, rfc3339};
 
@@ -125,21 +126,11 @@ fn conditions(data_dir: &Path, health: &Health, now: Timestamp, before: &Value) 
     let memory = meminfo("MemAvailable:").is_some_and(|free| free < LOW_MEMORY);
     let disk = disk(data_dir).is_some_and(|(total, free)| free < total / 100 * LOW_DISK_PERCENT);
     let pids = free_pids().is_some_and(|free| free < LOW_PIDS);
-    let one = |kind: &str, holds: bool, reason: &str, message: &str| {
-        let truth = if holds { "True" } else { "False" };
-        let previous = before["conditions"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .find(|held| held["type"] == kind);
-        let since = previous
-            .filter(|held| held["status"] == truth)
-            .and_then(|held| held["lastTransitionTime"].as_str())
-            .map_or_else(|| rfc3339(now), str::to_owned);
-        json!({"type": kind, "status": truth, "reason": reason, "message": message,
-            "lastHeartbeatTime": rfc3339(now), "lastTransitionTime": since})
+    let one = |kind: &'static str, holds: bool, reason: &str, message: &str| {
+        let extra = json!({"lastHeartbeatTime": rfc3339(now)});
+        Condition::new(kind, status_of(holds), reason, message).after(before, &extra, rfc3339(now))
     };
-    let pressure = |kind: &str, holds: bool, bad: (&str, &str), good: (&str, &str)| {
+    let pressure = |kind: &'static str, holds: bool, bad: (&str, &str), good: (&str, &str)| {
         let (reason, message) = if holds { bad } else { good };
         one(kind, holds, reason, message)
     };

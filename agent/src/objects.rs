@@ -9,8 +9,8 @@ use std::sync::{Arc, RwLock};
 use base64::Engine;
 use serde_json::Value;
 use thiserror::Error;
+use types::pod::{Pod, Reference};
 
-use crate::pod::{Pod, ProjectedSource};
 use crate::session::ObjectKey;
 
 /// Keys and bytes of one ConfigMap or Secret.
@@ -105,68 +105,20 @@ impl Objects {
     }
 }
 
-/// The ConfigMaps and Secrets that a pod refers to, by (resource, name) in its namespace. The server's side uses it too: it has to send
-/// each of them.
+/// The keys of the ConfigMaps and Secrets that a pod refers to.
 pub fn references(pod: &Pod) -> Vec<ObjectKey> {
-    let mut keys = std::collections::BTreeSet::new();
-    let mut add = |source: Source, name: &str| {
-        if !name.is_empty() {
-            keys.insert(ObjectKey {
-                resource: source.resource().to_owned(),
-                namespace: pod.metadata.namespace.clone(),
-                name: name.to_owned(),
-            });
+    let keys = pod.spec.references().into_iter().map(|reference| {
+        let (source, name) = match reference {
+            Reference::ConfigMap(name) => (Source::ConfigMap, name),
+            Reference::Secret(name) => (Source::Secret, name),
+        };
+        ObjectKey {
+            resource: source.resource().to_owned(),
+            namespace: pod.metadata.namespace.clone(),
+            name: name.to_owned(),
         }
-    };
-    for container in pod.spec.containers.iter().chain(&pod.spec.init_containers) {
-        for from in &container.env_from {
-            from.config_map_ref
-                .iter()
-                .for_each(|reference| add(Source::ConfigMap, &reference.name));
-            from.secret_ref
-                .iter()
-                .for_each(|reference| add(Source::Secret, &reference.name));
-        }
-        for source in container
-            .env
-            .iter()
-            .filter_map(|variable| variable.value_from.as_ref())
-        {
-            source
-                .config_map_key_ref
-                .iter()
-                .for_each(|reference| add(Source::ConfigMap, &reference.name));
-            source
-                .secret_key_ref
-                .iter()
-                .for_each(|reference| add(Source::Secret, &reference.name));
-        }
-    }
-    for secret in &pod.spec.image_pull_secrets {
-        add(Source::Secret, &secret.name);
-    }
-    for volume in &pod.spec.volumes {
-        volume
-            .config_map
-            .iter()
-            .for_each(|source| add(Source::ConfigMap, &source.name));
-        volume
-            .secret
-            .iter()
-            .for_each(|source| add(Source::Secret, &source.secret_name));
-        for ProjectedSource {
-            config_map, secret, ..
-        } in volume.projected.iter().flat_map(|all| &all.sources)
-        {
-            config_map
-                .iter()
-                .for_each(|source| add(Source::ConfigMap, &source.name));
-            secret
-                .iter()
-                .for_each(|source| add(Source::Secret, &source.secret_name));
-        }
-    }
-    keys.into_iter().collect()
+    });
+    keys.collect()
 }
 
 /// `data` of both and `binaryData` of a ConfigMap. Only a Secret's `data` and `binaryData` are base64.

@@ -10,9 +10,9 @@ mod stop;
 
 use chrono::TimeDelta;
 use sha2::{Digest, Sha256};
+use types::pod::{self, Pod, RestartPolicy};
 
 use crate::Timestamp;
-use crate::pod::{self, Pod, RestartPolicy};
 pub use observed::{Container, Fate, Memory, Observed, Problem, Sandbox, State, Verdict};
 
 /// The wait before a container's second restart; doubles with each.
@@ -157,7 +157,11 @@ impl<'a> Input<'a> {
     }
 
     pub fn policy_of(&self, container: &pod::Container, init: bool) -> RestartPolicy {
-        match (init, container.restart_policy, self.pod.spec.restart_policy) {
+        match (
+            init,
+            container.own_restart_policy(),
+            self.pod.spec.restart_policy,
+        ) {
             (_, Some(own), _) => own,
             // An init container that has failed is tried again unless the pod never restarts.
             (true, None, RestartPolicy::Always) => RestartPolicy::OnFailure,

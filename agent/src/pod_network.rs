@@ -8,9 +8,9 @@ use agent_dns::{HostResolver, service_env};
 use agent_network::cluster::{Cluster, ClusterWatch};
 use k8s_cri::v1 as cri;
 use tokio::sync::watch;
+use types::pod::Pod;
 
 use crate::network_config::NetworkConfig;
-use crate::pod::Pod;
 
 /// Whether the node can give a pod an address. `dns` is where the agent's DNS server listens.
 #[derive(Debug, Clone, PartialEq, Eq)]

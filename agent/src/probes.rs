@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
+use types::pod::{Container, Probe};
 
 use crate::plan::Verdict;
-use crate::pod::{Container, Probe};
 use crate::runtime::ContainerRuntime;
 pub(crate) use ask::encrypted;
 pub use ask::{Answer, run_hook};

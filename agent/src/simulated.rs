@@ -12,6 +12,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
+use types::conditions::Condition;
 
 use crate::dial::Dialer;
 use crate::jitter::Jitter;
@@ -173,9 +174,9 @@ fn node_object(config: &SimulatedConfig, index: u32, name: &str) -> Value {
 
 fn with_conditions(node: &Value, now: Timestamp) -> Value {
     let now = rfc3339(now);
-    let condition = |kind: &str, status: &str, reason: &str, message: &str| {
-        json!({"type": kind, "status": status, "reason": reason, "message": message,
-            "lastHeartbeatTime": now, "lastTransitionTime": now})
+    let condition = |kind, status, reason, message: &str| {
+        let extra = json!({"lastHeartbeatTime": now});
+        Condition::new(kind, status, reason, message).after(&Value::Null, &extra, &now)
     };
     let mut node = node.clone();
     node["status"]["conditions"] = json!([
@@ -405,16 +406,13 @@ fn status(pod: &SimulatedPod, host_ip: &str) -> Value {
     let changed = rfc3339(pod.started.unwrap_or(pod.arrived));
     let running = pod.started.is_some();
     let (truth, reason) = if running {
-        ("True", Value::Null)
+        ("True", "")
     } else {
-        ("False", json!("ContainersNotReady"))
+        ("False", "ContainersNotReady")
     };
-    let condition = |kind: &str, status: &str, reason: &Value| {
-        let mut condition = json!({"type": kind, "status": status, "lastProbeTime": null, "lastTransitionTime": changed});
-        if !reason.is_null() {
-            condition["reason"] = reason.clone();
-        }
-        condition
+    let condition = |kind, status, reason| {
+        let extra = json!({"lastProbeTime": null});
+        Condition::new(kind, status, reason, "").after(&Value::Null, &extra, &changed)
     };
     let mut conditions: Vec<Value> = status["conditions"]
         .as_array()
@@ -431,10 +429,10 @@ fn status(pod: &SimulatedPod, host_ip: &str) -> Value {
         })
         .cloned()
         .collect();
-    conditions.push(condition("PodReadyToStartContainers", truth, &Value::Null));
-    conditions.push(condition("Initialized", "True", &Value::Null));
-    conditions.push(condition("ContainersReady", truth, &reason));
-    conditions.push(condition("Ready", truth, &reason));
+    conditions.push(condition("PodReadyToStartContainers", truth, ""));
+    conditions.push(condition("Initialized", "True", ""));
+    conditions.push(condition("ContainersReady", truth, reason));
+    conditions.push(condition("Ready", truth, reason));
     status["conditions"] = Value::Array(conditions);
     status["phase"] = json!(if running { "Running" } else { "Pending" });
     if running {

@@ -5,9 +5,10 @@
 
 use chrono::TimeDelta;
 use serde_json::{Map, Value, json};
+use types::conditions::{Condition, status_of};
+use types::pod::{self, RestartPolicy};
 
 use crate::plan::{Container, Input, Next, State};
-use crate::pod::{self, RestartPolicy};
 use crate::{Timestamp, rfc3339};
 
 /// Conditions that this agent writes; all others are kept.
@@ -20,7 +21,7 @@ const OURS: [&str; 4] = [
 
 /// The status to report. `before` is the last one that was reported, or the object's own.
 pub fn pod_status(input: &Input<'_>, host_ip: &str, before: &Value) -> Value {
-    let mut status = match &input.pod.status {
+    let mut status = match &input.pod.raw_status {
         Value::Object(held) => held.clone(),
         _ => Map::new(),
     };
@@ -165,7 +166,7 @@ fn conditions(
     mains: &[Value],
     before: &Value,
 ) -> Vec<Value> {
-    let held: Vec<&Value> = input.pod.status["conditions"]
+    let held: Vec<&Value> = input.pod.raw_status["conditions"]
         .as_array()
         .into_iter()
         .flatten()
@@ -209,7 +210,7 @@ fn conditions(
             .iter()
             .any(|held| held["type"] == gate.condition_type.as_str() && held["status"] == "True")
     });
-    let mut set = |kind: &str, ok: bool, reason: Option<&str>, message: Option<String>| {
+    let mut set = |kind: &'static str, ok: bool, reason: Option<&str>, message: Option<String>| {
         all.push(condition(input, kind, ok, reason, message, before));
     };
     set("PodReadyToStartContainers", has_network, None, None);
@@ -256,34 +257,23 @@ fn conditions(
 
 fn condition(
     input: &Input<'_>,
-    kind: &str,
+    kind: &'static str,
     ok: bool,
     reason: Option<&str>,
     message: Option<String>,
     before: &Value,
 ) -> Value {
-    let truth = if ok { "True" } else { "False" };
-    let previous = before["conditions"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .find(|held| held["type"] == kind);
-    let since = previous
-        .filter(|held| held["status"] == truth)
-        .and_then(|held| held["lastTransitionTime"].as_str())
-        .map_or_else(|| rfc3339(input.now), str::to_owned);
-    let mut condition =
-        json!({"type": kind, "status": truth, "lastProbeTime": null, "lastTransitionTime": since});
+    let mut extra = json!({"lastProbeTime": null});
     if let Some(generation) = input.pod.metadata.generation {
-        condition["observedGeneration"] = json!(generation);
+        extra["observedGeneration"] = json!(generation);
     }
-    if let Some(reason) = reason {
-        condition["reason"] = json!(reason);
-    }
-    if let Some(message) = message {
-        condition["message"] = json!(message);
-    }
-    condition
+    Condition::new(
+        kind,
+        status_of(ok),
+        reason.unwrap_or_default(),
+        message.unwrap_or_default(),
+    )
+    .after(before, &extra, rfc3339(input.now))
 }
 
 fn container_status(input: &Input<'_>, spec: &pod::Container, init: bool) -> Value {

@@ -18,11 +18,11 @@ use std::os::unix::fs::{FileTypeExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
+use types::pod::{EmptyDir, HostPath, Volume};
+use types::quantity::Quantity;
 
 use crate::env::{Downward, EnvError};
 use crate::objects::{Missing, Objects};
-use crate::pod::{EmptyDir, HostPath, Volume};
-use crate::quantity;
 pub use container_mounts::mounts;
 pub use disk_usage::disk_usage;
 pub use mount_table::{mounts_below, unmount_below};
@@ -160,7 +160,11 @@ fn empty_dir(empty: &EmptyDir, dir: &Path, fs_group: Option<u32>) -> Result<(), 
     let mut fresh = !dir.exists();
     fs::create_dir_all(dir).map_err(at(dir))?;
     if empty.medium == "Memory" && !mount_table::is_own_file_system(dir).map_err(at(dir))? {
-        let size = quantity::whole(&empty.size_limit).filter(|bytes| *bytes > 0);
+        let size = empty
+            .size_limit
+            .as_ref()
+            .map(Quantity::value)
+            .filter(|bytes| *bytes > 0);
         let size = size.map_or("50%".to_owned(), |bytes| bytes.to_string());
         mount_table::mount_tmpfs(dir, &format!("mode=0777,size={size}")).map_err(at(dir))?;
         fresh = true;

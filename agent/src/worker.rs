@@ -27,7 +27,6 @@ use crate::images::Importer;
 use crate::objects::Objects;
 use crate::outbox::Outbox;
 use crate::plan::{self, Fate, Input, Memory, Observed, State};
-use crate::pod::Pod;
 use crate::probes::{self, Finding};
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
@@ -35,6 +34,7 @@ use crate::volumes::{self, PodDirs};
 use crate::{Timestamp, WallClock, logs, proto, status};
 use handle::Desired;
 pub use handle::Handle;
+use types::pod::Pod;
 
 /// The wait after the runtime has failed to answer.
 const RUNTIME_RETRY: Duration = Duration::from_secs(1);
@@ -83,26 +83,29 @@ pub fn spawn(
     let (findings, found) = mpsc::channel(probes::VERDICT_QUEUE);
     let uid = pod.metadata.uid.clone();
     let now = context.now();
-    let started = pod.status["startTime"]
+    let started = pod.raw_status["startTime"]
         .as_str()
         .and_then(|text| text.parse().ok())
         .unwrap_or(now);
-    let ended = matches!(pod.status["phase"].as_str(), Some("Succeeded" | "Failed"));
+    let ended = matches!(
+        pod.raw_status["phase"].as_str(),
+        Some("Succeeded" | "Failed")
+    );
     let worker = Worker {
         dirs: PodDirs::new(&context.pods_dir, &uid),
         memory: Memory {
             start_time: started,
             ended,
-            deadline_exceeded: ended && pod.status["reason"] == "DeadlineExceeded",
-            eviction: (ended && pod.status["reason"] == "Evicted").then(|| {
-                pod.status["message"]
+            deadline_exceeded: ended && pod.raw_status["reason"] == "DeadlineExceeded",
+            eviction: (ended && pod.raw_status["reason"] == "Evicted").then(|| {
+                pod.raw_status["message"]
                     .as_str()
                     .unwrap_or_default()
                     .to_owned()
             }),
             ..Memory::default()
         },
-        reported: pod.status.clone(),
+        reported: pod.raw_status.clone(),
         sent: None,
         desired: handle.lock().clone(),
         handle: handle.clone(),

@@ -14,9 +14,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use types::pod::{Exec, Hook, HttpGet, Probe, TcpSocket};
 
 use super::Target;
-use crate::pod::{Exec, Hook, HttpGet, Probe, TcpSocket};
 use crate::unverified_tls;
 
 /// As much of a failed command's output as an event shows.

@@ -9,12 +9,12 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use types::pod::Pod;
 
 use super::Pods;
 use super::rounds::Look;
 use crate::node::{Health, Machine, without_heartbeat};
 use crate::objects;
-use crate::pod::Pod;
 use crate::proto;
 use crate::runtime::Held;
 use crate::session::{Command, ObjectKey};

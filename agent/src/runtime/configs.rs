@@ -2,15 +2,15 @@
 
 mod security;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use k8s_cri::v1 as cri;
+use types::pod::{Container, Pod, ResourceRequirements};
+use types::quantity::Quantity;
 
 use super::features::NodeFeatures;
 use super::*;
 use crate::plan::spec_hash;
-use crate::pod::{Container, Pod, Resources};
-use crate::quantity;
 use crate::volumes;
 
 pub const CPU_PERIOD_US: i64 = 100_000;
@@ -31,8 +31,12 @@ pub fn pod_cgroup(pod: &Pod, node: &NodeFacts) -> String {
 }
 
 /// The CPU limit as microseconds of each period, no less than the kernel's minimum.
-pub fn cpu_quota_us(resources: &Resources) -> Option<i64> {
-    let milli = quantity::milli(resources.limits.get("cpu")?).filter(|milli| *milli > 0)?;
+pub fn cpu_quota_us(resources: &ResourceRequirements) -> Option<i64> {
+    let milli = resources
+        .limits
+        .get("cpu")
+        .map(Quantity::milli_value)
+        .filter(|milli| *milli > 0)?;
     Some(milli.saturating_mul(CPU_PERIOD_US / 1000).max(1_000))
 }
 
@@ -214,21 +218,19 @@ fn port_mappings(pod: &Pod) -> Vec<cri::PortMapping> {
 }
 
 /// Kubernetes: a request is a share, a limit a quota of each 100 ms.
-fn resources(pod: &Pod, asked: &Resources, node: &NodeFacts) -> cri::LinuxContainerResources {
-    let cpu =
-        |list: &BTreeMap<String, serde_json::Value>| list.get("cpu").and_then(quantity::milli);
-    let memory =
-        |list: &BTreeMap<String, serde_json::Value>| list.get("memory").and_then(quantity::whole);
-    let cpu_request = cpu(&asked.requests).or(cpu(&asked.limits)).unwrap_or(0);
-    let memory_request = memory(&asked.requests)
-        .or(memory(&asked.limits))
-        .unwrap_or(0);
+fn resources(
+    pod: &Pod,
+    asked: &ResourceRequirements,
+    node: &NodeFacts,
+) -> cri::LinuxContainerResources {
+    let cpu_request = asked.request("cpu").map_or(0, Quantity::milli_value);
+    let memory_request = asked.request("memory").map_or(0, Quantity::value);
     let quota = cpu_quota_us(asked).unwrap_or(0);
     cri::LinuxContainerResources {
         cpu_period: if quota > 0 { CPU_PERIOD_US } else { 0 },
         cpu_quota: quota,
         cpu_shares: (cpu_request * 1024 / 1000).clamp(2, 262_144),
-        memory_limit_in_bytes: memory(&asked.limits).unwrap_or(0),
+        memory_limit_in_bytes: asked.limits.get("memory").map_or(0, Quantity::value),
         oom_score_adj: oom_score_adj(pod, memory_request, node.memory_bytes),
         // The OOM killer ends all processes of a container, so that none is left half working.
         unified: if node.features.cgroup_v2 {
@@ -242,10 +244,10 @@ fn resources(pod: &Pod, asked: &Resources, node: &NodeFacts) -> cri::LinuxContai
 
 /// Kubernetes: Node out of memory behavior. Guaranteed −997, BestEffort 1000, else by its request's part of the memory.
 fn oom_score_adj(pod: &Pod, memory_request: i64, memory_bytes: i64) -> i64 {
-    match pod.status["qosClass"].as_str() {
+    match pod.status.qos_class.as_str() {
         _ if pod.spec.priority_class_name == "system-node-critical" => -997,
-        Some("Guaranteed") => -997,
-        Some("BestEffort") => 1000,
+        "Guaranteed" => -997,
+        "BestEffort" => 1000,
         _ if memory_bytes <= 0 => 999,
         _ => (1000 - 1000 * i128::from(memory_request) / i128::from(memory_bytes)).clamp(3, 999)
             as i64,
@@ -318,7 +320,7 @@ mod tests {
         for (cgroup_v2, expected) in [(false, None), (true, Some("1"))] {
             let mut node = node();
             node.features.cgroup_v2 = cgroup_v2;
-            let found = resources(&Pod::default(), &Resources::default(), &node);
+            let found = resources(&Pod::default(), &ResourceRequirements::default(), &node);
             assert_eq!(
                 found.unified.get("memory.oom.group").map(String::as_str),
                 expected

@@ -4,8 +4,9 @@
 use std::path::{Component, Path};
 
 use super::features::NodeFeatures;
-use crate::pod::{APPARMOR_ANNOTATION, Container, Pod, Profile, Resources, SeLinuxOptions};
-use crate::quantity;
+use types::pod::{
+    APPARMOR_ANNOTATION, Container, Pod, Profile, ResourceRequirements, SeLinuxOptions,
+};
 
 /// Namespaced, and without effect on other pods: Kubernetes' safe set.
 const SAFE_SYSCTLS: [&str; 14] = [
@@ -194,9 +195,9 @@ impl Check<'_> {
         }
     }
 
-    fn huge_pages(&mut self, resources: &Resources, path: &str) {
+    fn huge_pages(&mut self, resources: &ResourceRequirements, path: &str) {
         for (name, amount) in &resources.limits {
-            if name.starts_with("hugepages-") && quantity::whole(amount) != Some(0) {
+            if name.starts_with("hugepages-") && !amount.is_zero() {
                 self.add(
                     &format!("{path}.resources.limits[{name}]"),
                     "huge pages are not supported",

@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use k8s_cri::v1 as cri;
+use types::pod::{Container, Pod};
 
 use super::{PodDirs, VolumeError, at, hosts, remove_tree, sub_path};
-use crate::pod::{Container, Pod};
 use crate::runtime::features::NodeFeatures;
 
 /// `expand` resolves `subPathExpr`.

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use super::{PodDirs, VolumeError, at};
-use crate::pod::Pod;
+use types::pod::Pod;
 
 /// The longest DNS label.
 const MAX_LABEL_BYTES: usize = 63;

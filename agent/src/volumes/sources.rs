@@ -4,7 +4,7 @@ use super::VolumeError;
 use super::atomic::Files;
 use crate::env::{Downward, field_value, resource_value};
 use crate::objects::{Missing, Objects, Source};
-use crate::pod::{DownwardItem, Item, Volume};
+use types::pod::{DownwardItem, Item, Volume};
 
 /// Kubernetes' default for all four.
 const DEFAULT_MODE: u32 = 0o644;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use types::pod::Pod;
 
 use super::*;
-use crate::pod::Pod;
 use crate::runtime::features::NodeFeatures;
 use crate::session::ObjectKey;
 

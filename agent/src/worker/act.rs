@@ -12,12 +12,12 @@ use chrono::TimeDelta;
 use futures::future::join_all;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use types::pod::{self, Pod};
 
 use super::{NodeContext, pod_cgroup};
 use crate::env::Downward;
 use crate::logs;
 use crate::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem, Stop};
-use crate::pod::{self, Pod};
 use crate::probes;
 use crate::runtime::{Held, RuntimeError, configs, unsupported};
 use crate::volumes::{self, PodDirs};

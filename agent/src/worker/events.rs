@@ -2,9 +2,9 @@
 //! kubelet.
 
 use serde_json::Value;
+use types::pod::Pod;
 
 use super::{NodeContext, Worker};
-use crate::pod::Pod;
 use crate::{proto, rfc3339};
 
 impl Worker {

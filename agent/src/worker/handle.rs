@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
+use types::pod::Pod;
 
 use super::{NodeContext, spawn};
-use crate::pod::Pod;
 
 /// A pod whose object was removed without having been deleted (by force, or while the agent was away) gets at most this grace.
 const REMOVED_GRACE_S: u32 = 30;

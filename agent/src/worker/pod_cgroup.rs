@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::pod::Pod;
-use crate::quantity;
 use crate::runtime::configs::{CPU_PERIOD_US, NodeFacts, cpu_quota_us, pod_cgroup};
+use types::pod::Pod;
+use types::quantity::Quantity;
 
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
@@ -44,7 +44,7 @@ fn limit_files(pod: &Pod, cgroup: &str, cgroup_v2: bool) -> Vec<(&'static str, P
     let mut files = Vec::new();
     if let Some(bytes) = limits
         .get("memory")
-        .and_then(quantity::whole)
+        .map(Quantity::value)
         .filter(|bytes| *bytes > 0)
     {
         let name = if cgroup_v2 {

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio::time::sleep;
+use types::pod::{Container, EmptyDir, Pod};
+use types::quantity::Quantity;
 
 use super::{Handle, NodeContext};
-use crate::pod::{Container, EmptyDir, Pod};
+use crate::logs;
 use crate::volumes::{PodDirs, disk_usage};
-use crate::{logs, quantity};
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -25,7 +25,8 @@ struct Usage {
 }
 
 pub(super) fn has_limits(pod: &Pod) -> bool {
-    pod_limit(pod).is_some() || disk_volumes(pod).any(|(_, dir)| bytes(&dir.size_limit).is_some())
+    pod_limit(pod).is_some()
+        || disk_volumes(pod).any(|(_, dir)| bytes(dir.size_limit.as_ref()).is_some())
 }
 
 /// Runs until the pod is over a limit, and then asks its worker to evict it.
@@ -65,21 +66,18 @@ pub(super) async fn watch(context: Arc<NodeContext>, handle: Handle) {
 
 /// The message of the eviction.
 fn violation(pod: &Pod, usage: &Usage) -> Option<String> {
-    let over =
-        |used: Option<&u64>, limit: &Value| bytes(limit).is_some_and(|limit| used > Some(&limit));
     for (name, dir) in disk_volumes(pod) {
-        if over(usage.empty_dirs.get(name), &dir.size_limit) {
+        if let Some(limit) = exceeded(usage.empty_dirs.get(name), dir.size_limit.as_ref()) {
             return Some(format!(
-                "Usage of EmptyDir volume \"{name}\" exceeds the limit {}.",
-                dir.size_limit
+                "Usage of EmptyDir volume \"{name}\" exceeds the limit \"{limit}\"."
             ));
         }
     }
     for container in pod.spec.init_containers.iter().chain(&pod.spec.containers) {
-        let limit = container_limit(container);
-        if over(usage.containers.get(&container.name), limit) {
+        let used = usage.containers.get(&container.name);
+        if let Some(limit) = exceeded(used, container_limit(container)) {
             return Some(format!(
-                "Container {} exceeded its local ephemeral storage limit {limit}.",
+                "Container {} exceeded its local ephemeral storage limit \"{limit}\".",
                 container.name
             ));
         }
@@ -92,18 +90,20 @@ fn violation(pod: &Pod, usage: &Usage) -> Option<String> {
     ))
 }
 
-fn bytes(limit: &Value) -> Option<u64> {
-    u64::try_from(quantity::whole(limit)?)
+/// The limit, if the usage is above it.
+fn exceeded<'a>(used: Option<&u64>, limit: Option<&'a Quantity>) -> Option<&'a Quantity> {
+    let allowed = bytes(limit)?;
+    limit.filter(|_| used > Some(&allowed))
+}
+
+fn bytes(limit: Option<&Quantity>) -> Option<u64> {
+    u64::try_from(limit?.value())
         .ok()
         .filter(|bytes| *bytes > 0)
 }
 
-fn container_limit(container: &Container) -> &Value {
-    container
-        .resources
-        .limits
-        .get("ephemeral-storage")
-        .unwrap_or(&Value::Null)
+fn container_limit(container: &Container) -> Option<&Quantity> {
+    container.resources.limits.get("ephemeral-storage")
 }
 
 /// The highest sum of the limits of containers that run at the same time.

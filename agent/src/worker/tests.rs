@@ -288,16 +288,16 @@ async fn an_eviction_frees_the_disk_and_outlasts_the_agent() {
     sleep(Duration::from_secs(5)).await;
     task.abort();
     let status = || bench.context.views.lock().unwrap()["u"].status.clone();
-    pod.status = status();
-    assert_eq!(pod.status["phase"], "Failed");
+    pod.raw_status = status();
+    assert_eq!(pod.raw_status["phase"], "Failed");
     assert_eq!(
-        pod.status["containerStatuses"][0]["state"]["terminated"]["exitCode"],
+        pod.raw_status["containerStatuses"][0]["state"]["terminated"]["exitCode"],
         0
     );
     let (handle, _task) = spawn(bench.context.clone(), pod.clone(), 2);
     handle.refresh();
     sleep(Duration::from_secs(60)).await;
-    assert_eq!(status(), pod.status);
+    assert_eq!(status(), pod.raw_status);
     assert_eq!(
         bench.runtime.calls()[3..],
         ["stop web-0 1", "remove web-0", "remove sandbox-0"]

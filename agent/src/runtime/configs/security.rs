@@ -3,9 +3,9 @@
 
 use k8s_cri::v1 as cri;
 use k8s_cri::v1::security_profile::ProfileType;
+use types::pod::{Container, Pod, Profile, SeLinuxOptions};
 
 use super::namespaces;
-use crate::pod::{Container, Pod, Profile, SeLinuxOptions};
 use crate::runtime::Image;
 use crate::runtime::features::NodeFeatures;
 

@@ -1,12 +1,12 @@
 //! Provides a container's image: from the node, from an archive, or from a registry with the pod's `imagePullSecrets`.
 
 use k8s_cri::v1::AuthConfig;
+use types::pod::Container;
 
 use super::Act;
 use super::start::Failure;
 use crate::images::credentials::Keyring;
 use crate::objects::{Missing, Source};
-use crate::pod::Container;
 use crate::runtime::{Image, RuntimeError};
 
 impl Act {

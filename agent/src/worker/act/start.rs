@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::{Act, Done};
 use crate::env::{self, Downward};
-use crate::pod::Container;
 use crate::probes;
 use crate::runtime::{Image, configs};
 use crate::volumes;
 use crate::worker::pod_cgroup;
+use types::pod::Container;
 
 /// A postStart hook has no grace period of its own in Kubernetes; this is ours.
 const POST_START_TIMEOUT: Duration = Duration::from_secs(600);

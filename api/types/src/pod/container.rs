@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{ResourceRequirements, SecurityContext, VolumeMount};
+use super::{ResourceRequirements, RestartPolicy, SecurityContext, VolumeMount};
 use crate::quantity::Quantity;
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -35,9 +35,19 @@ pub struct Container {
 }
 
 impl Container {
+    /// The policy that overrides the pod's, if any.
+    pub fn own_restart_policy(&self) -> Option<RestartPolicy> {
+        match self.restart_policy.as_deref()? {
+            "Always" => Some(RestartPolicy::Always),
+            "OnFailure" => Some(RestartPolicy::OnFailure),
+            "Never" => Some(RestartPolicy::Never),
+            _ => None,
+        }
+    }
+
     /// An init container that goes on running beside the others (KEP-753).
     pub fn is_sidecar(&self) -> bool {
-        self.restart_policy.as_deref() == Some("Always")
+        self.own_restart_policy() == Some(RestartPolicy::Always)
     }
 
     /// `IfNotPresent`, unless the tag is `latest` or missing.
