@@ -7,13 +7,15 @@ use crate::invariants::durable::Told;
 use crate::invariants::freed::Lives;
 use crate::planted::Planted;
 use crate::sides::{Chance, DiskFaults, SimClock, SimDisks, SimNet, SimPlug, SimRuntime};
+use apiserver::Api;
 use http::Method;
+use replica::Tamper;
+use replica::config::{DiskReserve, HistoryRetention};
 use seams::{Seams, Strand};
+use server::Config;
 use server::agents::Hub;
-use server::config::{DiskReserve, HistoryRetention, Joined, Member, Snapshots};
-use server::http::Api;
+use server::config::{Joined, Member, Snapshots};
 use server::server::{Parts, RunError};
-use server::{Config, Tamper};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -304,8 +306,8 @@ impl SimCluster {
     /// The server that leads in the highest term, as far as the living know.
     pub fn leader(&self) -> Option<usize> {
         let leads = self.alive().filter_map(|(index, _, parts)| {
-            let status = parts.core.status();
-            (status.leader.as_deref() == Some(parts.core.name())).then_some((status.term, index))
+            let status = parts.replica.status();
+            (status.leader.as_deref() == Some(parts.replica.name())).then_some((status.term, index))
         });
         leads.max().map(|(_, index)| index)
     }
@@ -362,9 +364,9 @@ impl SimCluster {
         let Some(parts) = server.parts.take() else {
             return;
         };
-        let flushed = parts.core.store().flushed().index;
-        self.snapshots_installed += parts.core.snapshots_installed();
-        self.pruned += parts.core.pruned_events();
+        let flushed = parts.replica.store().flushed().index;
+        self.snapshots_installed += parts.replica.snapshots_installed();
+        self.pruned += parts.replica.pruned_events();
         self.net.unplug(&server.name);
         server.disks.crash();
         self.fronts.shut(&server.name);
@@ -380,9 +382,9 @@ impl SimCluster {
 
     /// What whoever leads was told by a server that follows.
     fn told(&self, index: usize) -> Option<Told> {
-        let follower = self.servers[index].parts.as_ref()?.core.node();
+        let follower = self.servers[index].parts.as_ref()?.replica.node();
         let leader = self.leader().filter(|leader| *leader != index)?;
-        let leader = self.servers[leader].parts.as_ref()?.core.node();
+        let leader = self.servers[leader].parts.as_ref()?.replica.node();
         Told::to(leader, follower.id())
     }
 
@@ -395,7 +397,7 @@ impl SimCluster {
     /// How often a server was rebuilt from a snapshot.
     pub fn snapshots_installed(&self) -> u64 {
         let alive = self.alive();
-        let alive = alive.map(|(_, _, parts)| parts.core.snapshots_installed());
+        let alive = alive.map(|(_, _, parts)| parts.replica.snapshots_installed());
         self.snapshots_installed + alive.sum::<u64>()
     }
 
@@ -404,7 +406,7 @@ impl SimCluster {
         let alive = self.alive();
         self.pruned
             + alive
-                .map(|(_, _, parts)| parts.core.pruned_events())
+                .map(|(_, _, parts)| parts.replica.pruned_events())
                 .sum::<u64>()
     }
 
@@ -433,7 +435,7 @@ impl SimCluster {
             retention: self.retention,
             snapshots: SNAPSHOTS,
             archive: None,
-            queue: server::core::QueueLimits::default(),
+            queue: replica::QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             most_level: server.most_level,
             election_timeout_ms: self.election_timeout_ms,
@@ -451,7 +453,7 @@ mod tests {
     use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 
     /// Kept by the node, and holds it: what `server::peers` did once.
-    struct Ring(#[expect(dead_code, reason = "it is there to be held")] server::core::Core);
+    struct Ring(#[expect(dead_code, reason = "it is there to be held")] replica::Replica);
 
     #[async_trait]
     impl Handler for Ring {
@@ -472,12 +474,14 @@ mod tests {
             let mut cluster = SimCluster::new(1, 1, None, 8, lives.clone());
             cluster.start(0).await.unwrap();
             sleep(Duration::from_secs(5)).await;
-            let core = cluster.servers[0].parts.as_ref().unwrap().core.clone();
-            assert!(core.status().leader.is_some());
+            let replica = cluster.servers[0].parts.as_ref().unwrap().replica.clone();
+            assert!(replica.status().leader.is_some());
             if ring {
-                core.node().handle("ring", Arc::new(Ring(core.clone())));
+                replica
+                    .node()
+                    .handle("ring", Arc::new(Ring(replica.clone())));
             }
-            drop(core);
+            drop(replica);
             if crashes {
                 cluster.crash(0);
             }

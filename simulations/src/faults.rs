@@ -193,7 +193,7 @@ impl Faults {
     /// It ends as a process does that is told to: it hands leadership over and flushes, as far as it comes.
     async fn stop(&mut self, cluster: &mut SimCluster, index: usize) {
         if let Some(parts) = &cluster.servers[index].parts {
-            let stopped = timeout(STOP_TIMEOUT, parts.core.stop()).await;
+            let stopped = timeout(STOP_TIMEOUT, parts.replica.stop()).await;
             tracing::info!(server = cluster.servers[index].name, ?stopped, "stop");
             self.counts.stops += 1;
         }
@@ -242,7 +242,7 @@ impl Faults {
         let dead: Vec<_> = cluster
             .alive()
             .filter(|(_, _, parts)| {
-                parts.core.node().status().failed.is_some() || parts.leading.is_finished()
+                parts.replica.node().status().failed.is_some() || parts.leading.is_finished()
             })
             .map(|(index, _, _)| index)
             .collect();

@@ -11,8 +11,8 @@ use crate::sides::Chance;
 use crate::workload::Answer;
 use eventstore_disk::Store;
 use http::{Method, StatusCode};
+use replica::config::Retain;
 use serde_json::{Value, json};
-use server::config::Retain;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -95,10 +95,10 @@ impl Keeper {
     pub fn check(&self, cluster: &SimCluster) -> Result<(), Violation> {
         let held = self.done.lock().held;
         for (_, server, parts) in cluster.alive() {
-            let horizon = parts.core.store().horizon();
+            let horizon = parts.replica.store().horizon();
             held::check(&server.name, horizon, held)?;
         }
-        let stores = cluster.alive().map(|(_, _, parts)| parts.core.store());
+        let stores = cluster.alive().map(|(_, _, parts)| parts.replica.store());
         let Some(store) = stores.max_by_key(|store| store.view().revision) else {
             return Ok(());
         };

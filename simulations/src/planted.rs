@@ -80,7 +80,7 @@ impl Planted {
     }
 
     /// What a server's apply is given in place of the entry.
-    pub(crate) fn tamper(self, clock: SimClock) -> Option<server::Tamper> {
+    pub(crate) fn tamper(self, clock: SimClock) -> Option<replica::Tamper> {
         let seen: Mutex<BTreeSet<ProposalId>> = Mutex::default();
         let of_apply = match self {
             Self::SkippedSync
@@ -143,7 +143,7 @@ impl Planted {
             }
             Self::LooseHold => let_go(entry),
         };
-        of_apply.then(|| Arc::new(tamper) as server::Tamper)
+        of_apply.then(|| Arc::new(tamper) as replica::Tamper)
     }
 }
 

@@ -21,10 +21,10 @@ use crate::workload::informer::Informer;
 use crate::workload::objects::MAPS;
 use crate::workload::{Answer, Told, ask, prepare};
 use eventstore::{Key, View};
+use history::archive::Archive;
 use http::Method;
+use replica::config::Retain;
 use serde_json::{Value, json};
-use server::archive::Archive;
-use server::config::Retain;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
@@ -170,19 +170,19 @@ impl Watcher {
             return Err(forgot.clone());
         }
         for (_, server, parts) in cluster.alive() {
-            let status = parts.core.status();
+            let status = parts.replica.status();
             if status.leader.as_deref() == Some(server.name.as_str()) && status.role == LEADS {
                 self.leaders.leads(&server.name, status.term)?;
                 let members = status.members.iter();
                 let members = members.map(|member| &*member.name);
                 let members = members.map(|name| (name, cluster.knows(name)));
-                left_behind::check(parts.core.view().level, members)?;
+                left_behind::check(parts.replica.view().level, members)?;
             }
-            let view = parts.core.view();
+            let view = parts.replica.view();
             self.digests
                 .stands(&server.name, view.revision, view.digest)?;
             if !self.planted {
-                unfenced::check(&parts.core)?;
+                unfenced::check(&parts.replica)?;
             }
         }
         Ok(())
@@ -190,7 +190,7 @@ impl Watcher {
 
     /// Reads on in the history, where the furthest server has it.
     fn read(&mut self, cluster: &SimCluster, told: &Told) -> Result<(), Violation> {
-        let stores = cluster.alive().map(|(_, _, parts)| parts.core.store());
+        let stores = cluster.alive().map(|(_, _, parts)| parts.replica.store());
         let views = stores.map(|store| (store.view(), store));
         match views.max_by_key(|(view, _)| view.revision) {
             Some((view, store)) => {
@@ -328,7 +328,10 @@ impl Scene {
             keeper.check(&self.cluster)?;
         }
         if step % ARCHIVE_EVERY == ARCHIVE_EVERY - 1 && !self.watcher.planted {
-            let stores = self.cluster.alive().map(|(_, _, parts)| parts.core.store());
+            let stores = self
+                .cluster
+                .alive()
+                .map(|(_, _, parts)| parts.replica.store());
             let stores: Vec<_> = stores.cloned().collect();
             if let Some(store) = self.archivists.pick(&stores) {
                 restored::archive(&self.archive, store).await?;
@@ -411,7 +414,7 @@ fn amiss(cluster: &SimCluster) -> Option<String> {
     let mut there = cluster.names();
     there.sort();
     cluster.alive().find_map(|(_, server, parts)| {
-        let members = parts.core.status().members;
+        let members = parts.replica.status().members;
         let voters = members.iter().filter(|member| member.voter);
         let mut voters: Vec<_> = voters.map(|member| member.name.clone()).collect();
         voters.sort();
@@ -434,7 +437,7 @@ async fn converge(
         faults.heal(cluster).await;
         let views: Vec<_> = cluster
             .alive()
-            .map(|(_, server, parts)| (server.name.clone(), parts.core.view()))
+            .map(|(_, server, parts)| (server.name.clone(), parts.replica.view()))
             .collect();
         match converged::missing(&views, cluster.members().count()) {
             Some(missing) => (why, quiet) = (missing, 0),
@@ -447,7 +450,7 @@ async fn converge(
         }
     }
     let standing = cluster.alive().map(|(_, server, parts)| {
-        let status = parts.core.status();
+        let status = parts.replica.status();
         format!(
             "{} {} in term {}, leader {:?}, revision {}, fault {:?}",
             server.name, status.role, status.term, status.leader, status.revision, status.fault
@@ -472,7 +475,7 @@ async fn restore(
     let Some((_, server, parts)) = cluster.alive().next() else {
         return Err(converged::violation("nobody lives".to_owned()));
     };
-    let (name, store) = (server.name.clone(), parts.core.store().clone());
+    let (name, store) = (server.name.clone(), parts.replica.store().clone());
     let failed = |what: String| Violation::new("restored is past", what);
     let end = store.view().revision;
     // Where history is pruned, far enough from the horizon that it stays behind.
@@ -539,7 +542,7 @@ async fn prune(cluster: &SimCluster) -> Result<(), Violation> {
     for _ in 0..CONVERGE_S {
         let mut all = true;
         for (_, server, parts) in cluster.alive() {
-            if let Some(left) = pruned::left(parts.core.store())? {
+            if let Some(left) = pruned::left(parts.replica.store())? {
                 (all, why) = (false, format!("{}: {left}", server.name));
             }
         }
@@ -558,7 +561,7 @@ fn check_history(
     view: &View,
 ) -> Result<(), Violation> {
     for (_, server, parts) in cluster.alive() {
-        let store = parts.core.store();
+        let store = parts.replica.store();
         let verified = store.verify(1..=view.revision, |_| ());
         verified.map_err(|error| {
             Violation::new("the chain holds", format!("{}: {error}", server.name))
@@ -568,7 +571,7 @@ fn check_history(
     let Some((_, _, parts)) = cluster.alive().next() else {
         return Err(converged::violation("nobody lives".to_owned()));
     };
-    let store = parts.core.store();
+    let store = parts.replica.store();
     watcher.historian.check(store, view, told)?;
     let told = told.lock();
     let mut keys = told.named();

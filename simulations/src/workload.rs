@@ -10,13 +10,14 @@ use crate::invariants::acknowledged::{Acknowledged, Counter};
 use crate::invariants::linearizable::Operation;
 use crate::invariants::watched::{Read, Watched};
 use crate::sides::{Fate, SimNet};
+use apiserver::request::{Caller, ClientCertificate};
+use apiserver::response::Body;
 use bytes::Bytes;
 use eventstore::Key;
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use objects::{NAMESPACE, config_map, counter_name, deployment, deployment_name, key, maps};
 use serde_json::Value;
-use server::http::{Body, Caller, ClientCertificate};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -188,6 +189,7 @@ async fn begin(
         Fate::Lost | Fate::Cut => return Err(unreachable()),
     }
     let (api, mut dead) = fronts.api(server).ok_or_else(unreachable)?;
+    let request = request.map(|body| body.map_err(|never| match never {}).boxed_unsync());
     let answered = tokio::select! {
         biased;
         _ = dead.wait_for(|dead| *dead) => return Err(Answer::Unknown),

@@ -1,1 +1,19 @@
-//! The Kubernetes API: routing, authentication, authorization, handlers and the write path.
+//! The Kubernetes API over one replica, without sockets.
+//!
+//! `router` ▸ `filters` (authentication, authorization) ▸ `handlers` ▸ `registry` ▸ a proposal. The packages above add routes, readiness
+//! checks, metrics and the way to nodes through [`Extensions`].
+
+pub mod filters;
+pub mod handlers;
+mod metrics;
+pub mod node_streams;
+pub mod registry;
+pub mod request;
+pub mod response;
+mod router;
+mod routes;
+mod state;
+
+pub use router::{Api, Extensions};
+pub use routes::Routes;
+pub use state::{ApiState, ReadinessCheck, Settings};

@@ -1,1 +1,37 @@
-//! One member of the control plane: Raft and the event store, with no knowledge of kinds.
+//! One member of the control plane: Raft and the event store, without sockets and with no knowledge of kinds.
+//!
+//! [`Replica`] proposes and reads. Background loops watch disk space, compact history, compare digests, raise the log version and
+//! change the membership.
+
+mod audit_id;
+pub mod compaction;
+pub mod config;
+mod counts;
+pub mod damage;
+pub mod disk_space;
+mod fence;
+pub mod forward;
+pub mod hash_check;
+mod id_generator;
+pub mod keys;
+mod leadership;
+pub mod log_version;
+mod machine;
+pub mod membership;
+pub mod pins;
+mod propose;
+mod queue;
+mod replica;
+mod request;
+mod status;
+
+pub use audit_id::{AUDIT_ID, called};
+pub use fence::{lower_fence, why_fenced};
+pub use forward::{METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE};
+pub use id_generator::IdGenerator;
+pub use leadership::{METHOD_HAND_OVER, METHOD_STANDING};
+pub use machine::current_database;
+pub use queue::QueueLimits;
+pub use replica::{Replica, ReplicaConfig, StartError, Tamper};
+pub use request::{ATTEMPTS_MAX, Draft, ProposeError, Request, TooLarge, Unavailable};
+pub use status::{MemberStatus, Status};

@@ -3,17 +3,17 @@
 //! its disk has and how far history is archived, and hears what backups read.
 
 use crate::agents::{Hub, METHOD_LOGS, METHOD_TUNNEL, METHOD_VOUCH, WeakHub};
-use crate::archive::pins::{self, METHOD_PIN};
-use crate::archive::{self, METHOD_ARCHIVED};
-use crate::core::{
-    Core, METHOD_HAND_OVER, METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE,
-    METHOD_STANDING,
-};
-use crate::divergence::{self, METHOD_DIGEST};
-use crate::level::{self, METHOD_LEVEL};
-use crate::room::{self, METHOD_ROOM};
 use async_trait::async_trait;
 use bytes::Bytes;
+use history::archive::{self, METHOD_ARCHIVED};
+use replica::disk_space::{self, METHOD_ROOM};
+use replica::hash_check::{self, METHOD_DIGEST};
+use replica::log_version::{self, METHOD_LEVEL};
+use replica::pins::{self, METHOD_PIN};
+use replica::{
+    METHOD_HAND_OVER, METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_STANDING,
+    Replica,
+};
 use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(crate) struct Peers {
 
 impl Peers {
     /// Answers the others from now on.
-    pub fn listen(core: &Core, hub: &Hub, archiving: archive::Shown) {
+    pub fn listen(replica: &Replica, hub: &Hub, archiving: archive::Shown) {
         let peers = Arc::new(Self {
             hub: hub.downgrade(),
             archiving,
@@ -46,7 +46,7 @@ impl Peers {
             METHOD_ARCHIVED,
         ];
         for method in methods {
-            core.node().handle(method, peers.clone());
+            replica.node().handle(method, peers.clone());
         }
     }
 
@@ -62,22 +62,22 @@ impl Handler for Peers {
         let hub = self.hub()?;
         match method {
             METHOD_PROPOSE | METHOD_PROPOSE_ALL | METHOD_PROPOSE_ONCE => {
-                hub.core().forwarded(&from.name, method, body).await
+                hub.replica().forwarded(&from.name, method, body).await
             }
-            METHOD_LEVEL => Ok(level::answer(hub.core())),
-            METHOD_PIN => pins::told(hub.core(), &body).await,
-            METHOD_ARCHIVED => archive::told(hub.core(), &self.archiving),
-            METHOD_ROOM => Ok(room::answer(hub.core(), &body)),
+            METHOD_LEVEL => Ok(log_version::answer(hub.replica())),
+            METHOD_PIN => pins::told(hub.replica(), &body).await,
+            METHOD_ARCHIVED => archive::told(hub.replica(), &self.archiving),
+            METHOD_ROOM => Ok(disk_space::answer(hub.replica(), &body)),
             METHOD_DIGEST => {
                 // It may be read from the disk, for which the log must not wait.
-                let core = hub.core().clone();
-                let answer = tokio::spawn(async move { divergence::answer(&core, &body) }).await;
+                let replica = hub.replica().clone();
+                let answer = tokio::spawn(async move { hash_check::answer(&replica, &body) }).await;
                 answer
                     .map_err(|error| Refusal::new(RefusalCode::Failed, error.to_string()))?
                     .map_err(|error| Refusal::new(RefusalCode::Invalid, error.to_string()))
             }
             METHOD_STANDING | METHOD_HAND_OVER => {
-                hub.core().asked_about_members(method, &body).await
+                hub.replica().asked_about_members(method, &body).await
             }
             METHOD_VOUCH => match hub.vouched(&body) {
                 Ok(true) => Ok(Bytes::new()),

@@ -1,18 +1,26 @@
 //! One server as a process: its parts started in order, one HTTPS port for API, agents, peers and the plain log, and a clean stop.
 
 use crate::agents::Hub;
-use crate::archive::restore::{BeginError, begin};
 use crate::authority::{self, Authority};
-use crate::core::{Core, CoreConfig, METHOD_STANDING, StartError, Tamper};
-use crate::damage::way_out;
-use crate::http::{Api, Settings};
-use crate::leader::{BrokenDecisions, LeaderError};
+use crate::controller_loop::{self, BrokenDecisions, LeaderError};
 use crate::listener::{self, Limits, Services};
 use crate::log::Log;
+use crate::members::{self, MemberRoutes};
+use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::tls::{self, TlsError};
-use crate::{Config, archive, divergence, found, leader, level, members, retention, room};
+use crate::{Config, bootstrap};
+use apiserver::{Api, Extensions, Settings};
+use history::archive;
+use history::archive::restore::{BeginError, begin};
+use history::timetravel::HistoryRoutes;
 use raft::WhoseDisk;
+use replica::damage::way_out;
+use replica::membership::reconcile;
+use replica::{
+    METHOD_STANDING, Replica, ReplicaConfig, StartError, Tamper, compaction, disk_space,
+    hash_check, log_version,
+};
 use seams::{
     DiskError, FileDirectory, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime,
     TonicNetwork,
@@ -106,7 +114,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
 }
 
 /// `limits` is called once the data directory is open, which raises the limit of open files.
-pub(crate) async fn run_on(
+pub async fn run_on(
     socket: TcpListener,
     limits: impl FnOnce() -> Limits,
     config: Config,
@@ -131,17 +139,20 @@ pub(crate) async fn run_on(
             let damaged = error.is_corrupt();
             error.told(&config.name, damaged)
         })?;
-    tokio::spawn(tell_of_certificate(parts.core.clone(), identity.cert_pem));
+    tokio::spawn(tell_of_certificate(
+        parts.replica.clone(),
+        identity.cert_pem,
+    ));
     tokio::spawn(crate::api_endpoints::run(
-        parts.core.clone(),
+        parts.replica.clone(),
         config.clone(),
     ));
     let peers = network.service();
     let services = Services {
-        core: parts.core.clone(),
+        replica: parts.replica.clone(),
         api: parts.api.clone(),
         hub: parts.hub.clone(),
-        log: Log::new(parts.core.clone()),
+        log: Log::new(parts.replica.clone()),
         peers,
         strand,
     };
@@ -149,13 +160,13 @@ pub(crate) async fn run_on(
     let accepting = tokio::spawn(listener::accept(socket, acceptor, services, limits()));
     let result = tokio::select! {
         () = stop => Ok(()),
-        fault = parts.core.failed() => {
-            let damaged = parts.core.says_damaged().is_some();
+        fault = parts.replica.failed() => {
+            let damaged = parts.replica.says_damaged().is_some();
             Err(RunError::Fault(fault).told(&config.name, damaged))
         }
         result = parts.leading => Err(RunError::Fault(format!("the leader's loop ended: {result:?}"))),
     };
-    match timeout(STOP_TIMEOUT, parts.core.stop()).await {
+    match timeout(STOP_TIMEOUT, parts.replica.stop()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::warn!(%error, "the stop was not clean; the log has everything"),
         Err(_) => tracing::warn!("the stop took too long; the log has everything"),
@@ -166,9 +177,13 @@ pub(crate) async fn run_on(
 
 /// A server's parts, without a listener: what the simulation starts too.
 pub struct Parts {
-    pub core: Core,
+    pub replica: Replica,
     pub hub: Hub,
     pub api: Api,
+    /// The state of the archive, if there is one.
+    pub archiving: archive::Shown,
+    /// The decisions that the controller loop has set aside.
+    pub broken: BrokenDecisions,
     pub leading: JoinHandle<Result<(), LeaderError>>,
     /// What goes on beside, as long as the server runs.
     beside: Vec<AbortHandle>,
@@ -191,7 +206,7 @@ impl Parts {
         };
         begin(&seams.directory, &cluster, &config.peers(), &*seams.entropy)?;
         let known = WhoseDisk::read(&*seams.directory)?;
-        let core = CoreConfig {
+        let replica = ReplicaConfig {
             name: config.name.clone(),
             raft: config.raft(cluster, known).map_err(RunError::Place)?,
             store,
@@ -199,41 +214,60 @@ impl Parts {
             disk_reserve: config.disk_reserve,
             tamper,
         };
-        let core = Core::start(core, seams).await?;
-        let hub = Hub::start(core.clone(), Duration::from_secs(config.node_grace_s));
+        let replica = Replica::start(replica, seams).await?;
+        let hub = Hub::start(replica.clone(), Duration::from_secs(config.node_grace_s));
         let archiving = archive::begun(config.archive.as_deref());
-        Peers::listen(&core, &hub, archiving.clone());
+        Peers::listen(&replica, &hub, archiving.clone());
         // A server that is asked to remove itself learns from the list of members that it is done.
-        core.node().open_to_non_members(METHOD_STANDING);
+        replica.node().open_to_non_members(METHOD_STANDING);
         let broken = BrokenDecisions::default();
         let settings = Settings {
+            advertise: config.advertise.clone(),
+            default_not_ready_toleration_s: config.default_not_ready_toleration_s,
+            service_cidr: config.service_cidr.clone(),
+        };
+        let members = MemberRoutes(members::Settings {
             authority: authority_of(config, &root_ca_pem)?,
             ca_pem: root_ca_pem.clone(),
+            flags: config.flags(),
+        });
+        let history = HistoryRoutes {
             archiving: archiving.clone(),
-            broken: broken.clone(),
-            ..Settings::from(config)
         };
-        let api = Api::new(core.clone(), settings, Some(Arc::new(hub.clone())));
-        let reconcilers = leader::reconciler_config(config, root_ca_pem);
+        let collector = ServerCollector::of(replica.clone(), archiving.clone(), broken.clone());
+        let extensions = Extensions {
+            node_streams: Arc::new(hub.clone()),
+            routes: vec![Box::new(members), Box::new(history)],
+            readiness: vec![bootstrap::READINESS],
+            collectors: vec![Box::new(collector)],
+        };
+        let api = Api::new(replica.clone(), settings, extensions);
+        let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
         let mut beside = vec![
-            tokio::spawn(found::run(core.clone(), config.clone())).abort_handle(),
-            tokio::spawn(members::keep(core.clone())).abort_handle(),
-            tokio::spawn(level::run(core.clone())).abort_handle(),
-            tokio::spawn(retention::run(core.clone(), config.retention)).abort_handle(),
-            tokio::spawn(retention::prune(core.clone())).abort_handle(),
-            tokio::spawn(divergence::run(core.clone())).abort_handle(),
-            tokio::spawn(room::run(core.clone())).abort_handle(),
-            tokio::spawn(pace_watches(core.clone())).abort_handle(),
+            tokio::spawn(bootstrap::run(replica.clone(), config.clone())).abort_handle(),
+            tokio::spawn(reconcile::run(replica.clone())).abort_handle(),
+            tokio::spawn(log_version::run(replica.clone())).abort_handle(),
+            tokio::spawn(compaction::run(replica.clone(), config.retention)).abort_handle(),
+            tokio::spawn(compaction::prune(replica.clone())).abort_handle(),
+            tokio::spawn(hash_check::run(replica.clone())).abort_handle(),
+            tokio::spawn(disk_space::run(replica.clone())).abort_handle(),
+            tokio::spawn(pace_watches(replica.clone())).abort_handle(),
         ];
         if let Some(url) = config.archive.clone() {
-            let keeping = archive::keep(core.clone(), url, archiving);
+            let keeping = archive::keep(replica.clone(), url, archiving.clone());
             beside.push(tokio::spawn(keeping).abort_handle());
         }
-        let leading = tokio::spawn(leader::run(core.clone(), reconcilers, broken));
+        let leading = tokio::spawn(controller_loop::run(
+            replica.clone(),
+            reconcilers,
+            broken.clone(),
+        ));
         Ok(Self {
-            core,
+            replica,
             hub,
             api,
+            archiving,
+            broken,
             leading,
             beside,
         })
@@ -245,34 +279,34 @@ impl Parts {
         self.beside.iter().for_each(AbortHandle::abort);
         self.hub.abort();
         // Proposals under way hold the core until raft gives them up.
-        self.core.node().kill();
+        self.replica.node().kill();
     }
 }
 
 /// `reckon status` says it as well, but not everybody asks.
-async fn tell_of_certificate(core: Core, pem: Vec<u8>) {
+async fn tell_of_certificate(replica: Replica, pem: Vec<u8>) {
     match authority::ends_s(&pem) {
-        Ok(ends_s) => core.hear_certificate_ends(ends_s),
+        Ok(ends_s) => replica.hear_certificate_ends(ends_s),
         Err(error) => {
             tracing::warn!(error, "it can't be told when the certificate ends");
             return;
         }
     }
     loop {
-        if let Some(warning) = core.certificate_warning() {
+        if let Some(warning) = replica.certificate_warning() {
             tracing::warn!("{warning}");
         }
         tokio::time::sleep(CERTIFICATE_TOLD_EVERY).await;
     }
 }
 
-async fn pace_watches(core: Core) {
-    let logged_after = |index| core.node().has_entries_after(index);
-    core.store().pace_watches(logged_after).await;
+async fn pace_watches(replica: Replica) {
+    let logged_after = |index| replica.node().has_entries_after(index);
+    replica.store().pace_watches(logged_after).await;
 }
 
 /// The authority with its key, if this server is to have it.
-fn authority_of(config: &Config, ca_pem: &str) -> Result<Option<Arc<Authority>>, TlsError> {
+fn authority_of(config: &Config, ca_pem: &str) -> Result<Option<Authority>, TlsError> {
     let Some(path) = &config.ca_key else {
         return Ok(None);
     };
@@ -282,5 +316,5 @@ fn authority_of(config: &Config, ca_pem: &str) -> Result<Option<Arc<Authority>>,
     };
     let key = std::fs::read_to_string(path).map_err(|error| unread(error.to_string()))?;
     let authority = Authority::new(ca_pem, &key).map_err(unread)?;
-    Ok(Some(Arc::new(authority)))
+    Ok(Some(authority))
 }

@@ -3,7 +3,7 @@
 mod verifier;
 
 use crate::Config;
-use crate::http::ClientCertificate;
+use apiserver::request::ClientCertificate;
 use rustls::RootCertStore;
 use rustls::server::WebPkiClientVerifier;
 use rustls_pki_types::pem::PemObject;

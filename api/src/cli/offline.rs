@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use server::offline::{self, Asked, Inspection, Recovery, Stands};
+use history::offline::{self, Asked, Inspection, Recovery, Stands};
 
 use crate::output::{self, Format, table};
 
@@ -117,7 +117,7 @@ fn recovered(made: &Recovery) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use server::offline::{InspectedMember, MayBeMissing};
+    use history::offline::{InspectedMember, MayBeMissing};
 
     fn inspection(members: &[&str], uncommitted_entries: u64) -> Inspection {
         let stands = |index: u64, revision: u64| Stands {

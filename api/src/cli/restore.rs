@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
+use history::archive::{Archive, restore};
 use serde_json::{Value, json};
-use server::archive::{Archive, restore};
 use uuid::Uuid;
 
 use super::backup::progress;

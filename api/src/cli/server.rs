@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::ArgGroup;
-use server::offline::Asked;
+use history::offline::Asked;
 
 use super::join::TokenArgs;
 use super::{REVISION_GAP, offline, operator, parent};

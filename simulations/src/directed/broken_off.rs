@@ -18,7 +18,7 @@ fn a_snapshot_starts_over() {
         let leader = stage.leader().unwrap();
         let lagging = stage.followers()[0];
         let name = stage.name(lagging);
-        let has = stage.core(lagging).node().status().applied;
+        let has = stage.replica(lagging).node().status().applied;
         stage.cluster.crash(lagging);
         // The large ones make snapshots, and behind those the log reaches back less far than the small ones.
         for number in 0..100 {
@@ -34,18 +34,18 @@ fn a_snapshot_starts_over() {
         }
         stage
             .until("the log to be cut off behind it", 60, async || {
-                (stage.core(leader).node().status().purged > has).then_some(())
+                (stage.replica(leader).node().status().purged > has).then_some(())
             })
             .await;
         let before = stage.cluster.snapshots_installed();
         stage.cluster.start(lagging).await.unwrap();
 
         for broken in ["the wire is cut", "it dies"] {
-            let whole = stage.core(leader).store().view();
+            let whole = stage.replica(leader).store().view();
             let disks = stage.cluster.servers[lagging].disks.clone();
             let begun = Instant::now();
             while disks.received_bytes() == 0 {
-                let stands = stage.core(lagging).store().view().revision;
+                let stands = stage.replica(lagging).store().view().revision;
                 assert!(
                     begun.elapsed() < Duration::from_secs(60),
                     "{broken}: nothing came; it stands at {stands}, the leader at {}, installed {} then {before}",
@@ -58,7 +58,7 @@ fn a_snapshot_starts_over() {
                 disks.received_bytes() < LARGE * LARGE_ONES,
                 "{broken}: all of it has come at once"
             );
-            assert!(stage.core(lagging).store().view().revision < whole.revision);
+            assert!(stage.replica(lagging).store().view().revision < whole.revision);
             if broken == "it dies" {
                 stage.cluster.crash(lagging);
             } else {
@@ -85,13 +85,13 @@ fn a_snapshot_starts_over() {
 
         stage
             .until("it to be rebuilt", 60, async || {
-                let (its, whole) = (stage.core(lagging), stage.core(leader));
+                let (its, whole) = (stage.replica(lagging), stage.replica(leader));
                 let (its, whole) = (its.store().view(), whole.store().view());
                 (its.revision == whole.revision && its.digest == whole.digest).then_some(())
             })
             .await;
         assert!(stage.cluster.snapshots_installed() > before);
-        let store = stage.core(lagging).store().clone();
+        let store = stage.replica(lagging).store().clone();
         store.verify(1..=store.view().revision, |_| ()).unwrap();
         // Nothing is left of the tries.
         let disks = &stage.cluster.servers[lagging].disks;

@@ -7,8 +7,8 @@ use crate::workload::prepare;
 use eventstore::{Actor, Body, Cause, Change, Event, Happened, Intent, Key, What};
 use futures::future::join_all;
 use http::Method;
+use replica::{Draft, ProposeError, Replica};
 use serde_json::{Value, json};
-use server::core::{Core, Draft, ProposeError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +44,7 @@ fn all_ready(nodes: &Value) -> bool {
 
 /// Follows the history from a revision on: no session is lost in it, and stamps are about what the time really is.
 fn check_history(stage: &Stage, from: u64, began: Instant) -> u64 {
-    let store = stage.core(0).store();
+    let store = stage.replica(0).store();
     let upto = store.view().revision;
     for event in store.events(from + 1..=upto, usize::MAX).unwrap() {
         let lost = matches!(event.envelope.happened, Happened::SessionLost { .. });
@@ -55,7 +55,7 @@ fn check_history(stage: &Stage, from: u64, began: Instant) -> u64 {
 
 /// From a revision on they grow, and end at about what the time really is.
 fn check_stamps(stage: &Stage, from: u64, began: Instant) -> u64 {
-    let store = stage.core(0).store();
+    let store = stage.replica(0).store();
     let upto = store.view().revision;
     let events = store.events(from + 1..=upto, usize::MAX).unwrap();
     let times: Vec<_> = events.iter().map(|event| event.envelope.time).collect();
@@ -67,7 +67,7 @@ fn check_stamps(stage: &Stage, from: u64, began: Instant) -> u64 {
         "stamped {} ms too late",
         stamped - real
     );
-    let off = stage.core(0).now().ms() - real;
+    let off = stage.replica(0).now().ms() - real;
     assert!(off.abs() < 5_000, "the log's clock is {off} ms off");
     upto
 }
@@ -90,9 +90,9 @@ fn nothing_ends_early_or_late_by_it() {
                 (ready && pods(&stage).await.len() == 6).then_some(())
             })
             .await;
-        let (before, mut read) = (pods(&stage).await, stage.core(0).view().revision);
+        let (before, mut read) = (pods(&stage).await, stage.replica(0).view().revision);
         let sessions: Vec<_> = stage
-            .core(0)
+            .replica(0)
             .view()
             .sessions()
             .map(|(_, s)| s.epoch)
@@ -109,13 +109,24 @@ fn nothing_ends_early_or_late_by_it() {
                     number += 1;
                     done(stage.create(jumps, &format!("map-{number}")).await);
                     let key = Key::new("configmaps", "default", format!("map-{number}"));
-                    let made = stage.core(jumps).view().get(&key).unwrap().stamps.created;
+                    let made = stage
+                        .replica(jumps)
+                        .view()
+                        .get(&key)
+                        .unwrap()
+                        .stamps
+                        .created;
                     let real = (EPOCH_MS + began.elapsed().as_millis() as i64) / 1_000;
                     assert!((made.s() - real).abs() <= 3, "stamped {made}, it is {real}");
                 }
                 // The clock that is off says so, and no other.
                 for server in 0..3 {
-                    let off = stage.core(server).node().measured().clock_off_ms.unwrap();
+                    let off = stage
+                        .replica(server)
+                        .node()
+                        .measured()
+                        .clock_off_ms
+                        .unwrap();
                     let want = if server == jumps { off_ms } else { 0 };
                     assert!(
                         (off - want).abs() < 3_000,
@@ -127,7 +138,7 @@ fn nothing_ends_early_or_late_by_it() {
                 // Whoever leads next goes on where the other was, and be it with the clock that is off.
                 let next = if leads { stage.followers()[0] } else { jumps };
                 let id = stage.status(next).id;
-                let node = stage.core(leader).node();
+                let node = stage.replica(leader).node();
                 node.transfer_leadership(Some(id)).await.unwrap();
                 sleep(Duration::from_secs(20)).await;
                 read = check_history(&stage, read, began);
@@ -141,7 +152,7 @@ fn nothing_ends_early_or_late_by_it() {
         )));
         assert_eq!(pods(&stage).await, before, "pods were replaced");
         let after: Vec<_> = stage
-            .core(0)
+            .replica(0)
             .view()
             .sessions()
             .map(|(_, s)| s.epoch)
@@ -168,7 +179,7 @@ fn an_hour_ahead_ends_no_event_and_no_token() {
             stage.cluster.servers[jumps].clock.set_off(HOUR_MS);
             if !leads {
                 let id = stage.status(jumps).id;
-                let node = stage.core(leader).node();
+                let node = stage.replica(leader).node();
                 node.transfer_leadership(Some(id)).await.unwrap();
             }
             sleep(Duration::from_secs(40)).await;
@@ -184,12 +195,12 @@ fn an_hour_ahead_ends_no_event_and_no_token() {
 }
 
 /// Comes so long after the start, and reads nothing first, which only a leader's word would allow.
-async fn comes(core: &Core, after_ms: u64) -> Result<Arc<Event>, ProposeError> {
+async fn comes(replica: &Replica, after_ms: u64) -> Result<Arc<Event>, ProposeError> {
     sleep(Duration::from_millis(after_ms)).await;
     let actor = Actor::Server {
-        name: core.name().into(),
+        name: replica.name().into(),
     };
-    let name = format!("of-{}", core.name());
+    let name = format!("of-{}", replica.name());
     let change = Change {
         key: Key::new("configmaps", "default", name.as_str()),
         what: What::Put {
@@ -199,7 +210,12 @@ async fn comes(core: &Core, after_ms: u64) -> Result<Arc<Event>, ProposeError> {
     };
     let draft = Draft::objects(Intent::Update, Vec::new(), vec![change]);
     let deadline = Instant::now() + Duration::from_secs(10);
-    core.propose(&mut core.request(actor, Cause::default()), draft, deadline)
+    replica
+        .propose(
+            &mut replica.request(actor, Cause::default()),
+            draft,
+            deadline,
+        )
         .await
 }
 
@@ -209,7 +225,7 @@ fn a_wrong_clock_stamps_nothing_after_all_were_away() {
     play(async {
         let began = Instant::now();
         let mut stage = Stage::set(NODES, None).await;
-        let mut read = stage.core(0).view().revision;
+        let mut read = stage.replica(0).view().revision;
         // The first server stands for election first.
         for (off_ms, server) in [(HOUR_MS, 0), (-HOUR_MS, 0), (HOUR_MS, 1), (-HOUR_MS, 2)] {
             (0..3).for_each(|server| stage.cluster.crash(server));
@@ -219,13 +235,13 @@ fn a_wrong_clock_stamps_nothing_after_all_were_away() {
                 stage.cluster.start(server).await.unwrap();
             }
             // Some while the first is elected, and has yet to hear from the others.
-            let coming = (0..300).map(|number| comes(stage.core(number % 3), number as u64 / 3));
+            let coming = (0..300).map(|number| comes(stage.replica(number % 3), number as u64 / 3));
             for result in join_all(coming).await {
                 result.unwrap();
             }
             sleep(Duration::from_secs(20)).await;
             let real = EPOCH_MS + began.elapsed().as_millis() as i64;
-            let off = stage.core(0).now().ms() - real;
+            let off = stage.replica(0).now().ms() - real;
             assert!(off.abs() < 5_000, "{off_ms} of {server}: {off} ms off");
             read = check_stamps(&stage, read, began);
             stage.cluster.servers[server].clock.set_off(0);

@@ -280,7 +280,7 @@ fn check_rolling(killed: bool) {
             let since = Instant::now();
             let (name, led) = (stage.name(index), stage.leader() == Some(index));
             if !killed {
-                stage.core(index).clone().stop().await.unwrap();
+                stage.replica(index).clone().stop().await.unwrap();
             }
             stage.cluster.crash(index);
             sleep(Duration::from_secs(2)).await;
@@ -288,8 +288,8 @@ fn check_rolling(killed: bool) {
             stage.cluster.start_at_last(index).await;
             stage
                 .until("it to follow", 20, async || {
-                    let leader = stage.core(stage.leader()?).view();
-                    (stage.core(index).view().revision + 5 >= leader.revision).then_some(())
+                    let leader = stage.replica(stage.leader()?).view();
+                    (stage.replica(index).view().revision + 5 >= leader.revision).then_some(())
                 })
                 .await;
             // A look at the levels is in it.
@@ -302,7 +302,7 @@ fn check_rolling(killed: bool) {
             .until("the level to rise", 20, async || {
                 let mut alive = stage.cluster.alive();
                 alive
-                    .all(|(_, _, parts)| parts.core.view().level == LEVEL)
+                    .all(|(_, _, parts)| parts.replica.view().level == LEVEL)
                     .then_some(())
             })
             .await;
@@ -327,7 +327,7 @@ fn a_rolling_upgrade_by_killing_waits_for_an_election_at_most() {
 async fn until_held(stage: &Stage, node: &str, server: &str) {
     let what = format!("{node} to be with {server}");
     let held = async || {
-        let view = stage.core(stage.leader()?).view();
+        let view = stage.replica(stage.leader()?).view();
         let session = view.session(node)?;
         (session.lost.is_none() && *session.server == *server).then_some(())
     };

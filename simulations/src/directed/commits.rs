@@ -3,14 +3,14 @@
 
 use super::*;
 use eventstore::{Act, Actor, Cause, Intent};
-use server::core::Draft;
+use replica::Draft;
 
 const ROUNDS: u32 = 60;
 /// Before each, so many writes that follow each other.
 const WRITES: u32 = 80;
 
 /// A write to the log, without a client's way there.
-async fn write(core: &Core) -> u64 {
+async fn write(replica: &Replica) -> u64 {
     let draft = Draft {
         intent: Intent::Hold,
         expectations: Vec::new(),
@@ -20,13 +20,13 @@ async fn write(core: &Core) -> u64 {
         },
     };
     let name = "test".into();
-    let mut request = core.request(Actor::Server { name }, Cause::default());
-    let proposed = core.propose(&mut request, draft, Instant::now() + ANSWER_TIMEOUT);
+    let mut request = replica.request(Actor::Server { name }, Cause::default());
+    let proposed = replica.propose(&mut request, draft, Instant::now() + ANSWER_TIMEOUT);
     proposed.await.unwrap().revision()
 }
 
 /// The least and the most time that one of many takes, each begun at its own moment after writes by the leader.
-async fn times(leader: &Core, mut one: impl AsyncFnMut()) -> (Duration, Duration) {
+async fn times(leader: &Replica, mut one: impl AsyncFnMut()) -> (Duration, Duration) {
     let mut times = Vec::new();
     for round in 0..ROUNDS {
         for _ in 0..WRITES + round % 3 {
@@ -44,8 +44,8 @@ async fn times(leader: &Core, mut one: impl AsyncFnMut()) -> (Duration, Duration
 fn neither_writes_nor_reads_through_a_follower_wait_for_a_commit_to_be_told() {
     play(async {
         let stage = Stage::set(0, None).await;
-        let leader = stage.core(stage.leader().unwrap()).clone();
-        let follower = stage.core(stage.followers()[0]).clone();
+        let leader = stage.replica(stage.leader().unwrap()).clone();
+        let follower = stage.replica(stage.followers()[0]).clone();
         let deadline = || Instant::now() + ANSWER_TIMEOUT;
         let lag = times(&leader, async || {
             let revision = leader.view().revision;

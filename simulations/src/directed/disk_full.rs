@@ -75,14 +75,14 @@ fn the_leader_or_a_majority_without_room_refuses_users_and_nobody_else() {
         free(&stage, &[(0, 0), (1, 0), (2, 0)]).await;
         sleep(Duration::from_secs(3 * NODE_GRACE_S)).await;
         writes(false, &["only 0 of 3 servers have room"]).await;
-        let view = stage.core(leader).view();
+        let view = stage.replica(leader).view();
         assert_eq!(view.sessions().count(), 2);
         assert!(view.sessions().all(|(_, session)| session.lost.is_none()));
         let before = view.revision;
         stage.cluster.net.break_connections(&crate::agents::name(1));
         stage
             .until("its agent to be back", 20, async || {
-                (stage.core(leader).view().revision > before).then_some(())
+                (stage.replica(leader).view().revision > before).then_some(())
             })
             .await;
 
@@ -100,7 +100,7 @@ fn a_full_follower_lags_and_a_full_leader_hands_over() {
     play(async {
         let stage = Stage::set(2, None).await;
         let (leader, full) = (stage.leader().unwrap(), stage.followers()[0]);
-        let revision = |index: usize| stage.core(index).view().revision;
+        let revision = |index: usize| stage.replica(index).view().revision;
         let level = async || {
             stage
                 .until("all to have the same", 60, async || {
@@ -122,7 +122,7 @@ fn a_full_follower_lags_and_a_full_leader_hands_over() {
         assert_eq!(code, StatusCode::SERVICE_UNAVAILABLE, "{message}");
         assert!(asked.elapsed() < Duration::from_secs(5));
         sleep(Duration::from_secs(3 * NODE_GRACE_S)).await;
-        let view = stage.core(leader).view();
+        let view = stage.replica(leader).view();
         assert_eq!(view.sessions().count(), 2);
         let held_by = |session: &eventstore::Session| session.server.to_string();
         assert!(

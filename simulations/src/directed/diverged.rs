@@ -4,7 +4,7 @@ use super::{MAPS, Stage, done, play, refused};
 use crate::workload::Answer;
 use eventstore::{Act, Entry, Position, Time};
 use http::{Method, StatusCode};
-use server::Tamper;
+use replica::Tamper;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -42,12 +42,12 @@ fn check(leads: bool) {
         let to = if leads { 2 } else { 0 };
         let id = stage.status(to).id;
         if stage.leader() != Some(to) {
-            let leader = stage.core(stage.leader().unwrap());
+            let leader = stage.replica(stage.leader().unwrap());
             leader.node().transfer_leadership(Some(id)).await.unwrap();
         }
         sleep(Duration::from_secs(30)).await;
         for server in 0..3 {
-            assert_eq!(stage.core(server).fenced(), None, "nothing is wrong yet");
+            assert_eq!(stage.replica(server).fenced(), None, "nothing is wrong yet");
             assert_eq!(metric(&stage, server, DIFFERING).await, 0);
         }
 
@@ -58,7 +58,7 @@ fn check(leads: bool) {
         let path = format!("{MAPS}?watch=1&timeoutSeconds=600");
         let watching = stage.ask(2, Method::GET, &path, None);
         let fenced = stage.until("it to be fenced", FENCED_WITHIN_S, async || {
-            stage.core(2).fenced()
+            stage.replica(2).fenced()
         });
         let (watched, why) = tokio::join!(watching, fenced);
         assert!(matches!(watched, Answer::Done(_)), "the watch went on");
@@ -83,7 +83,7 @@ fn check(leads: bool) {
             .await;
         for server in [0, 1] {
             done(stage.create(server, &format!("after-{server}")).await);
-            assert_eq!(stage.core(server).fenced(), None);
+            assert_eq!(stage.replica(server).fenced(), None);
         }
         // Neither reads nor writes, of the past neither, and the other servers' word for it is its own.
         for (method, path) in [
@@ -107,7 +107,7 @@ fn check(leads: bool) {
         // Its agents went to others.
         stage
             .until("its sessions to be elsewhere", 30, async || {
-                let view = stage.core(0).view();
+                let view = stage.replica(0).view();
                 let elsewhere = |(_, session): (_, &eventstore::Session)| {
                     session.lost.is_none() && &*session.server != "server-3"
                 };
@@ -118,7 +118,7 @@ fn check(leads: bool) {
         // It lasts, and it does not lead even where nobody else could.
         stage.cluster.crash(2);
         stage.cluster.start(2).await.unwrap();
-        assert_eq!(stage.core(2).fenced().as_deref(), Some(&*why));
+        assert_eq!(stage.replica(2).fenced().as_deref(), Some(&*why));
         let leader = stage.leader().unwrap();
         stage.cluster.crash(leader);
         sleep(Duration::from_secs(20)).await;
@@ -169,7 +169,7 @@ fn without_a_majority_it_is_said_and_nothing_is_done() {
                 warning.contains("no majority says which is right"),
                 "{warning}"
             );
-            assert_eq!(stage.core(server).fenced(), None);
+            assert_eq!(stage.replica(server).fenced(), None);
             assert!(metric(&stage, server, DIFFERING).await > 0);
             assert_eq!(metric(&stage, server, UNCLEAR).await, 1);
             done(stage.create(server, &format!("still-{server}")).await);
@@ -178,9 +178,9 @@ fn without_a_majority_it_is_said_and_nothing_is_done() {
         stage.cluster.start(1).await.unwrap();
         stage
             .until("the wrong one to be fenced", FENCED_WITHIN_S, async || {
-                stage.core(2).fenced()
+                stage.replica(2).fenced()
             })
             .await;
-        assert_eq!(stage.core(0).fenced(), None);
+        assert_eq!(stage.replica(0).fenced(), None);
     });
 }

@@ -22,7 +22,7 @@ fn strikes_after(round: u64) -> Duration {
 
 /// The events that brought ConfigMaps to life whose names begin so.
 fn creations(stage: &Stage, prefix: &str) -> Vec<Arc<Event>> {
-    let store = stage.core(0).store();
+    let store = stage.replica(0).store();
     let upto = store.view().revision;
     let events = store.events(1..=upto, usize::MAX).unwrap();
     let creates = |event: &Arc<Event>| {
@@ -213,7 +213,7 @@ fn what_a_leader_that_leaves_had_queued_goes_to_the_next_at_once() {
     play(async {
         let stage = Stage::set(0, None).await;
         for round in 0..40 {
-            let leader = stage.core(stage.leader().unwrap()).node();
+            let leader = stage.replica(stage.leader().unwrap()).node();
             let follower = stage.followers()[round as usize % 2];
             let handed = async {
                 leader.transfer_leadership(None).await.unwrap();

@@ -7,8 +7,8 @@ use super::{MAPS, Stage, cluster, done, play, refused};
 use crate::workload::ANSWER_TIMEOUT;
 use eventstore::{Act, Actor, Cause, Happened, Intent, LEVEL};
 use http::Method;
+use replica::Draft;
 use serde_json::json;
-use server::core::Draft;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -42,14 +42,14 @@ async fn mixed() -> (Stage, usize) {
 
 fn check_level(stage: &Stage, level: u32, when: &str) {
     for (_, server, parts) in stage.cluster.alive() {
-        let is = parts.core.view().level;
+        let is = parts.replica.view().level;
         assert_eq!(is, level, "{} {when}", server.name);
     }
 }
 
 /// Whoever leads raises the level without asking anybody.
 async fn raise(stage: &Stage) -> u64 {
-    let core = stage.core(stage.leader().unwrap());
+    let replica = stage.replica(stage.leader().unwrap());
     let draft = Draft {
         intent: Intent::Reconcile {
             what: "raise the level".into(),
@@ -58,8 +58,8 @@ async fn raise(stage: &Stage) -> u64 {
         act: Act::RaiseLevel { level: LEVEL },
     };
     let name = "test".into();
-    let mut request = core.request(Actor::Server { name }, Cause::default());
-    let proposed = core.propose(&mut request, draft, Instant::now() + ANSWER_TIMEOUT);
+    let mut request = replica.request(Actor::Server { name }, Cause::default());
+    let proposed = replica.propose(&mut request, draft, Instant::now() + ANSWER_TIMEOUT);
     proposed.await.unwrap().revision()
 }
 
@@ -67,7 +67,7 @@ async fn raise(stage: &Stage) -> u64 {
 async fn stopped(stage: &Stage, index: usize) -> String {
     stage
         .until("it to stop", 30, async || {
-            stage.core(index).node().status().failed.clone()
+            stage.replica(index).node().status().failed.clone()
         })
         .await
 }
@@ -75,12 +75,12 @@ async fn stopped(stage: &Stage, index: usize) -> String {
 async fn catches_up(stage: &Stage, index: usize) {
     stage
         .until("it to catch up", 60, async || {
-            let leader = stage.core(stage.leader()?).view();
-            let its = stage.core(index).view();
+            let leader = stage.replica(stage.leader()?).view();
+            let its = stage.replica(index).view();
             (its.digest == leader.digest && its.level == LEVEL).then_some(())
         })
         .await;
-    let store = stage.core(index).store().clone();
+    let store = stage.replica(index).store().clone();
     store.verify(1..=store.view().revision, |_| ()).unwrap();
 }
 
@@ -114,7 +114,7 @@ async fn rises(stage: &Stage) {
         .until("the level to rise", LOOKS.as_secs(), async || {
             let mut alive = stage.cluster.alive();
             alive
-                .all(|(_, _, parts)| parts.core.view().level == LEVEL)
+                .all(|(_, _, parts)| parts.replica.view().level == LEVEL)
                 .then_some(())
         })
         .await;
@@ -197,7 +197,7 @@ async fn check_begins(begins: &Begins) {
 
     sleep(LOOKS).await;
     for (_, server, parts) in stage.cluster.alive() {
-        let failed = parts.core.node().status().failed;
+        let failed = parts.replica.node().status().failed;
         assert_eq!(failed, None, "{begins:?}: {}", server.name);
     }
     let all_read = if old.is_empty() { LEVEL } else { OLD };
@@ -213,7 +213,11 @@ async fn check_begins(begins: &Begins) {
 
 /// The level in the first event, as the leader has it.
 fn begun_at(stage: &Stage) -> Option<u32> {
-    let first = stage.core(stage.leader()?).store().event_at(1).unwrap()?;
+    let first = stage
+        .replica(stage.leader()?)
+        .store()
+        .event_at(1)
+        .unwrap()?;
     match first.envelope.happened {
         Happened::Founded { level, .. } => Some(level),
         ref other => panic!("the first event: {other:?}"),
@@ -233,7 +237,7 @@ fn a_running_server_stops_before_it_applies_a_level_too_high() {
         let (mut stage, old) = mixed().await;
         let raised = raise(&stage).await;
         check_upgrade_said(&stopped(&stage, old).await);
-        let view = stage.core(old).view();
+        let view = stage.replica(old).view();
         assert!(
             view.level == OLD && view.revision < raised,
             "{} at {}",
@@ -298,8 +302,8 @@ fn a_newcomer_that_can_not_read_the_log_gets_no_vote() {
 fn a_snapshot_of_a_level_too_high_is_not_taken() {
     play(async {
         let (mut stage, old) = mixed().await;
-        let has = stage.core(old).node().status().applied;
-        let before = stage.core(old).view();
+        let has = stage.replica(old).node().status().applied;
+        let before = stage.replica(old).view();
         stage.cluster.crash(old);
         raise(&stage).await;
         let leader = stage.leader().unwrap();
@@ -312,21 +316,21 @@ fn a_snapshot_of_a_level_too_high_is_not_taken() {
         }
         stage
             .until("the log to be cut off behind it", 60, async || {
-                (stage.core(leader).node().status().purged > has).then_some(())
+                (stage.replica(leader).node().status().purged > has).then_some(())
             })
             .await;
         stage.cluster.start_at_last(old).await;
         check_upgrade_said(&stopped(&stage, old).await);
-        let view = stage.core(old).view();
+        let view = stage.replica(old).view();
         assert_eq!(view.level, OLD);
         assert!(view.revision >= before.revision);
-        assert_eq!(stage.core(old).snapshots_installed(), 0);
+        assert_eq!(stage.replica(old).snapshots_installed(), 0);
         done(stage.create(leader, "meanwhile").await);
 
         stage.cluster.crash(old);
         stage.cluster.upgrade(old);
         stage.cluster.start_at_last(old).await;
         catches_up(&stage, old).await;
-        assert_eq!(stage.core(old).snapshots_installed(), 1);
+        assert_eq!(stage.replica(old).snapshots_installed(), 1);
     });
 }

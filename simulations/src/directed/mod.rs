@@ -27,10 +27,10 @@ use crate::invariants::panics;
 use crate::run::runtime;
 use crate::workload::{ANSWER_TIMEOUT, Answer, ask};
 use http::{Method, StatusCode};
+use replica::Tamper;
+use replica::config::HistoryRetention;
+use replica::{Replica, Status};
 use serde_json::{Value, json};
-use server::Tamper;
-use server::config::HistoryRetention;
-use server::core::{Core, Status};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -100,12 +100,12 @@ impl Stage {
         stage
     }
 
-    fn core(&self, index: usize) -> &Core {
-        &self.cluster.servers[index].parts.as_ref().unwrap().core
+    fn replica(&self, index: usize) -> &Replica {
+        &self.cluster.servers[index].parts.as_ref().unwrap().replica
     }
 
     fn status(&self, index: usize) -> Status {
-        self.core(index).status()
+        self.replica(index).status()
     }
 
     fn leader(&self) -> Option<usize> {
@@ -180,7 +180,7 @@ impl Stage {
                 return found;
             }
             let alive = self.cluster.alive();
-            let standing: Vec<_> = alive.map(|(_, _, parts)| parts.core.status()).collect();
+            let standing: Vec<_> = alive.map(|(_, _, parts)| parts.replica.status()).collect();
             assert!(
                 Instant::now() < deadline,
                 "{what}: not within {limit_s} s; {standing:#?}"

@@ -13,7 +13,7 @@ const NODES: u32 = 3;
 
 /// The pods that are bound and not being deleted.
 fn pods(stage: &Stage) -> Vec<Uuid> {
-    let view = stage.core(0).view();
+    let view = stage.replica(0).view();
     let pods = view.list("pods", None).filter(|pod| pod.living());
     pods.filter(|pod| pod.to_value()["spec"]["nodeName"].is_string())
         .map(|pod| pod.uid())
@@ -21,7 +21,7 @@ fn pods(stage: &Stage) -> Vec<Uuid> {
 }
 
 fn lost(stage: &Stage) -> usize {
-    let view = stage.core(0).view();
+    let view = stage.replica(0).view();
     view.sessions()
         .filter(|(_, session)| session.lost.is_some())
         .count()

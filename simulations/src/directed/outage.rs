@@ -42,7 +42,7 @@ async fn after_an_outage(seed: u64, skips_sync: bool) -> Result<(), Violation> {
     }
     let leader = stage.until("a leader", 60, async || stage.leader()).await;
     done(stage.create(leader, "after").await);
-    let store = stage.core(leader).store();
+    let store = stage.replica(leader).store();
     Historian::default().check(store, &store.view(), &told)
 }
 

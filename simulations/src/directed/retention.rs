@@ -4,7 +4,7 @@
 use super::{MAPS, Stage, done, play, refused};
 use crate::sides::EPOCH_MS;
 use http::{Method, StatusCode};
-use server::config::{HistoryRetention, Retain};
+use replica::config::{HistoryRetention, Retain};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +23,7 @@ fn check_horizon(stage: &Stage, written: &[Written], began: Instant) -> u64 {
     let now = began.elapsed();
     let mut horizons = Vec::new();
     for server in 0..3 {
-        let horizon = stage.core(server).store().horizon();
+        let horizon = stage.replica(server).store().horizon();
         for (revision, at) in written {
             let age_s = (now - *at).as_secs();
             let young = age_s + CLOCK_OFF_S < AGE_S;
@@ -43,7 +43,7 @@ async fn check_refused(stage: &Stage, first: u64) {
     for server in 0..3 {
         let path = format!("/at/{first}{MAPS}/first");
         let (code, message) = refused(stage.ask(server, Method::GET, &path, None).await);
-        let horizon = stage.core(server).store().horizon();
+        let horizon = stage.replica(server).store().horizon();
         assert_eq!(code, StatusCode::GONE);
         assert!(
             message.contains(&format!("horizon {horizon}")),
@@ -89,7 +89,7 @@ fn ages_go_by_the_logs_clock() {
                 } else {
                     jumped
                 };
-                let node = stage.core(leader).node();
+                let node = stage.replica(leader).node();
                 let next = Some(stage.status(next).id);
                 node.transfer_leadership(next).await.unwrap();
             }
@@ -106,7 +106,7 @@ fn ages_go_by_the_logs_clock() {
             horizons.push(check_horizon(&stage, &written, began));
         }
         assert_eq!(jumped.len(), 5);
-        let off = stage.core(0).now().ms() - EPOCH_MS - began.elapsed().as_millis() as i64;
+        let off = stage.replica(0).now().ms() - EPOCH_MS - began.elapsed().as_millis() as i64;
         assert!(off.abs() < CLOCK_OFF_S as i64 * 1_000, "{off} ms off");
         horizons.dedup();
         assert!(horizons.len() > 8, "it moved to {horizons:?}");

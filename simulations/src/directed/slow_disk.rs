@@ -119,14 +119,14 @@ fn a_leader_with_a_slow_disk_leads_no_more() {
 fn where_all_disks_are_slow_somebody_leads() {
     play(async {
         let stage = Stage::set(0, None).await;
-        let changes = stage.core(0).node().status().leader_changes;
+        let changes = stage.replica(0).node().status().leader_changes;
         for server in &stage.cluster.servers {
             server.runtime.set_disk_takes(Duration::from_millis(600));
         }
         for number in 0..30 {
             done(stage.create(number % 3, &format!("slowly-{number}")).await);
         }
-        let changed = stage.core(0).node().status().leader_changes - changes;
+        let changed = stage.replica(0).node().status().leader_changes - changes;
         assert!(changed <= 2, "{changed} changes of leader");
     });
 }

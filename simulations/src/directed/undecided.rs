@@ -5,7 +5,7 @@ use crate::workload::Answer;
 use eventstore::{Act, Actor, Cause, Intent};
 use futures::future::join_all;
 use http::{Method, StatusCode};
-use server::core::{Draft, ProposeError};
+use replica::{Draft, ProposeError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -28,15 +28,15 @@ fn check(rejected_before: bool) {
     play(async {
         let stage = Stage::set(0, None).await;
         let leader = stage.leader().unwrap();
-        let core = stage.core(leader);
+        let replica = stage.replica(leader);
         let name = "test".into();
-        let mut request = core.request(Actor::Server { name }, Cause::default());
+        let mut request = replica.request(Actor::Server { name }, Cause::default());
         let path = format!("/reckon/v1/history?id={}", request.audit_id);
         if rejected_before {
             let name = "nobody".into();
             let draft = draft(Intent::Release, Act::Release { name });
             let deadline = Instant::now() + Duration::from_secs(10);
-            let proposed = core.propose(&mut request, draft, deadline).await;
+            let proposed = replica.propose(&mut request, draft, deadline).await;
             assert!(matches!(proposed, Err(ProposeError::Rejected(_))));
         }
 
@@ -46,7 +46,7 @@ fn check(rejected_before: bool) {
         let (name, revision) = ("audit".into(), 1);
         let draft = draft(Intent::Hold, Act::Hold { name, revision });
         let deadline = Instant::now() + CALLER_WAITS;
-        let proposed = core.propose(&mut request, draft, deadline).await;
+        let proposed = replica.propose(&mut request, draft, deadline).await;
         assert!(matches!(proposed, Err(ProposeError::Unknown(_))));
         let asked = (0..ASKED).map(async |number| {
             sleep(ASKED_EVERY * number).await;
@@ -72,11 +72,11 @@ fn check(rejected_before: bool) {
             server.runtime.set_disk_takes(Duration::ZERO);
         }
         sleep(Duration::from_secs(5)).await;
-        let before = core.view().revision;
+        let before = replica.view().revision;
         let never = format!("/reckon/v1/history?id={}", uuid::Uuid::from_u128(7));
         let (code, message) = refused(stage.ask(leader, Method::GET, &never, None).await);
         assert_eq!(code, StatusCode::NOT_FOUND, "{message}");
-        assert_eq!(core.view().revision, before);
+        assert_eq!(replica.view().revision, before);
     });
 }
 

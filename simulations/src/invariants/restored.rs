@@ -7,9 +7,9 @@ use super::Violation;
 use crate::sides::{Chance, SimClock, SimDisks};
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
+use history::archive::restore::{Asked, Outside, Restored, restore_in};
+use history::archive::{Archive, OfStore, merge, write};
 use serde_json::{Value, json};
-use server::archive::restore::{Asked, Outside, Restored, restore_in};
-use server::archive::{Archive, OfStore, merge, write};
 use std::collections::BTreeMap;
 
 const NAME: &str = "restored is past";

@@ -24,7 +24,7 @@ pub struct Weather {
     pub repeat: u64,
 }
 
-/// The method that asks a server for its level (`server::level`).
+/// The method that asks a server for its level (`replica::log_version`).
 const METHOD_LEVEL: &str = "level";
 /// How long after the first a message may arrive again.
 const REPEATED_AFTER_MS: u64 = 2_000;

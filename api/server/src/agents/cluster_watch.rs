@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::AgentIdentity;
-use crate::core::Core;
+use replica::Replica;
 
 const NODES: &str = "nodes";
 const RESOURCES: [&str; 3] = [NODES, "services", "discovery.k8s.io/endpointslices"];
@@ -27,7 +27,7 @@ const EVENTS_PER_READ: usize = 256;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn open(
-    core: &Core,
+    replica: &Replica,
     identity: &AgentIdentity,
     request: &WatchClusterRequest,
 ) -> Result<BoxStream<'static, Result<ClusterUpdate, Status>>, Status> {
@@ -36,7 +36,7 @@ pub(super) async fn open(
         let refusal = format!("the certificate is not that of node {node:?}");
         return Err(Status::permission_denied(refusal));
     }
-    let view = core
+    let view = replica
         .not_older_than(request.min_revision, Instant::now() + CATCH_UP_TIMEOUT)
         .await
         .map_err(|behind| Status::unavailable(behind.to_string()))?;
@@ -46,7 +46,7 @@ pub(super) async fn open(
             view.cluster, request.cluster_id
         )));
     }
-    let events = core.store().all_events(view.revision);
+    let events = replica.store().all_events(view.revision);
     let events = events.map_err(|error| Status::unavailable(error.to_string()))?;
     let feed = Feed {
         pending: snapshot(&view),

@@ -11,18 +11,17 @@ mod route;
 mod service;
 mod session;
 mod streams;
-mod vouch;
+pub mod vouch;
 
 pub use service::AgentIdentity;
 pub use session::{SessionEnd, outbound};
-pub use streams::{LogStream, LogsRequest, StreamError};
 
-pub(crate) use streams::METHOD_LOGS;
-pub(crate) use streams::tunnel::{METHOD_TUNNEL, Tunnel};
-pub(crate) use vouch::METHOD_VOUCH;
+pub use streams::METHOD_LOGS;
+pub use streams::tunnel::METHOD_TUNNEL;
+pub use vouch::METHOD_VOUCH;
 
-use crate::core::Core;
 use agent_protocol::proto::ServerMessage;
+use replica::Replica;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -48,7 +47,7 @@ impl WeakHub {
 }
 
 struct Inner {
-    core: Core,
+    replica: Replica,
     grace: Duration,
     sessions: Mutex<BTreeMap<String, Held>>,
     router: mpsc::Sender<route::Follow>,
@@ -72,10 +71,10 @@ struct Held {
 
 impl Hub {
     /// `grace`: how long a session may go unvouched before it is lost.
-    pub fn start(core: Core, grace: Duration) -> Self {
+    pub fn start(replica: Replica, grace: Duration) -> Self {
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
         let hub = Self(Arc::new(Inner {
-            core: core.clone(),
+            replica: replica.clone(),
             grace,
             sessions: Mutex::default(),
             router,
@@ -85,7 +84,7 @@ impl Hub {
             tasks: Mutex::default(),
         }));
         let tasks = vec![
-            tokio::spawn(route::run(core, follows)).abort_handle(),
+            tokio::spawn(route::run(replica, follows)).abort_handle(),
             tokio::spawn(vouch::run(hub.clone())).abort_handle(),
         ];
         *hub.0.tasks.lock().unwrap_or_else(PoisonError::into_inner) = tasks;
@@ -106,8 +105,8 @@ impl Hub {
         WeakHub(Arc::downgrade(&self.0))
     }
 
-    pub(crate) fn core(&self) -> &Core {
-        &self.0.core
+    pub(crate) fn replica(&self) -> &Replica {
+        &self.0.replica
     }
 
     fn sessions(&self) -> MutexGuard<'_, BTreeMap<String, Held>> {

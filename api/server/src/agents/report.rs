@@ -8,18 +8,16 @@ mod labels;
 mod node;
 mod pod;
 mod queue;
-#[cfg(test)]
-mod tests;
 mod validate;
 
 pub(super) use node::check_simulated;
 pub(super) use queue::worker;
 
-use crate::core::{Core, Draft, ProposeError};
 use eventstore::{
     Actor, Body, BodyError, Cause, Change, Expectation, Expected, Intent, Key, Object, Rejection,
     What,
 };
+use replica::{Draft, ProposeError, Replica};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,16 +57,16 @@ impl From<BodyError> for ReportError {
 /// Writes one agent's reports.
 #[derive(Clone)]
 pub(super) struct Writer {
-    core: Core,
+    replica: Replica,
     node: String,
     actor: Actor,
     epoch: u64,
 }
 
 impl Writer {
-    pub fn new(core: Core, node: &str, epoch: u64) -> Self {
+    pub fn new(replica: Replica, node: &str, epoch: u64) -> Self {
         Self {
-            core,
+            replica,
             node: node.to_owned(),
             actor: Actor::Agent {
                 node: node.into(),
@@ -84,14 +82,14 @@ impl Writer {
         F: Fn(Option<&Arc<Object>>) -> Result<Option<(Intent, Change)>, ReportError>,
     {
         let deadline = Instant::now() + WRITE_TIMEOUT;
-        let mut request = self.core.request(
+        let mut request = self.replica.request(
             self.actor.clone(),
             Cause {
                 revision: self.epoch,
                 round: 0,
             },
         );
-        let mut view = self.core.view();
+        let mut view = self.replica.view();
         loop {
             let current = view.get(key);
             let Some((intent, change)) = decide(current)? else {
@@ -112,7 +110,7 @@ impl Writer {
                 }));
             }
             let draft = Draft::objects(intent, expectations, vec![change]);
-            match self.core.propose(&mut request, draft, deadline).await {
+            match self.replica.propose(&mut request, draft, deadline).await {
                 Ok(_) => return Ok(()),
                 Err(ProposeError::Rejected(Rejection::Expectation {
                     key: moved,
@@ -121,7 +119,7 @@ impl Writer {
                 })) if moved == *key => {
                     let revision = current.unwrap_or(0);
                     view = self
-                        .core
+                        .replica
                         .not_older_than(revision, deadline)
                         .await
                         .map_err(|late| ReportError::Later(late.to_string()))?;

@@ -4,13 +4,13 @@
 
 use super::pods::{PODS, Placed, referable};
 use super::session::message;
-use crate::core::Core;
 use agent_protocol::proto::{
     Object as ObjectMessage, PodAssigned, PodRemoved, ServerMessage, SnapshotEnd,
     server_message::Kind,
 };
 use eventstore::{Folded, Key, Object, View};
 use eventstore_disk::Events;
+use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -51,27 +51,27 @@ struct Router {
     referrers: BTreeMap<Key, BTreeSet<String>>,
 }
 
-pub(super) async fn run(core: Core, mut follows: mpsc::Receiver<Follow>) {
+pub async fn run(replica: Replica, mut follows: mpsc::Receiver<Follow>) {
     let mut router = Router::default();
-    let mut events = from_now(&core).await;
+    let mut events = from_now(&replica).await;
     loop {
         tokio::select! {
             biased;
             follow = follows.recv() => match follow {
-                Some(follow) => router.follow(&core.view(), follow),
+                Some(follow) => router.follow(&replica.view(), follow),
                 None => return,
             },
             batch = events.next_batch(BATCH_MAX) => match batch {
                 Ok(batch) => {
                     for event in batch {
-                        event.objects.iter().for_each(|folded| router.fold(&core, folded));
+                        event.objects.iter().for_each(|folded| router.fold(&replica, folded));
                     }
                 }
                 Err(error) => {
                     // What was missed can't be told apart from what was not: sessions start over.
                     tracing::warn!(%error, "sessions are closed, for their events can't be followed");
                     router.end_all();
-                    events = from_now(&core).await;
+                    events = from_now(&replica).await;
                 }
             },
         }
@@ -79,9 +79,9 @@ pub(super) async fn run(core: Core, mut follows: mpsc::Receiver<Follow>) {
 }
 
 /// Events from this moment on. What is current is never before the horizon, so this is only tried again when too many watch.
-async fn from_now(core: &Core) -> Events {
+async fn from_now(replica: &Replica) -> Events {
     loop {
-        match core.store().all_events(core.view().revision) {
+        match replica.store().all_events(replica.view().revision) {
             Ok(events) => return events,
             Err(error) => tracing::warn!(%error, "events can't be followed yet"),
         }
@@ -117,7 +117,7 @@ impl Router {
         );
     }
 
-    fn fold(&mut self, core: &Core, folded: &Folded) {
+    fn fold(&mut self, replica: &Replica, folded: &Folded) {
         if self.sessions.is_empty() {
             return;
         }
@@ -127,7 +127,7 @@ impl Router {
             if let (Some(pod), Some(placed)) = (&folded.after, after) {
                 let node = placed.node.clone();
                 if self.knows_before(&node, folded.revision) {
-                    self.assign(&core.view(), &node, pod, placed);
+                    self.assign(&replica.view(), &node, pod, placed);
                 }
                 return;
             }

@@ -87,7 +87,8 @@ impl Agents for Hub {
         request: Request<WatchClusterRequest>,
     ) -> Result<Response<Self::WatchClusterStream>, Status> {
         let identity = identity(&request)?;
-        let updates = super::cluster_watch::open(self.core(), &identity, request.get_ref()).await?;
+        let updates =
+            super::cluster_watch::open(self.replica(), &identity, request.get_ref()).await?;
         Ok(Response::new(updates))
     }
 

@@ -1,8 +1,8 @@
 //! The server's half of one session, from Hello to its end.
 
 use super::route::Follow;
-use super::{Held, Hub, OUTBOUND_MAX, report, service::AgentIdentity};
-use crate::core::{Draft, ProposeError};
+use super::service::AgentIdentity;
+use super::{Held, Hub, OUTBOUND_MAX, report};
 use agent_protocol::has_nodes_of;
 use agent_protocol::proto::{
     AgentMessage, Fenced, HeartbeatAck, Hello, ServerMessage, Welcome, agent_message,
@@ -10,6 +10,7 @@ use agent_protocol::proto::{
 };
 use eventstore::{Act, Actor, Cause, Intent};
 use futures::{Stream, StreamExt};
+use replica::{Draft, ProposeError};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -116,9 +117,9 @@ impl Hub {
                 hello.node_name
             )));
         }
-        let core = self.core();
+        let replica = self.replica();
         let deadline = Instant::now() + OPEN_TIMEOUT;
-        let view = core
+        let view = replica
             .not_older_than(hello.last_revision, deadline)
             .await
             .map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
@@ -136,19 +137,19 @@ impl Hub {
             expectations.push(checked.map_err(SessionEnd::Fenced)?);
         }
         let actor = Actor::Server {
-            name: core.name().into(),
+            name: replica.name().into(),
         };
         let act = Act::OpenSession {
             node: hello.node_name.as_str().into(),
-            server: core.name().into(),
+            server: replica.name().into(),
         };
         let draft = Draft {
             intent: Intent::Session,
             expectations,
             act,
         };
-        let mut request = core.request(actor, Cause::default());
-        let opened = core
+        let mut request = replica.request(actor, Cause::default());
+        let opened = replica
             .propose(&mut request, draft, deadline)
             .await
             .map_err(|error| SessionEnd::Unavailable(error.to_string()))?;
@@ -165,8 +166,8 @@ impl Hub {
     ) -> SessionEnd {
         let node = hello.node_name.as_str();
         let mut ended = end.subscribe();
-        let core = self.core().clone();
-        let writer = report::Writer::new(core.clone(), node, epoch);
+        let replica = self.replica().clone();
+        let writer = report::Writer::new(replica.clone(), node, epoch);
         if let Err(error) = writer.register(hello).await {
             return match error {
                 report::ReportError::Fenced(reason) => SessionEnd::Fenced(reason),
@@ -175,8 +176,8 @@ impl Hub {
         }
         let welcome = Welcome {
             epoch,
-            cluster_id: core.view().cluster.to_string(),
-            revision: core.view().revision,
+            cluster_id: replica.view().cluster.to_string(),
+            revision: replica.view().revision,
             heartbeat_ms: HEARTBEAT_MS,
             session_timeout_ms: SESSION_TIMEOUT.as_millis() as u32,
         };
@@ -218,7 +219,7 @@ impl Hub {
                 }
                 agent_message::Kind::Heartbeat(_) => {
                     let ack = HeartbeatAck {
-                        revision: core.view().revision,
+                        revision: replica.view().revision,
                     };
                     if outbound
                         .try_send(message(server_message::Kind::HeartbeatAck(ack)))

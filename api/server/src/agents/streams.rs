@@ -8,58 +8,33 @@ pub(super) mod tunnel;
 use super::Hub;
 use super::session::message;
 use agent_protocol::proto::{
-    Logs, StreamClose, StreamCredit, StreamData, StreamOpen, server_message::Kind, stream_open,
+    Logs, StreamClose, StreamCredit, StreamData, StreamOpen, TunnelRequest, server_message::Kind,
+    stream_open,
 };
+use apiserver::node_streams::{LogStream, LogsRequest, NodeStreams, StreamError, Tunnel};
+use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use seams::{ByteStream, NetworkError, Peer};
-use serde::{Deserialize, Serialize};
-use std::pin::Pin;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// The peers' method that asks the holder of a session for a log.
-pub(crate) const METHOD_LOGS: &str = "logs";
+pub const METHOD_LOGS: &str = "logs";
 
 const CREDIT_BYTES: u64 = 512 * 1024;
 /// Messages of a stream that may wait: more than the credit can hold at the agent's chunk size.
 const WAITING_MAX: usize = 4_096;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub type LogStream = Pin<Box<dyn Stream<Item = Result<Bytes, StreamError>> + Send>>;
+#[async_trait]
+impl NodeStreams for Hub {
+    async fn logs(&self, request: LogsRequest) -> Result<LogStream, StreamError> {
+        self.open_logs(request).await
+    }
 
-/// `pods/log` for one container.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct LogsRequest {
-    pub node: String,
-    pub namespace: String,
-    pub pod: String,
-    pub uid: String,
-    pub container: String,
-    pub follow: bool,
-    pub previous: bool,
-    pub tail_lines: Option<i64>,
-    pub since_seconds: Option<i64>,
-    /// RFC 3339.
-    pub since_time: Option<String>,
-    pub timestamps: bool,
-    pub limit_bytes: Option<i64>,
-}
-
-/// Why a stream could not be opened, with the HTTP status it maps to.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-#[error("{message}")]
-pub struct StreamError {
-    pub code: u16,
-    pub message: String,
-}
-
-impl StreamError {
-    fn unavailable(message: impl Into<String>) -> Self {
-        Self {
-            code: 503,
-            message: message.into(),
-        }
+    async fn tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError> {
+        self.open_tunnel(request).await
     }
 }
 
@@ -71,7 +46,7 @@ pub(super) enum Open {
 
 impl Hub {
     /// The log, from whichever server holds the node's session.
-    pub async fn logs(&self, request: LogsRequest) -> Result<LogStream, StreamError> {
+    async fn open_logs(&self, request: LogsRequest) -> Result<LogStream, StreamError> {
         if let Some(stream) = self.logs_here(&request) {
             return first_checked(stream).await;
         }
@@ -81,7 +56,7 @@ impl Hub {
             message: error.to_string(),
         })?;
         let pieces = self
-            .core()
+            .replica()
             .node()
             .stream(&peer, METHOD_LOGS, body.into(), OPEN_TIMEOUT)
             .await;
@@ -91,14 +66,14 @@ impl Hub {
 
     /// The other server that holds the session of a node.
     fn session_holder(&self, node: &str) -> Result<Peer, StreamError> {
-        let view = self.core().view();
+        let view = self.replica().view();
         let Some(session) = view.session(node).filter(|session| session.lost.is_none()) else {
             return Err(StreamError::unavailable(format!(
                 "the agent of node {node:?} is not connected"
             )));
         };
-        let status = self.core().node().status();
-        if *session.server == *self.core().name() {
+        let status = self.replica().node().status();
+        if *session.server == *self.replica().name() {
             return Err(StreamError::unavailable(format!(
                 "the agent of node {node:?} is just reconnecting; try again"
             )));

@@ -6,8 +6,8 @@
 
 use super::Hub;
 use super::session::SESSION_TIMEOUT;
-use crate::core::Draft;
 use eventstore::{Act, Actor, Cause, Intent, ProposalId, Text};
+use replica::Draft;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// The peers' method by which a server vouches for its sessions.
-pub(crate) const METHOD_VOUCH: &str = "vouch";
+pub const METHOD_VOUCH: &str = "vouch";
 
 const VOUCH_EVERY: Duration = Duration::from_secs(1);
 const VOUCH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -73,15 +73,15 @@ struct Vouch {
     sessions: Vec<(String, u64)>,
 }
 
-pub(super) async fn run(hub: Hub) {
+pub async fn run(hub: Hub) {
     let mut tick = interval(VOUCH_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut heard_leader = Instant::now();
     loop {
         tick.tick().await;
-        if hub.core().fenced().is_some() {
+        if hub.replica().fenced().is_some() {
             hub.close_all("this server is fenced");
-        } else if hub.core().node().lags_for_room().is_none() && hub.vouch().await {
+        } else if hub.replica().node().lags_for_room().is_none() && hub.vouch().await {
             heard_leader = Instant::now();
         } else if heard_leader.elapsed() > NO_LEADER_MAX {
             hub.close_all("no leader is heard, or followed");
@@ -100,7 +100,7 @@ impl Hub {
             .filter(|(_, held)| held.heard.elapsed() < SESSION_TIMEOUT)
             .map(|(node, held)| (node.clone(), held.epoch))
             .collect();
-        let status = self.core().node().status();
+        let status = self.replica().node().status();
         let Some(leader) = status.leader else {
             return false;
         };
@@ -115,7 +115,7 @@ impl Hub {
         let Ok(body) = serde_json::to_vec(&vouch) else {
             return false;
         };
-        self.core()
+        self.replica()
             .node()
             .call(&leader, METHOD_VOUCH, body.into(), VOUCH_TIMEOUT)
             .await
@@ -126,7 +126,7 @@ impl Hub {
     /// it left.
     pub(crate) fn vouched(&self, body: &[u8]) -> Result<bool, serde_json::Error> {
         let vouch: Vouch = serde_json::from_slice(body)?;
-        let status = self.core().node().status();
+        let status = self.replica().node().status();
         let is_member = |id: u64| status.members.iter().any(|member| member.peer.id == id);
         let taken = status.leads() && vouch.server.is_none_or(is_member);
         if taken {
@@ -149,7 +149,7 @@ impl Hub {
 
     /// Sessions that are over by the log, lost or fenced by a newer one: their agents must dial again.
     fn close_ended(&self) {
-        let view = self.core().view();
+        let view = self.replica().view();
         for (node, held) in self.sessions().iter() {
             let open = view
                 .session(node)
@@ -175,11 +175,11 @@ impl Hub {
 
     /// On the leader: proposes the loss of each open session that nobody vouched for past the grace.
     async fn give_up_lost(&self) {
-        let status = self.core().node().status();
+        let status = self.replica().node().status();
         if !status.leads() {
             return;
         }
-        let view = self.core().view();
+        let view = self.replica().view();
         if view.position.term != status.term {
             return;
         }
@@ -208,7 +208,7 @@ impl Hub {
             };
             proposals.push(eventstore::Proposal {
                 id: ProposalId {
-                    uuid: self.core().draw().uuid(),
+                    uuid: self.replica().ids().uuid(),
                     attempt: 0,
                 },
                 actor: Actor::Reconciler {
@@ -221,14 +221,18 @@ impl Hub {
                 },
                 intent: draft.intent,
                 first_sent: view.position.index,
-                salt: self.core().draw().salt(),
+                salt: self.replica().ids().salt(),
                 expectations: draft.expectations,
                 act: draft.act,
             });
         }
         if !proposals.is_empty() {
             // If leadership has moved, the next leader sees to it.
-            let _ = self.core().queue().append_all(proposals, status.term).await;
+            let _ = self
+                .replica()
+                .queue()
+                .append_all(proposals, status.term)
+                .await;
         }
     }
 }

@@ -5,12 +5,12 @@
 mod addresses;
 mod slices;
 
+use crate::bootstrap;
 use crate::config::Config;
-use crate::core::Core;
-use crate::found;
 use addresses::Resolver;
 use eventstore::Key;
 use raft::MemberStanding;
+use replica::Replica;
 use slices::Servers;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -20,30 +20,32 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 const MOST_LAG: u64 = 20_000;
 
 /// Never returns.
-pub(crate) async fn run(core: Core, config: Config) {
+pub async fn run(replica: Replica, config: Config) {
     let mut resolver = Resolver::new(&config);
     loop {
         sleep(CHECK_EVERY).await;
-        let Some(servers) = servers(&core, &mut resolver).await else {
+        let Some(servers) = servers(&replica, &mut resolver).await else {
             continue;
         };
-        let Some(draft) = slices::draft(&core.view(), &servers) else {
+        let Some(draft) = slices::draft(&replica.view(), &servers) else {
             continue;
         };
-        if let Err(error) = found::propose(&core, draft).await {
+        if let Err(error) = bootstrap::propose(&replica, draft).await {
             tracing::debug!(%error, "failed to update the endpoints of default/kubernetes; retrying");
         }
     }
 }
 
 /// None: this server does not lead a founded cluster with a majority, or has not looked up every name yet.
-async fn servers(core: &Core, resolver: &mut Resolver) -> Option<Servers> {
-    let standing = core.node().settled_standing().await?;
-    core.view().get(&Key::namespace_object(slices::NAMESPACE))?;
-    if !standing.has_majority() || core.fenced().is_some() {
+async fn servers(replica: &Replica, resolver: &mut Resolver) -> Option<Servers> {
+    let standing = replica.node().settled_standing().await?;
+    replica
+        .view()
+        .get(&Key::namespace_object(slices::NAMESPACE))?;
+    if !standing.has_majority() || replica.fenced().is_some() {
         return None;
     }
-    let diverged = core.comparisons().read().differing_members;
+    let diverged = replica.comparisons().read().differing_members;
     let serves = |member: &MemberStanding| {
         member.answers
             && member.lag(standing.last_log) <= MOST_LAG

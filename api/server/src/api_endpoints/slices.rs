@@ -3,8 +3,8 @@
 //! All endpoints of a slice share its ports, so there is one slice per port. The lowest port with a live server has the name `kubernetes`,
 //! the others `kubernetes-PORT`. A port whose servers are down keeps an empty slice, which keeps load balancers off that port.
 
-use crate::core::Draft;
 use eventstore::{Body, Change, Expectation, Expected, Intent, Key, Object, View, What};
+use replica::Draft;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

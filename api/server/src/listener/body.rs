@@ -67,7 +67,7 @@ impl Body for RequestBody {
 }
 
 pub(super) struct ResponseBody {
-    pub body: crate::http::Body,
+    pub body: apiserver::response::Body,
     pub _in_flight: Option<InFlight>,
 }
 

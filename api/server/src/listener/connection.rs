@@ -8,7 +8,7 @@ use super::body::ResponseBody;
 use super::coalesce::coalesced;
 use super::peer::Peer;
 use super::{Limits, Listener, Socket, route};
-use crate::http::Caller;
+use apiserver::request::Caller;
 use futures::FutureExt;
 use http::Request;
 use hyper::body::Incoming;
@@ -55,7 +55,7 @@ pub(super) async fn serve(
     evicted: WaitForCancellationFutureOwned,
 ) {
     let (limits, address) = (listener.limits, client.caller.address);
-    let (peer, core) = (client.peer.clone(), listener.services.core.clone());
+    let (peer, replica) = (client.peer.clone(), listener.services.replica.clone());
     // Peers mostly call Raft, whose tasks run on this strand.
     let strand = peer.as_ref().map(|_| listener.services.strand.clone());
     let activity = Activity::new();
@@ -106,7 +106,7 @@ pub(super) async fn serve(
         };
         let identity_changed = async {
             match &peer {
-                Some(peer) => peer.changed(&core).await,
+                Some(peer) => peer.changed(&replica).await,
                 None => pending().await,
             }
         };

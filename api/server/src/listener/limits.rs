@@ -4,7 +4,7 @@ use nix::sys::resource::{Resource, getrlimit};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub struct Limits {
     /// Connections whose TLS handshake has not finished.
     pub handshakes: usize,
     /// Connections without a client certificate.
@@ -45,7 +45,7 @@ impl Limits {
             idle_timeout: Duration::from_secs(90),
             header_timeout: Duration::from_secs(30),
             close_timeout: Duration::from_secs(5),
-            body_timeout: crate::http::REQUEST_TIMEOUT,
+            body_timeout: apiserver::request::limits::REQUEST_TIMEOUT,
         }
     }
 }

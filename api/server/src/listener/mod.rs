@@ -11,15 +11,13 @@ mod limits;
 mod peer;
 mod route;
 mod slots;
-#[cfg(test)]
-mod tests;
 mod warnings;
 
-pub(crate) use limits::Limits;
+pub use limits::Limits;
 pub(crate) use route::Services;
 
-use crate::http::{Caller, ClientCertificate};
 use crate::tls;
+use apiserver::request::{Caller, ClientCertificate};
 use connection::Client;
 use peer::Peer;
 use slots::{Pool, Slotted};
@@ -37,7 +35,7 @@ const BACKLOG: u32 = 4_096;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 const AGENT_GROUPS: [&str; 2] = ["system:nodes", "system:simulated-nodes"];
 
-pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
@@ -113,7 +111,7 @@ impl Listener {
         let peer = certificate
             .as_deref()
             .zip(der)
-            .and_then(|(certificate, der)| Peer::of(&self.services.core, certificate, der));
+            .and_then(|(certificate, der)| Peer::of(&self.services.replica, certificate, der));
         let slot = match certificate.as_deref() {
             None => self.anonymous.take(source(address.ip())),
             Some(certificate) => {

@@ -4,10 +4,10 @@
 //! and gets a name that is no member's.
 
 use crate::authority::SERVERS_GROUP;
-use crate::core::Core;
-use crate::http::ClientCertificate;
-use crate::members;
+use apiserver::request::ClientCertificate;
 use eventstore::Digest;
+use replica::Replica;
+use replica::membership::replaced::is_replaced;
 use seams::PeerIdentity;
 use std::time::Duration;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -24,14 +24,14 @@ pub(super) struct Peer {
 
 impl Peer {
     /// None if the certificate is not a server's.
-    pub fn of(core: &Core, certificate: &ClientCertificate, der: &[u8]) -> Option<Self> {
+    pub fn of(replica: &Replica, certificate: &ClientCertificate, der: &[u8]) -> Option<Self> {
         let mut groups = certificate.organizations.iter();
         groups.find(|group| *group == SERVERS_GROUP)?;
         let (_, parsed) = X509Certificate::from_der(der).ok()?;
         let key: &[u8] = &parsed.public_key().subject_public_key.data;
         let (name, key) = (&certificate.common_name, Digest::of(&[key]).to_string());
         Some(Self {
-            is_replaced: members::is_replaced(&core.view(), name, &key),
+            is_replaced: is_replaced(&replica.view(), name, &key),
             name: name.clone(),
             key,
         })
@@ -46,8 +46,8 @@ impl Peer {
     }
 
     /// Resolves when the identity no longer holds. The connection must close then, because its open streams keep theirs.
-    pub async fn changed(&self, core: &Core) {
-        while members::is_replaced(&core.view(), &self.name, &self.key) == self.is_replaced {
+    pub async fn changed(&self, replica: &Replica) {
+        while is_replaced(&replica.view(), &self.name, &self.key) == self.is_replaced {
             tokio::time::sleep(RECHECK_INTERVAL).await;
         }
     }

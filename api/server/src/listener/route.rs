@@ -5,13 +5,14 @@ use super::body::RequestBody;
 use super::connection::Client;
 use crate::agents::{AgentIdentity, Hub};
 use crate::authority::SERVERS_GROUP;
-use crate::core::Core;
-use crate::http::{Api, Body};
 use crate::log::{self, Log};
+use apiserver::Api;
+use apiserver::response::Body;
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use replica::Replica;
 use seams::{PEER_PATH_PREFIX, PeerService, Strand};
 use std::convert::Infallible;
 use tower::ServiceExt;
@@ -22,7 +23,7 @@ const ANONYMOUS_BODY_BYTES_MAX: usize = 32 << 10;
 
 /// What connections are served with.
 pub(crate) struct Services {
-    pub core: Core,
+    pub replica: Replica,
     pub api: Api,
     pub hub: Hub,
     pub log: Log,
@@ -71,9 +72,8 @@ pub(super) fn route(
         request.extensions_mut().insert(caller.clone());
         return grpc(services.log.service().oneshot(bounded(request, true)));
     }
-    let (api, caller) = (services.api.clone(), caller.clone());
-    let request = bounded(request, false);
-    Box::pin(async move { api.handle(request, caller).await })
+    let request = bounded(request, false).map(BodyExt::boxed_unsync);
+    services.api.handle(request, caller.clone())
 }
 
 fn grpc(

@@ -1,8 +1,8 @@
 //! Why a call of the log failed, as gRPC's codes. One place, as `http::errors` is for the API.
 
-use crate::core::{AUDIT_ID, ProposeError, Unavailable};
 use eventstore::{Expected, Rejection};
 use kinds::error::StatusError;
+use replica::{AUDIT_ID, ProposeError, Unavailable};
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 use uuid::Uuid;

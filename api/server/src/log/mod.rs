@@ -10,12 +10,11 @@
 
 mod errors;
 mod service;
-#[cfg(test)]
-mod tests;
 
 pub use service::{Log, PATH_PREFIX};
 
 use eventstore::{Body, Key, Object};
+use replica::keys;
 
 /// The protocol: messages, the server of `reckon.log.v1.Log`, and a client.
 #[allow(clippy::all)]
@@ -23,15 +22,13 @@ pub mod proto {
     tonic::include_proto!("reckon.log.v1");
 }
 
-/// Hidden from the API.
-pub(crate) const RESOURCE: &str = "~log";
 /// A key's bytes.
 pub const KEY_BYTES_MAX: usize = 1_024;
 /// A value's bytes, as a request's body to the API may have.
-pub const VALUE_BYTES_MAX: usize = crate::http::BODY_BYTES_MAX;
+pub const VALUE_BYTES_MAX: usize = apiserver::request::limits::BODY_BYTES_MAX;
 
 fn key(name: &str) -> Key {
-    Key::new(RESOURCE, "", name)
+    Key::new(keys::KEY_VALUES, "", name)
 }
 
 /// All of it is the value: the key says the name, and the stamps go before.

@@ -5,9 +5,12 @@ use super::proto::{
     DeleteRequest, DeleteResponse, GetRequest, GetResponse, PutRequest, PutResponse,
 };
 use super::{KEY_BYTES_MAX, VALUE_BYTES_MAX, body, errors, key, value};
-use crate::core::{AUDIT_ID, Core, Draft};
-use crate::http::{Caller, REQUEST_TIMEOUT, master, text};
+use apiserver::filters::actor::master;
+use apiserver::request::Caller;
+use apiserver::request::headers::text;
+use apiserver::request::limits::REQUEST_TIMEOUT;
 use eventstore::{Actor, Change, Expectation, Expected, Intent, What};
+use replica::{AUDIT_ID, Draft, Replica};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
@@ -20,12 +23,12 @@ const MESSAGE_BYTES_MAX: usize = VALUE_BYTES_MAX + (1 << 20);
 /// The log of one server. Cheap to clone.
 #[derive(Clone)]
 pub struct Log {
-    core: Core,
+    replica: Replica,
 }
 
 impl Log {
-    pub fn new(core: Core) -> Self {
-        Self { core }
+    pub fn new(replica: Replica) -> Self {
+        Self { replica }
     }
 
     /// To be mounted at `PATH_PREFIX`, with the `Caller` in each request's extensions.
@@ -45,8 +48,11 @@ impl Log {
     ) -> Result<u64, Status> {
         let name = change.key.name.clone();
         let draft = Draft::objects(intent, expectations, vec![change]);
-        let mut request = self.core.request_called(&call.name, call.actor);
-        let proposed = self.core.propose(&mut request, draft, call.deadline).await;
+        let mut request = self.replica.request_called(&call.name, call.actor);
+        let proposed = self
+            .replica
+            .propose(&mut request, draft, call.deadline)
+            .await;
         proposed
             .map(|event| event.revision())
             .map_err(|error| errors::propose(error, request.audit_id, &name))
@@ -67,7 +73,7 @@ impl Methods for Log {
         }
         let key = key(&name);
         // As this server sees it: what a reader of history is told of the caller's act, and nothing that apply looks at.
-        let intent = match self.core.view().get(&key) {
+        let intent = match self.replica.view().get(&key) {
             Some(_) => Intent::Update,
             None => Intent::Create,
         };
@@ -83,7 +89,7 @@ impl Methods for Log {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
         let (call, GetRequest { key: name }) = called(request)?;
         check_key(&name)?;
-        let view = self.core.linearizable(call.deadline).await;
+        let view = self.replica.linearizable(call.deadline).await;
         let view = view.map_err(|error| errors::unavailable(&error))?;
         let object = view.get(&key(&name));
         let object = object.ok_or_else(|| errors::no_such_key(&name))?;

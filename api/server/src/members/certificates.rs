@@ -1,11 +1,13 @@
 //! `POST /reckon/v1/certificates`: an administrator has a user's key signed. The log records who asked for which user and groups.
 
-use super::{body, servers, stored};
+use super::{Settings, body, servers, write};
 use crate::authority::{self, Authority, NODE_USER_PREFIX, NODES_GROUP, SERVERS_GROUP};
-use crate::core::Draft;
-use crate::http::{Call, Reply};
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
 use eventstore::{Digest, Intent, Key, Time};
 use kinds::error::StatusError;
+use replica::Draft;
+use replica::membership::stored;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -25,12 +27,15 @@ struct Create {
     certificate_request: String,
 }
 
-pub(super) async fn create(call: &Call) -> Result<Reply, StatusError> {
+pub(super) async fn create(
+    call: &RequestContext,
+    settings: &Settings,
+) -> Result<Reply, StatusError> {
     let asked: Create = body(call)?;
     validate(&asked).map_err(StatusError::bad_request)?;
     let Create { user, groups, .. } = &asked;
     let (request, ttl_s) = (&asked.certificate_request, asked.ttl_seconds);
-    let signed = authority(call)?
+    let signed = authority(call, settings)?
         .sign_client(request, user, groups, now_s(call), ttl_s)
         .map_err(invalid_request)?;
     let ends_s = authority::ends_s(signed.certificate_pem.as_bytes());
@@ -39,7 +44,7 @@ pub(super) async fn create(call: &Call) -> Result<Reply, StatusError> {
     let record =
         json!({"user": user, "groups": groups, "expires": expires, "key": signed.key.to_string()});
     let key = Key::new(RESOURCE, "", Digest::of(&[user.as_bytes()]).to_string());
-    stored::write(call.core(), &mut call.request(), call.deadline, |view| {
+    write::objects(call.replica(), &mut call.request(), call.deadline, |view| {
         let expectations = vec![stored::unchanged(view, key.clone())];
         let changes = vec![stored::put(key.clone(), "UserCertificate", &record)];
         Ok(Some(Draft::objects(Intent::Create, expectations, changes)))
@@ -55,7 +60,7 @@ pub(super) async fn create(call: &Call) -> Result<Reply, StatusError> {
     );
     let answer = json!({
         "certificate": signed.certificate_pem, "expires": expires,
-        "authority": call.api.settings().ca_pem, "servers": servers(call.core()),
+        "authority": settings.ca_pem, "servers": servers(call.replica()),
     });
     Ok(Reply::json(201, &answer))
 }
@@ -85,19 +90,22 @@ fn validate(asked: &Create) -> Result<(), String> {
 }
 
 /// The authority, if this server has its key.
-pub(super) fn authority(call: &Call) -> Result<&Authority, StatusError> {
-    call.api.settings().authority.as_deref().ok_or_else(|| {
+pub(super) fn authority<'a>(
+    call: &RequestContext,
+    settings: &'a Settings,
+) -> Result<&'a Authority, StatusError> {
+    settings.authority.as_ref().ok_or_else(|| {
         StatusError::service_unavailable(format!(
             "{} can't sign certificates, for it was started without --ca-key: ask another server, or join with a certificate",
-            call.core().name()
+            call.replica().name()
         ))
     })
 }
 
 /// Unix time for a new certificate. Clients check it by their wall clocks, which the log's clock may be ahead of.
-pub(super) fn now_s(call: &Call) -> i64 {
-    let wall_s = call.core().seams().clock.wall_ms() as i64 / 1_000;
-    call.core().now().s().min(wall_s)
+pub(super) fn now_s(call: &RequestContext) -> i64 {
+    let wall_s = call.replica().seams().clock.wall_ms() as i64 / 1_000;
+    call.replica().now().s().min(wall_s)
 }
 
 pub(super) fn invalid_request(why: String) -> StatusError {

@@ -9,13 +9,15 @@
 //! The reusable tokens of `reckon token create` need no invitation: see `new_server` and `new_node`.
 
 use super::certificates::{self, invalid_request};
-use super::record::{self, Joined, Record};
 use super::tokens::{self, Role};
+use super::{Settings, write};
 use crate::authority::{self, SERVERS_GROUP, Signed};
-use crate::core::Core;
-use crate::http::{Call, Reply};
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
 use eventstore::{Actor, Cause, Digest, Intent, View};
 use kinds::error::StatusError;
+use replica::Replica;
+use replica::membership::record::{self, Joined, Record};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -23,10 +25,6 @@ use tokio::time::{sleep, timeout_at};
 
 mod new_node;
 mod new_server;
-#[cfg(test)]
-mod tests;
-#[cfg(test)]
-mod token_tests;
 
 /// Between two looks at whether it has been taken in.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -56,16 +54,19 @@ pub(super) fn digest(secret: &str) -> String {
 }
 
 /// `POST /reckon/v1/join`
-pub(super) async fn serve(call: &Call) -> Result<Reply, StatusError> {
+pub(super) async fn serve(
+    call: &RequestContext,
+    settings: &Settings,
+) -> Result<Reply, StatusError> {
     let body: Body = serde_json::from_slice(&call.body)
         .map_err(|error| StatusError::bad_request(format!("the request to join: {error}")))?;
     match (&body.token, &body.request, &body.server, &body.node) {
-        (None, Some(request), None, None) => return sign_anew(call, request),
+        (None, Some(request), None, None) => return sign_anew(call, settings, request),
         (Some(token), Some(request), Some(server), None) => {
-            return new_server::admit(call, token, request, server).await;
+            return new_server::admit(call, settings, token, request, server).await;
         }
         (Some(token), Some(request), None, Some(node)) => {
-            return new_node::admit(call, token, request, node).await;
+            return new_node::admit(call, settings, token, request, node).await;
         }
         (Some(token), _, None, None) if tokens::role_of(token) == Some(Role::Server) => {
             return Err(no(
@@ -91,24 +92,24 @@ pub(super) async fn serve(call: &Call) -> Result<Reply, StatusError> {
             )));
         }
     };
-    let core = call.core();
-    let view = core
+    let replica = call.replica();
+    let view = replica
         .linearizable(call.deadline)
         .await
-        .map_err(|error| crate::http::unavailable(&error))?;
-    let found = invited(core, &view, &shown)?;
+        .map_err(|error| apiserver::response::unavailable(&error))?;
+    let found = invited(replica, &view, &shown)?;
     let signed = match &body.request {
-        Some(request) => Some(sign(call, request, &found)?),
+        Some(request) => Some(sign(call, settings, request, &found)?),
         None => None,
     };
     let key = signed.as_ref().map(|signed| signed.key.to_string());
     let name = found.name.as_str().into();
-    let mut request = core.request(Actor::Server { name }, Cause::default());
+    let mut request = replica.request(Actor::Server { name }, Cause::default());
     let intent = Intent::Reconcile {
         what: format!("{} joins", found.name).into(),
     };
-    record::write(core, &mut request, intent, call.deadline, |view| {
-        let record = invited(core, view, &shown)?;
+    write::member(replica, &mut request, intent, call.deadline, |view| {
+        let record = invited(replica, view, &shown)?;
         match &record.joined {
             Some(joined) if joined.key == key => Ok(None),
             Some(_) => Err(no(format!(
@@ -123,12 +124,17 @@ pub(super) async fn serve(call: &Call) -> Result<Reply, StatusError> {
     })
     .await?;
     taken_in(call, found.id).await?;
-    Ok(Reply::json(200, &told(call, &found, signed)))
+    Ok(Reply::json(200, &told(call, settings, &found, signed)))
 }
 
 /// What a server is told that is in.
-fn told(call: &Call, record: &Record, signed: Option<Signed>) -> Value {
-    let (cluster, authority) = (call.core().node().cluster(), &call.api.settings().ca_pem);
+fn told(
+    call: &RequestContext,
+    settings: &Settings,
+    record: &Record,
+    signed: Option<Signed>,
+) -> Value {
+    let (cluster, authority) = (call.replica().node().cluster(), &settings.ca_pem);
     json!({
         "id": record.id, "name": record.name, "address": record.address, "cluster": cluster,
         "certificate": signed.map(|signed| signed.certificate_pem), "authority": authority,
@@ -137,7 +143,11 @@ fn told(call: &Call, record: &Record, signed: Option<Signed>) -> Value {
 
 /// Another certificate for a server that came in by a token, and the authority's as it is now. By what this server knows itself: where
 /// certificates have ended there may be no majority to ask.
-fn sign_anew(call: &Call, request: &str) -> Result<Reply, StatusError> {
+fn sign_anew(
+    call: &RequestContext,
+    settings: &Settings,
+    request: &str,
+) -> Result<Reply, StatusError> {
     let key = authority::key_of(request)
         .map_err(invalid_request)?
         .to_string();
@@ -145,12 +155,15 @@ fn sign_anew(call: &Call, request: &str) -> Result<Reply, StatusError> {
         let joined = record.joined.as_ref();
         record.is_wanted() && joined.is_some_and(|joined| joined.key.as_ref() == Some(&key))
     };
-    let records = record::all(&call.core().view());
+    let records = record::all(&call.replica().view());
     let record = records.iter().find(has_key).ok_or_else(|| {
         no("no member has joined with this key: 'reckon member list' shows who is one".to_owned())
     })?;
-    let signed = sign(call, request, record)?;
-    Ok(Reply::json(200, &told(call, record, Some(signed))))
+    let signed = sign(call, settings, request, record)?;
+    Ok(Reply::json(
+        200,
+        &told(call, settings, record, Some(signed)),
+    ))
 }
 
 /// `4.SECRET.DIGEST`: the id, the secret, and the authority's digest, by which the newcomer has known us.
@@ -166,7 +179,7 @@ fn token_of(text: &str) -> Result<Shown, StatusError> {
 }
 
 /// The record of who shows this, if it may come in.
-fn invited(core: &Core, view: &View, shown: &Shown) -> Result<Record, StatusError> {
+fn invited(replica: &Replica, view: &View, shown: &Shown) -> Result<Record, StatusError> {
     let record = match shown {
         Shown::Token { id, digest } => {
             let record = record::get(view, *id).filter(Record::is_wanted);
@@ -179,7 +192,7 @@ fn invited(core: &Core, view: &View, shown: &Shown) -> Result<Record, StatusErro
             let record = record.ok_or_else(|| {
                 no("the token is not, or no longer, good: 'reckon member list' shows who is invited".to_owned())
             })?;
-            if record.expired(core.now()) {
+            if record.expired(replica.now()) {
                 return Err(no(format!(
                     "the token of {} has expired: 'reckon member remove {}', and add it again",
                     record.name, record.name
@@ -192,11 +205,11 @@ fn invited(core: &Core, view: &View, shown: &Shown) -> Result<Record, StatusErro
             let record = records.find(|record| record.name == *name && record.is_wanted());
             match record.filter(|record| record.invitation.is_some()) {
                 Some(record) => record,
-                None => return Err(no(uninvited(core, name))),
+                None => return Err(no(uninvited(replica, name))),
             }
         }
     };
-    if core.node().knows_disk(record.id) {
+    if replica.node().knows_disk(record.id) {
         return Err(no(format!(
             "server {} ({}) was here before with another disk: send it away with 'reckon member remove {1}', and add it again",
             record.id, record.name
@@ -205,8 +218,8 @@ fn invited(core: &Core, view: &View, shown: &Shown) -> Result<Record, StatusErro
     Ok(record)
 }
 
-fn uninvited(core: &Core, name: &str) -> String {
-    let members = core.node().status().members;
+fn uninvited(replica: &Replica, name: &str) -> String {
+    let members = replica.node().status().members;
     match members.iter().find(|member| member.peer.name == name) {
         Some(member) => format!(
             "{name} is member {} already, with another disk: send it away with 'reckon member remove {name}', and take it in again \
@@ -217,8 +230,13 @@ fn uninvited(core: &Core, name: &str) -> String {
     }
 }
 
-fn sign(call: &Call, request: &str, record: &Record) -> Result<Signed, StatusError> {
-    let authority = certificates::authority(call)?;
+fn sign(
+    call: &RequestContext,
+    settings: &Settings,
+    request: &str,
+    record: &Record,
+) -> Result<Signed, StatusError> {
+    let authority = certificates::authority(call, settings)?;
     let (host, _) = record
         .address
         .rsplit_once(':')
@@ -230,8 +248,8 @@ fn sign(call: &Call, request: &str, record: &Record) -> Result<Signed, StatusErr
 }
 
 /// Waits until it is a member here: from then on the leader sends it the log.
-async fn taken_in(call: &Call, id: u64) -> Result<(), StatusError> {
-    let node = call.core().node();
+async fn taken_in(call: &RequestContext, id: u64) -> Result<(), StatusError> {
+    let node = call.replica().node();
     let there = async {
         while !node
             .status()

@@ -6,22 +6,22 @@
 
 mod certificates;
 mod join;
-mod keep;
-mod record;
-mod replaced;
-mod stored;
+mod settings;
 mod tokens;
+mod write;
 
 use crate::authority;
-use crate::core::Core;
-use crate::http::{Call, Reply, unavailable};
-use crate::level;
-use crate::timetravel;
+use apiserver::Routes;
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, unavailable};
 use eventstore::{Intent, View};
+use futures::future::BoxFuture;
+use history::timetravel;
 use kinds::error::StatusError;
 use raft::Standing;
-pub(crate) use record::is_record;
-use record::{Invitation, Lead, Record, Wanted};
+use replica::membership::reconcile;
+use replica::membership::record::{self, Invitation, Lead, Record, Wanted};
+use replica::{Replica, log_version};
 use seams::Peer;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -29,43 +29,55 @@ use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{sleep, timeout_at};
 
-pub(crate) use keep::run as keep;
-pub(crate) use replaced::is_replaced;
+pub(crate) use settings::Settings;
 
 /// Members at most: a majority of more is slow, and nobody needs it.
 const VOTERS_MAX: usize = 9;
 /// Between two looks at whether an act has been carried out.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Whether `serve` answers this path.
-pub(crate) fn answers(path: &str) -> bool {
-    let Some(path) = path.strip_prefix("/reckon/v1/") else {
-        return false;
-    };
-    matches!(path, "ca" | "join" | "servers" | "certificates")
-        || matches!(path.split('/').next(), Some("members" | "tokens"))
+/// Serves membership, joins, tokens and certificates.
+pub(crate) struct MemberRoutes(pub Settings);
+
+impl Routes for MemberRoutes {
+    fn paths(&self) -> &'static [&'static str] {
+        &[
+            "/reckon/v1/ca",
+            "/reckon/v1/certificates",
+            "/reckon/v1/join",
+            "/reckon/v1/members",
+            "/reckon/v1/members/",
+            "/reckon/v1/servers",
+            "/reckon/v1/tokens",
+            "/reckon/v1/tokens/",
+        ]
+    }
+
+    fn serve<'a>(&'a self, call: &'a RequestContext) -> BoxFuture<'a, Result<Reply, StatusError>> {
+        Box::pin(serve(call, &self.0))
+    }
 }
 
-pub(crate) async fn serve(call: &Call) -> Result<Reply, StatusError> {
+async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     let parts: Vec<&str> = path.split('/').collect();
     match (call.info.verb, parts.as_slice()) {
-        ("get", ["ca"]) => Ok(Reply::json(
-            200,
-            &json!({"certificate": call.api.settings().ca_pem}),
-        )),
-        ("create", ["join"]) => join::serve(call).await,
+        ("get", ["ca"]) => Ok(Reply::json(200, &json!({"certificate": settings.ca_pem}))),
+        ("create", ["join"]) => join::serve(call, settings).await,
         ("get", ["members"]) => list(call).await,
-        ("create", ["members"]) => add(call).await,
+        ("create", ["members"]) => add(call, settings).await,
         ("create", ["members", "transfer-leader"]) => transfer(call).await,
         ("get", ["members", name, "history"]) => history(call, name).await,
         ("create", ["members", name, "promote"]) => promote(call, name).await,
         ("create", ["members", name, "remove"]) => remove(call, name).await,
-        ("get", ["servers"]) => Ok(Reply::json(200, &json!({"servers": servers(call.core())}))),
+        ("get", ["servers"]) => Ok(Reply::json(
+            200,
+            &json!({"servers": servers(call.replica())}),
+        )),
         ("get", ["tokens"]) => tokens::list(call).await,
-        ("create", ["tokens"]) => tokens::create(call).await,
+        ("create", ["tokens"]) => tokens::create(call, settings).await,
         ("delete", ["tokens", id]) => tokens::delete(call, id).await,
-        ("create", ["certificates"]) => certificates::create(call).await,
+        ("create", ["certificates"]) => certificates::create(call, settings).await,
         (_, ["ca" | "join" | "members" | "servers" | "tokens" | "certificates"]) => {
             Err(StatusError::method_not_allowed())
         }
@@ -74,8 +86,8 @@ pub(crate) async fn serve(call: &Call) -> Result<Reply, StatusError> {
 }
 
 /// Name and URL of each voter, as far as this server knows.
-fn servers(core: &Core) -> Vec<Value> {
-    let members = core.node().status().members;
+fn servers(replica: &Replica) -> Vec<Value> {
+    let members = replica.node().status().members;
     let voters = members.iter().filter(|member| member.voter);
     voters
         .map(|member| {
@@ -92,8 +104,8 @@ struct Named {
     member: bool,
 }
 
-fn named(core: &Core, view: &View, text: &str) -> Result<Named, StatusError> {
-    let members = core.node().status().members;
+fn named(replica: &Replica, view: &View, text: &str) -> Result<Named, StatusError> {
+    let members = replica.node().status().members;
     let is = |id: u64, name: &str| name == text || text.parse() == Ok(id);
     let records = record::all(view);
     // Of several that had the name in turn, the one that is there now.
@@ -122,27 +134,27 @@ fn named(core: &Core, view: &View, text: &str) -> Result<Named, StatusError> {
 }
 
 /// By all that was acknowledged before this call: that a server is no member is not said by one that has not heard of it yet.
-async fn found(call: &Call, text: &str) -> Result<Named, StatusError> {
-    let core = call.core();
-    let view = core
+async fn found(call: &RequestContext, text: &str) -> Result<Named, StatusError> {
+    let replica = call.replica();
+    let view = replica
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
-    named(core, &view, text)
+    named(replica, &view, text)
 }
 
-async fn list(call: &Call) -> Result<Reply, StatusError> {
-    let core = call.core();
+async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
+    let replica = call.replica();
     let standing = standing(call).await?;
-    let view = core
+    let view = replica
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
     Ok(listed(&standing, &view))
 }
 
-async fn standing(call: &Call) -> Result<Standing, StatusError> {
-    let standing = call.core().standing(call.deadline).await;
+async fn standing(call: &RequestContext) -> Result<Standing, StatusError> {
+    let standing = call.replica().standing(call.deadline).await;
     standing.map_err(|error| unavailable(&error))
 }
 
@@ -185,9 +197,9 @@ fn listed(standing: &Standing, view: &View) -> Reply {
 }
 
 /// What was done to a server, also to one that is gone: by its id, or the last that had the name.
-async fn history(call: &Call, text: &str) -> Result<Reply, StatusError> {
-    let core = call.core();
-    let view = core
+async fn history(call: &RequestContext, text: &str) -> Result<Reply, StatusError> {
+    let replica = call.replica();
+    let view = replica
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
@@ -197,7 +209,7 @@ async fn history(call: &Call, text: &str) -> Result<Reply, StatusError> {
         Some(record) => timetravel::history_of(call, &record::key(record.id)),
         // A first member that nobody has ever acted on has none.
         None => {
-            named(core, &view, text)?;
+            named(replica, &view, text)?;
             Ok(Reply::json(200, &json!({"items": []})))
         }
     }
@@ -213,43 +225,48 @@ struct Add {
     ttl_seconds: Option<u64>,
 }
 
-async fn add(call: &Call) -> Result<Reply, StatusError> {
+async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {
     let asked: Add = body(call)?;
     well_named(&asked.name)?;
     well_placed(&asked.address)?;
-    let core = call.core();
-    let expires_ms = tokens::expiry_ms(core, asked.ttl_seconds)?;
-    let secret = hex(&core.draw().salt().0);
+    let replica = call.replica();
+    let expires_ms = tokens::expiry_ms(replica, asked.ttl_seconds)?;
+    let secret = hex(&replica.ids().salt().0);
     let mut made = None;
     let mut request = call.request();
-    let written = record::write(core, &mut request, Intent::Create, call.deadline, |view| {
-        free(core, view, &asked.name, &asked.address)?;
-        let record = Record {
-            id: next_id(core, view),
-            name: asked.name.clone(),
-            address: asked.address.clone(),
-            wanted: if asked.promote {
-                Wanted::Voter
-            } else {
-                Wanted::Learner
-            },
-            invitation: Some(Invitation {
-                digest: join::digest(&secret),
-                expires_ms,
-            }),
-            joined: None,
-            lead: None,
-        };
-        made = Some(record.clone());
-        Ok(Some(record))
-    })
+    let written = write::member(
+        replica,
+        &mut request,
+        Intent::Create,
+        call.deadline,
+        |view| {
+            free(replica, view, &asked.name, &asked.address)?;
+            let record = Record {
+                id: next_id(replica, view),
+                name: asked.name.clone(),
+                address: asked.address.clone(),
+                wanted: if asked.promote {
+                    Wanted::Voter
+                } else {
+                    Wanted::Learner
+                },
+                invitation: Some(Invitation {
+                    digest: join::digest(&secret),
+                    expires_ms,
+                }),
+                joined: None,
+                lead: None,
+            };
+            made = Some(record.clone());
+            Ok(Some(record))
+        },
+    )
     .await;
     call.put_request(request);
     written?;
     let record = made.ok_or_else(|| StatusError::internal("nothing was written"))?;
-    let settings = call.api.settings();
     let authority = authority::digest(&settings.ca_pem);
-    let servers: Vec<String> = core
+    let servers: Vec<String> = replica
         .node()
         .status()
         .members
@@ -269,13 +286,13 @@ async fn add(call: &Call) -> Result<Reply, StatusError> {
 }
 
 /// Nobody who is there or invited has this name or this address.
-fn free(core: &Core, view: &View, name: &str, address: &str) -> Result<(), StatusError> {
+fn free(replica: &Replica, view: &View, name: &str, address: &str) -> Result<(), StatusError> {
     let conflict = |id: u64, name: &str, address: &str, what: &str| {
         Err(refused(format!(
             "{name} at {address} is {what} already (id {id}): to replace it, 'reckon member remove {id}' first"
         )))
     };
-    let members = core.node().status().members;
+    let members = replica.node().status().members;
     for member in &members {
         let peer = &member.peer;
         if peer.name == name || peer.address == address {
@@ -300,23 +317,23 @@ fn free(core: &Core, view: &View, name: &str, address: &str) -> Result<(), Statu
 }
 
 /// Above every id that was ever given: to first members, by a record, or to any server that was ever seen.
-fn next_id(core: &Core, view: &View) -> u64 {
-    let members = core.node().status().members;
+fn next_id(replica: &Replica, view: &View) -> u64 {
+    let members = replica.node().status().members;
     let members = members.iter().map(|member| member.peer.id);
     let records = record::all(view).into_iter().map(|record| record.id);
-    let seen = core.node().last_known_id();
+    let seen = replica.node().last_known_id();
     members.chain(records).chain([seen]).max().unwrap_or(0) + 1
 }
 
-async fn promote(call: &Call, text: &str) -> Result<Reply, StatusError> {
-    let core = call.core();
+async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError> {
+    let replica = call.replica();
     let Record {
         id, name, address, ..
     } = found(call, text).await?.record;
     let may = standing(call).await?.may_promote(id);
     may.map_err(refused)?;
     let peer = Peer { id, name, address };
-    level::reads(core, &peer).await.map_err(refused)?;
+    log_version::reads(replica, &peer).await.map_err(refused)?;
     act(
         call,
         text,
@@ -333,13 +350,13 @@ async fn promote(call: &Call, text: &str) -> Result<Reply, StatusError> {
     .await
 }
 
-async fn remove(call: &Call, text: &str) -> Result<Reply, StatusError> {
+async fn remove(call: &RequestContext, text: &str) -> Result<Reply, StatusError> {
     let id = found(call, text).await?.record.id;
     act(
         call,
         text,
         |standing, view, named| match named.member {
-            true => keep::may_remove(&record::all(view), standing, named.record.id),
+            true => reconcile::may_remove(&record::all(view), standing, named.record.id),
             false => Ok(()),
         },
         |record| Record {
@@ -357,15 +374,15 @@ struct Transfer {
     to: Option<String>,
 }
 
-async fn transfer(call: &Call) -> Result<Reply, StatusError> {
-    let core = call.core();
+async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
+    let replica = call.replica();
     let asked: Transfer = if call.body.is_empty() {
         Transfer::default()
     } else {
         body(call)?
     };
     let standing = standing(call).await?;
-    let at = core.now().to_string();
+    let at = replica.now().to_string();
     let (text, lead, to) = match &asked.to {
         Some(text) => {
             let named = found(call, text).await?;
@@ -401,7 +418,8 @@ async fn transfer(call: &Call) -> Result<Reply, StatusError> {
         },
     )
     .await?;
-    core.hand_over(standing.leader, to, call.deadline)
+    replica
+        .hand_over(standing.leader, to, call.deadline)
         .await
         .map_err(refused)?;
     let before = standing.leader;
@@ -414,16 +432,16 @@ async fn transfer(call: &Call) -> Result<Reply, StatusError> {
 
 /// Writes what is asked for into a server's record, if what the leader knows allows it.
 async fn act(
-    call: &Call,
+    call: &RequestContext,
     text: &str,
     may: impl Fn(&Standing, &View, &Named) -> Result<(), String>,
     change: impl Fn(Record) -> Record,
 ) -> Result<(), StatusError> {
-    let core = call.core();
+    let replica = call.replica();
     let standing = standing(call).await?;
     let members: Vec<u64> = standing.members.iter().map(|member| member.id).collect();
     let plan = |view: &View| {
-        let named = named(core, view, text)?;
+        let named = named(replica, view, text)?;
         may(&standing, view, &named).map_err(refused)?;
         let changed = change(named.record.clone());
         // Asked for before, and perhaps not carried out yet.
@@ -431,18 +449,21 @@ async fn act(
     };
     let (mut request, intent) = (call.request(), Intent::Update);
     let written =
-        record::write_beside(core, &mut request, intent, call.deadline, &members, plan).await;
+        write::member_among(replica, &mut request, intent, call.deadline, &members, plan).await;
     call.put_request(request);
-    written.map(drop)
+    written
 }
 
 /// Answers with the list of the members once it is so, as the leader says: a server that is removed hears of it last.
-async fn until(call: &Call, done: impl Fn(&Standing) -> bool) -> Result<Reply, StatusError> {
+async fn until(
+    call: &RequestContext,
+    done: impl Fn(&Standing) -> bool,
+) -> Result<Reply, StatusError> {
     let waited = async {
         loop {
             let standing = standing(call).await?;
             if done(&standing) {
-                return Ok(listed(&standing, &call.core().view()));
+                return Ok(listed(&standing, &call.replica().view()));
             }
             sleep(LOOK_EVERY).await;
         }
@@ -459,7 +480,7 @@ fn refused(why: String) -> StatusError {
     StatusError::new(409, "Conflict", why, Value::Null)
 }
 
-fn body<'a, T: Deserialize<'a>>(call: &'a Call) -> Result<T, StatusError> {
+fn body<'a, T: Deserialize<'a>>(call: &'a RequestContext) -> Result<T, StatusError> {
     serde_json::from_slice(&call.body)
         .map_err(|error| StatusError::bad_request(format!("the body: {error}")))
 }

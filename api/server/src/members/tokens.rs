@@ -3,12 +3,14 @@
 //! A token is `ID.SECRET.PIN`. The id starts with the role, and the pin is a digest of the authority's public key. The log holds only a
 //! digest of the secret, so every server can check a token and no backup reveals one.
 
-use super::{body, certificates, hex, join, refused, servers, stored};
+use super::{Settings, body, certificates, hex, join, refused, servers, write};
 use crate::authority;
-use crate::core::{Core, Draft};
-use crate::http::{Call, Reply, unavailable};
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, unavailable};
 use eventstore::{Intent, Key, Time, View};
 use kinds::error::StatusError;
+use replica::membership::stored;
+use replica::{Draft, Replica};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -97,14 +99,14 @@ pub(super) fn verify(view: &View, text: &str, role: Role, now: Time) -> Result<T
 }
 
 /// When a token that is created now expires.
-pub(super) fn expiry_ms(core: &Core, ttl_s: Option<u64>) -> Result<i64, StatusError> {
+pub(super) fn expiry_ms(replica: &Replica, ttl_s: Option<u64>) -> Result<i64, StatusError> {
     let ttl_s = ttl_s.unwrap_or(TTL_S);
     if !(1..=TTL_S_MAX).contains(&ttl_s) {
         return Err(StatusError::bad_request(format!(
             "a token may be good for 1 to {TTL_S_MAX} seconds, not {ttl_s}"
         )));
     }
-    Ok(core.now().ms() + ttl_s as i64 * 1_000)
+    Ok(replica.now().ms() + ttl_s as i64 * 1_000)
 }
 
 #[derive(Deserialize)]
@@ -115,23 +117,26 @@ struct Create {
 }
 
 /// Also removes the tokens that have expired.
-pub(super) async fn create(call: &Call) -> Result<Reply, StatusError> {
+pub(super) async fn create(
+    call: &RequestContext,
+    settings: &Settings,
+) -> Result<Reply, StatusError> {
     let Create { role, ttl_seconds } = body(call)?;
-    let (core, settings) = (call.core(), call.api.settings());
+    let replica = call.replica();
     // A token is of no use in a cluster where nobody signs.
-    certificates::authority(call)?;
+    certificates::authority(call, settings)?;
     let (pin, _) =
         authority::pinned(&settings.ca_pem).map_err(|why| StatusError::internal(&why))?;
-    let secret = hex(&core.draw().salt().0);
+    let secret = hex(&replica.ids().salt().0);
     let token = Token {
-        id: format!("{}-{}", role.name(), hex(&core.draw().salt().0[..4])),
+        id: format!("{}-{}", role.name(), hex(&replica.ids().salt().0[..4])),
         role,
         digest: join::digest(&secret),
-        expires_ms: expiry_ms(core, ttl_seconds)?,
+        expires_ms: expiry_ms(replica, ttl_seconds)?,
         created_by: call.user.name.clone(),
     };
-    stored::write(core, &mut call.request(), call.deadline, |view| {
-        let now_ms = core.now().ms();
+    write::objects(replica, &mut call.request(), call.deadline, |view| {
+        let now_ms = replica.now().ms();
         let (expired, valid): (Vec<_>, Vec<_>) =
             all(view).partition(|token| token.expires_ms < now_ms);
         if valid.len() >= TOKENS_MAX {
@@ -148,25 +153,25 @@ pub(super) async fn create(call: &Call) -> Result<Reply, StatusError> {
     .await?;
     let mut answer = token.describe();
     answer["token"] = json!(format!("{}.{secret}.{pin}", token.id));
-    answer["servers"] = json!(servers(core));
+    answer["servers"] = json!(servers(replica));
     answer["flags"] = json!(settings.flags);
     Ok(Reply::json(201, &answer))
 }
 
 /// The tokens that have not expired, without their secrets.
-pub(super) async fn list(call: &Call) -> Result<Reply, StatusError> {
-    let core = call.core();
-    let view = core
+pub(super) async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
+    let replica = call.replica();
+    let view = replica
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
-    let valid = all(&view).filter(|token| token.expires_ms >= core.now().ms());
+    let valid = all(&view).filter(|token| token.expires_ms >= replica.now().ms());
     let tokens: Vec<Value> = valid.map(|token| token.describe()).collect();
     Ok(Reply::json(200, &json!({"tokens": tokens})))
 }
 
-pub(super) async fn delete(call: &Call, id: &str) -> Result<Reply, StatusError> {
-    stored::write(call.core(), &mut call.request(), call.deadline, |view| {
+pub(super) async fn delete(call: &RequestContext, id: &str) -> Result<Reply, StatusError> {
+    write::objects(call.replica(), &mut call.request(), call.deadline, |view| {
         if !all(view).any(|token| token.id == id) {
             let message = format!("there is no token {id}: see 'reckon token list'");
             return Err(StatusError::new(404, "NotFound", message, Value::Null));

@@ -6,9 +6,9 @@ use anyhow::Result;
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore_disk::backup::Continue;
+use history::archive::{Archive, ArchiveError, Next, Source, Written, merge, write};
 use http::StatusCode;
 use serde_json::{Value, json};
-use server::archive::{Archive, ArchiveError, Next, Source, Written, merge, write};
 use uuid::Uuid;
 
 use super::super::Connection;

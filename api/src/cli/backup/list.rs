@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use history::archive::{Archive, Chains, Moment};
 use serde_json::json;
-use server::archive::{Archive, Chains, Moment};
 
 use super::{URLS, size};
 use crate::output::{self, Format, table};

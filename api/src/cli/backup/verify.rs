@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
+use history::archive::{Archive, Chain, Chains, Report, Verified, restore, verify};
 use serde_json::{Value, json};
-use server::archive::{Archive, Chain, Chains, Report, Verified, restore, verify};
 use uuid::Uuid;
 
 use super::super::shutdown_signal;

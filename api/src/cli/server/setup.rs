@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
+use replica::QueueLimits;
+use replica::config::HistoryRetention;
 use server::Config;
 use server::authority::check::{self, Usage};
-use server::config::{HistoryRetention, Joined, Member, Snapshots};
-use server::core::QueueLimits;
+use server::config::{Joined, Member, Snapshots};
 
 use super::{Args, identity};
 use crate::cli::certificate;

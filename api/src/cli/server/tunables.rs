@@ -1,8 +1,9 @@
 //! The server flags that should be the same on every server. `reckon up` takes them too, and passes them on.
 
 use ipnet::{IpNet, Ipv4Net};
+use replica::config::{DiskReserve, Retain};
 use server::Config;
-use server::config::{DiskReserve, Retain, Snapshots};
+use server::config::Snapshots;
 
 use crate::cli::duration;
 

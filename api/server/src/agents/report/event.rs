@@ -40,7 +40,7 @@ impl Writer {
         let namespace = involved["namespace"].as_str().unwrap_or("default");
         let name = format!("{}.{}", text("name"), &hash[..16]);
         let key = Key::new(EVENTS, namespace, name.as_str());
-        let now = self.core.now().to_string();
+        let now = self.replica.now().to_string();
         self.change(&key, |current| match current {
             None => {
                 let event = json!({

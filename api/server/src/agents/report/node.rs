@@ -95,7 +95,7 @@ impl Writer {
         value: &Value,
         why: &str,
     ) -> Result<(), ReportError> {
-        let Some(node) = self.core.view().get(&self.node_key()).cloned() else {
+        let Some(node) = self.replica.view().get(&self.node_key()).cloned() else {
             return Ok(());
         };
         // An administrator has set it, or an earlier release took it.

@@ -15,7 +15,7 @@ impl Writer {
 
     /// Whether this pod exists and is bound to the agent's node.
     pub(super) fn has_pod(&self, namespace: &str, name: &str, uid: &str) -> bool {
-        let view = self.core.view();
+        let view = self.replica.view();
         let pod = view.get(&Key::new(PODS, namespace, name));
         pod.is_some_and(|pod| self.is_own(pod, uid))
     }
@@ -31,7 +31,7 @@ impl Writer {
                 namespace: report.namespace.clone(),
                 name: report.name.clone(),
                 uid: report.uid.clone(),
-                revision: self.core.view().revision,
+                revision: self.replica.view().revision,
             };
             let _ = outbound.try_send(message(Kind::PodRemoved(removed)));
             return Ok(());

@@ -3,8 +3,8 @@
 //! A pod's address is not compared with its node's pod CIDR: an external CNI plugin has address ranges of its own.
 
 use super::ReportError;
-use crate::http::BODY_BYTES_MAX;
-use crate::http::write::schema_of;
+use apiserver::registry::write::schema_of;
+use apiserver::request::limits::BODY_BYTES_MAX;
 use kinds::error::FieldError;
 use kinds::kind::Kind;
 use kinds::resources::core::{node, pod};

@@ -3,6 +3,7 @@
 //! The server that holds the node's session sends `StreamOpen`, and the agent answers with a `Tunnel` call. Another server reaches it
 //! by a duplex stream, whose frames the holder passes on unchanged.
 
+use apiserver::node_streams::Tunnel;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,31 +15,24 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use prost::Message;
 use seams::{ByteStream, NetworkError, Refusal, RefusalCode};
-use tokio::io::DuplexStream;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{Open, StreamError, pack, unpack};
+use super::{Open, pack, unpack};
 use crate::agents::session::message;
 use crate::agents::{AgentIdentity, Hub};
+use apiserver::node_streams::StreamError;
 
 /// The peer method that asks the holder of a session for a tunnel. The caller's first chunk is the `TunnelRequest` and the holder's
 /// first is the outcome; all others are frames.
-pub(crate) const METHOD_TUNNEL: &str = "tunnel";
+pub const METHOD_TUNNEL: &str = "tunnel";
 
 /// Tunnels that a server's own clients may have open. Below the number of calls that one HTTP/2 connection to a peer may carry.
 pub(in crate::agents) const TUNNELS_MAX: usize = 512;
 /// Longer than the agent waits for the runtime or the pod, so that its error is the one that is reported.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(15);
 const PEER_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// An open tunnel. Dropping or shutting down `io` closes it.
-pub(crate) struct Tunnel {
-    pub io: DuplexStream,
-    /// Counts towards `TUNNELS_MAX` while the tunnel is open or this is held.
-    pub permit: Arc<OwnedSemaphorePermit>,
-}
 
 /// A tunnel that the agent has not yet accepted.
 pub(in crate::agents) struct Pending {
@@ -48,7 +42,7 @@ pub(in crate::agents) struct Pending {
 
 impl Hub {
     /// A tunnel, through whichever server holds the node's session.
-    pub(crate) async fn tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError> {
+    pub(super) async fn open_tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError> {
         let permit = self.0.tunnels.clone().try_acquire_owned();
         let permit = Arc::new(permit.map_err(|_| StreamError {
             code: 429,
@@ -81,7 +75,7 @@ impl Hub {
         let peer = self.session_holder(node)?;
         let opening = stream::iter([Bytes::from(request.encode_to_vec())]);
         let outgoing = opening.chain(to_agent.map(encode)).boxed();
-        let network = &self.core().seams().network;
+        let network = &self.replica().seams().network;
         let chunks = network.duplex(&peer, METHOD_TUNNEL, outgoing, PEER_TIMEOUT);
         let mut chunks = chunks.await.map_err(|error| match error {
             NetworkError::Refused {
@@ -162,7 +156,7 @@ impl Hub {
     }
 
     /// An agent's `Tunnel` call; returns the frames for the agent. `None`: the caller's own node has no such pending tunnel.
-    pub(crate) fn accept_tunnel(
+    pub fn accept_tunnel(
         &self,
         identity: &AgentIdentity,
         accept: &TunnelAccept,

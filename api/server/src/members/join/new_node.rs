@@ -4,13 +4,16 @@
 //! From then on the Node holds the name, and deleting the Node frees it.
 
 use super::super::tokens::{self, Role};
-use super::super::{certificates, servers, stored};
+use super::super::{certificates, servers};
 use super::no;
 use crate::authority::{NODE_USER_PREFIX, NODES_GROUP};
-use crate::core::{Core, Draft};
-use crate::http::{Call, Reply, past_error};
+use crate::members::{Settings, write};
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, past_error};
 use eventstore::{Intent, Key, Time, View};
 use kinds::error::StatusError;
+use replica::membership::stored;
+use replica::{Draft, Replica};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -36,7 +39,8 @@ struct Claim {
 }
 
 pub(super) async fn admit(
-    call: &Call,
+    call: &RequestContext,
+    settings: &Settings,
     token: &str,
     certificate_request: &str,
     Candidate { name }: &Candidate,
@@ -47,30 +51,33 @@ pub(super) async fn admit(
         )));
     }
     let (user, groups) = (format!("{NODE_USER_PREFIX}{name}"), [NODES_GROUP.into()]);
-    let (signer, now_s) = (certificates::authority(call)?, certificates::now_s(call));
+    let (signer, now_s) = (
+        certificates::authority(call, settings)?,
+        certificates::now_s(call),
+    );
     let key = crate::authority::key_of(certificate_request);
     let key = key.map_err(certificates::invalid_request)?.to_string();
-    let core = call.core();
+    let replica = call.replica();
     let (claim_key, node_key) = (
         Key::new(CLAIMS, "", name.as_str()),
         Key::new("nodes", "", name.as_str()),
     );
-    stored::write(core, &mut call.request(), call.deadline, |view| {
-        let token = tokens::verify(view, token, Role::Agent, core.now())?;
+    write::objects(replica, &mut call.request(), call.deadline, |view| {
+        let token = tokens::verify(view, token, Role::Agent, replica.now())?;
         let claim = view
             .get(&claim_key)
             .and_then(|object| Some((stored::spec::<Claim>(object)?, object.revision())));
         if claim.as_ref().is_some_and(|(claim, _)| claim.key == key) {
             return Ok(None);
         }
-        ensure_free(core, view, &node_key, claim)?;
+        ensure_free(replica, view, &node_key, claim)?;
         let intent = Intent::Reconcile {
             what: format!("node {name} joins with the token {}", token.id).into(),
         };
         let claim = Claim {
             key: key.clone(),
             token: token.id,
-            reserved_until_ms: core.now().ms() + RESERVED_MS,
+            reserved_until_ms: replica.now().ms() + RESERVED_MS,
         };
         let expectations = [&claim_key, &node_key].map(|key| stored::unchanged(view, key.clone()));
         let changes = vec![stored::put(claim_key.clone(), "NodeName", &claim)];
@@ -81,15 +88,15 @@ pub(super) async fn admit(
         .sign_client(certificate_request, &user, &groups, now_s, u64::MAX)
         .map_err(certificates::invalid_request)?;
     let answer = json!({
-        "certificate": signed.certificate_pem, "authority": call.api.settings().ca_pem,
-        "servers": servers(core),
+        "certificate": signed.certificate_pem, "authority": settings.ca_pem,
+        "servers": servers(replica),
     });
     Ok(Reply::json(200, &answer))
 }
 
 /// `claim`: another key's, with its revision.
 fn ensure_free(
-    core: &Core,
+    replica: &Replica,
     view: &View,
     node: &Key,
     claim: Option<(Claim, u64)>,
@@ -100,11 +107,11 @@ fn ensure_free(
             "the node {name} already exists: choose another --name, or run 'kubectl delete node {name}' if this machine replaces it"
         )));
     }
-    let reserved = claim.filter(|(claim, _)| claim.reserved_until_ms > core.now().ms());
+    let reserved = claim.filter(|(claim, _)| claim.reserved_until_ms > replica.now().ms());
     let Some((claim, claimed_at)) = reserved else {
         return Ok(());
     };
-    let last_change = core.store().history(node, None, 1).map_err(past_error)?;
+    let last_change = replica.store().history(node, None, 1).map_err(past_error)?;
     if last_change
         .iter()
         .any(|deletion| deletion.revision > claimed_at)

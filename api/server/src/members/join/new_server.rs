@@ -2,14 +2,16 @@
 //!
 //! The answer includes the authority's private key, so that the new server can admit others after the first one is lost.
 
-use super::super::record::{self, Invitation, Joined, Record, Wanted};
 use super::super::tokens::{self, Role};
 use super::super::{certificates, free, next_id, well_named, well_placed};
 use super::{no, sign, taken_in, told};
 use crate::authority;
-use crate::http::{Call, Reply};
+use crate::members::{Settings, write};
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
 use eventstore::{Actor, Cause, Intent};
 use kinds::error::StatusError;
+use replica::membership::record::{self, Invitation, Joined, Record, Wanted};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -22,19 +24,20 @@ pub(super) struct Candidate {
 }
 
 pub(super) async fn admit(
-    call: &Call,
+    call: &RequestContext,
+    settings: &Settings,
     token: &str,
     certificate_request: &str,
     Candidate { name, address }: &Candidate,
 ) -> Result<Reply, StatusError> {
     well_named(name)?;
     well_placed(address)?;
-    let signer = certificates::authority(call)?;
+    let signer = certificates::authority(call, settings)?;
     let key = authority::key_of(certificate_request).map_err(certificates::invalid_request)?;
     let joined = Some(Joined {
         key: Some(key.to_string()),
     });
-    let core = call.core();
+    let replica = call.replica();
     let actor = Actor::Server {
         name: name.as_str().into(),
     };
@@ -42,22 +45,22 @@ pub(super) async fn admit(
     let intent = Intent::Reconcile {
         what: format!("{name} joins with the token {id}").into(),
     };
-    let mut request = core.request(actor, Cause::default());
+    let mut request = replica.request(actor, Cause::default());
     let mut admitted = None;
-    record::write(core, &mut request, intent, call.deadline, |view| {
-        let token = tokens::verify(view, token, Role::Server, core.now())?;
+    write::member(replica, &mut request, intent, call.deadline, |view| {
+        let token = tokens::verify(view, token, Role::Server, replica.now())?;
         // The same key asks again when an answer was lost, but not with an id that another disk has used.
         admitted = record::all(view).into_iter().find(|record| {
             record.is_wanted()
                 && (&record.name, &record.address, &record.joined) == (name, address, &joined)
-                && !core.node().knows_disk(record.id)
+                && !replica.node().knows_disk(record.id)
         });
         if admitted.is_some() {
             return Ok(None);
         }
-        free(core, view, name, address).map_err(|conflict| no(conflict.message))?;
+        free(replica, view, name, address).map_err(|conflict| no(conflict.message))?;
         admitted = Some(Record {
-            id: next_id(core, view),
+            id: next_id(replica, view),
             name: name.clone(),
             address: address.clone(),
             wanted: Wanted::Voter,
@@ -72,10 +75,10 @@ pub(super) async fn admit(
     })
     .await?;
     let record = admitted.ok_or_else(|| StatusError::internal("no member was recorded"))?;
-    let signed = sign(call, certificate_request, &record)?;
+    let signed = sign(call, settings, certificate_request, &record)?;
     taken_in(call, record.id).await?;
-    let mut answer = told(call, &record, Some(signed));
+    let mut answer = told(call, settings, &record, Some(signed));
     answer["authorityKey"] = json!(signer.key_pem());
-    answer["flags"] = json!(call.api.settings().flags);
+    answer["flags"] = json!(settings.flags);
     Ok(Reply::json(200, &answer))
 }

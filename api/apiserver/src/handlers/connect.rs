@@ -1,0 +1,163 @@
+//! The subresources that connect a client to a pod: `exec`, `attach`, `portforward`, and `proxy` of pods and services.
+//!
+//! The request is validated here and then sent on through a tunnel to the pod's node (`forward`). The streaming protocols themselves
+//! are the agent's business.
+
+mod forward;
+mod proxy;
+
+use super::{log, read};
+use crate::filters::authorization;
+use crate::node_streams::Tunnel;
+use crate::request::request_info::ResourcePath;
+use crate::request::{Query, RequestContext, Target};
+use crate::response::{Body, Reply};
+use agent_protocol::proto::{PortForward, RemoteCommand, TunnelRequest, tunnel_request};
+use http::Request;
+use http_body_util::{BodyExt, Limited};
+use kinds::error::StatusError;
+use kinds::kind::Subresource;
+use kinds::resources;
+use serde_json::Value;
+
+/// As much of an agent's refusal as is passed on.
+const REFUSAL_BYTES_MAX: usize = 16 << 10;
+
+pub(crate) async fn serve(
+    call: &RequestContext,
+    request: Request<Body>,
+) -> Result<Reply, StatusError> {
+    let path = call.info.resource.as_ref();
+    let (target, subresource) = path.and_then(route).ok_or_else(StatusError::no_such_path)?;
+    if call.info.at.is_some() {
+        return Err(StatusError::bad_request(format!(
+            "{} connects to a running pod and is not available under /at/",
+            subresource.name()
+        )));
+    }
+    match (subresource, call.info.verb) {
+        (_, "watch" | "other") => Err(StatusError::method_not_allowed()),
+        (Subresource::Proxy, _) => proxy::serve(call, target, request).await,
+        (_, "get" | "create") => stream(call, &target, subresource, request).await,
+        _ => Err(StatusError::method_not_allowed()),
+    }
+}
+
+fn route(path: &ResourcePath) -> Option<(Target, Subresource)> {
+    let kind = resources::by_plural(&path.group, &path.version, &path.resource)?;
+    let mut subresources = kind.subresources.iter().copied();
+    let subresource = subresources.find(|one| one.name() == path.subresource)?;
+    let target = Target {
+        kind,
+        namespace: path.namespace.clone(),
+        name: path.name.clone(),
+    };
+    let named = !target.namespace.is_empty() && !target.name.is_empty();
+    (named && (subresource == Subresource::Proxy || !path.too_long))
+        .then_some((target, subresource))
+}
+
+/// exec, attach and portforward.
+async fn stream(
+    call: &RequestContext,
+    target: &Target,
+    subresource: Subresource,
+    request: Request<Body>,
+) -> Result<Reply, StatusError> {
+    // A WebSocket handshake is a GET, and must not be open to users who may only read.
+    let mut asked = authorization::Attributes::of(&call.info);
+    asked.verb = "create".to_owned();
+    authorization::authorize(&call.user, &asked)?;
+    let pod = read::find(call, target, None).await?.to_value();
+    let container = || log::container(&pod, &target.name, call.query.text("container"));
+    let to = match subresource {
+        Subresource::Exec => tunnel_request::Target::Exec(exec(&call.query, container()?)?),
+        Subresource::Attach => tunnel_request::Target::Attach(attach(&call.query, container()?)?),
+        _ => tunnel_request::Target::PortForward(port_forward(&call.query)?),
+    };
+    let to = tunnel_request(&pod, to)?;
+    if !forward::is_upgrade(request.headers()) {
+        return Err(StatusError::bad_request("Upgrade request required"));
+    }
+    let tunnel = open(call, to).await?;
+    let response = forward::send(tunnel, request, "/").await?;
+    let code = response.status().as_u16();
+    if code == 101 {
+        return Ok(Reply::relayed(response));
+    }
+    let text = Limited::new(response.into_body(), REFUSAL_BYTES_MAX).collect();
+    let text = text.await.map(|text| text.to_bytes()).unwrap_or_default();
+    let text = String::from_utf8_lossy(&text).trim().to_owned();
+    Err(log::refusal(if code >= 400 { code } else { 500 }, text))
+}
+
+fn attach(query: &Query, container: String) -> Result<RemoteCommand, StatusError> {
+    let tty = query.flag("tty");
+    let options = RemoteCommand {
+        container,
+        command: Vec::new(),
+        stdin: query.flag("stdin"),
+        stdout: query.flag("stdout"),
+        // A terminal has one output.
+        stderr: query.flag("stderr") && !tty,
+        tty,
+    };
+    if !(options.stdin || options.stdout || options.stderr) {
+        return Err(StatusError::bad_request(
+            "you must specify at least 1 of stdin, stdout, stderr",
+        ));
+    }
+    Ok(options)
+}
+
+fn exec(query: &Query, container: String) -> Result<RemoteCommand, StatusError> {
+    let mut options = attach(query, container)?;
+    options.command = query.all("command").map(str::to_owned).collect();
+    if options.command.is_empty() {
+        return Err(StatusError::bad_request(
+            "you must specify at least one command for the container",
+        ));
+    }
+    Ok(options)
+}
+
+fn port_forward(query: &Query) -> Result<PortForward, StatusError> {
+    let ports = query.all("ports").flat_map(|ports| ports.split(','));
+    let ports = ports.map(|port| port_number(port).ok_or_else(|| invalid_port(port)));
+    Ok(PortForward {
+        ports: ports.collect::<Result<_, _>>()?,
+    })
+}
+
+fn port_number(text: &str) -> Option<u32> {
+    text.parse().ok().filter(|port| (1..=65535).contains(port))
+}
+
+fn invalid_port(text: &str) -> StatusError {
+    StatusError::bad_request(format!(
+        "invalid port {text:?}: must be between 1 and 65535"
+    ))
+}
+
+fn tunnel_request(pod: &Value, to: tunnel_request::Target) -> Result<TunnelRequest, StatusError> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let request = TunnelRequest {
+        node_name: text(&pod["spec"]["nodeName"]),
+        namespace: text(&pod["metadata"]["namespace"]),
+        pod: text(&pod["metadata"]["name"]),
+        uid: text(&pod["metadata"]["uid"]),
+        target: Some(to),
+    };
+    if request.node_name.is_empty() {
+        return Err(StatusError::bad_request(format!(
+            "pod {} does not have a host assigned",
+            request.pod
+        )));
+    }
+    Ok(request)
+}
+
+async fn open(call: &RequestContext, request: TunnelRequest) -> Result<Tunnel, StatusError> {
+    let opened = call.api.node_streams().tunnel(request).await;
+    opened.map_err(|error| log::refusal(error.code, error.message))
+}

@@ -1,0 +1,282 @@
+//! `…/pods/[scheme:]name[:port]/proxy/PATH`, and the same for services: finds the pod and its port, and passes the request on.
+//!
+//! Only pods are ever reached: an endpoint of a service counts only if it refers to a pod that has the endpoint's address.
+
+use super::{forward, invalid_port, open, port_number, tunnel_request};
+use crate::handlers::read;
+use crate::request::{RequestContext, Target};
+use crate::response::{self, Body, Reply};
+use agent_protocol::proto::PodPort;
+use agent_protocol::proto::tunnel_request::Target as To;
+use eventstore::{Key, View};
+use http::{HeaderName, Method, Request, Response, StatusCode, Uri, header};
+use kinds::error::StatusError;
+use serde_json::Value;
+
+const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
+const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
+/// The slashes of `/api/v1/namespaces/NAMESPACE/pods/NAME/proxy`.
+const PREFIX_SLASHES: usize = 7;
+
+pub(super) async fn serve(
+    call: &RequestContext,
+    mut target: Target,
+    mut request: Request<Body>,
+) -> Result<Reply, StatusError> {
+    let uri = request.uri().clone();
+    let (prefix, path) = split_path(uri.path()).ok_or_else(StatusError::no_such_path)?;
+    let query = uri.query().map(|query| format!("?{query}"));
+    let query = query.unwrap_or_default();
+    let id = std::mem::take(&mut target.name);
+    let (tls, name, port) = split_id(&id).ok_or_else(|| {
+        StatusError::bad_request(format!(
+            "invalid {} request {id:?}: expected [http|https:]name[:port]",
+            target.kind.singular
+        ))
+    })?;
+    target.name = name.to_owned();
+    let object = read::find(call, &target, None).await?.to_value();
+    let (pod, port) = match target.kind.plural {
+        "services" => service_endpoint(call, &target, &id, service_port(&object, port)?)?,
+        _ => {
+            let port = pod_port(&object, port)?;
+            (object, port)
+        }
+    };
+    let to = tunnel_request(&pod, To::PodPort(PodPort { port, tls }))?;
+
+    let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+    if path.is_empty() && reads && !forward::is_upgrade(request.headers()) {
+        // Relative links in the page need the slash.
+        let mut response = Response::new(response::full(""));
+        *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
+        let location = format!("{prefix}/{query}");
+        forward::set(response.headers_mut(), header::LOCATION, location);
+        return Ok(Reply::relayed(response));
+    }
+    let host = forward::host(&request).to_owned();
+    for (name, value) in [
+        ("x-forwarded-uri", uri.path()),
+        ("x-forwarded-host", host.as_str()),
+        ("x-forwarded-proto", "https"),
+    ] {
+        forward::set(request.headers_mut(), HeaderName::from_static(name), value);
+    }
+    let path = format!("{}{query}", if path.is_empty() { "/" } else { path });
+    let mut response = forward::send(open(call, to).await?, request, &path).await?;
+    let location = response.headers().get(header::LOCATION);
+    let location = location.and_then(|location| location.to_str().ok());
+    if let Some(location) = location.and_then(|location| through_proxy(location, &host, prefix)) {
+        forward::set(response.headers_mut(), header::LOCATION, location);
+    }
+    Ok(Reply::relayed(response))
+}
+
+/// The path up to `proxy`, and the rest, both still percent-encoded.
+fn split_path(path: &str) -> Option<(&str, &str)> {
+    let rest = path.match_indices('/').nth(PREFIX_SLASHES);
+    let at = rest.map_or(path.len(), |(at, _)| at);
+    path.starts_with("/api/").then(|| path.split_at(at))
+}
+
+/// Whether the scheme is https, the name, and the port (`""` for none).
+fn split_id(id: &str) -> Option<(bool, &str, &str)> {
+    let (tls, name, port) = match id.split(':').collect::<Vec<_>>()[..] {
+        [name] => (false, name, ""),
+        [name, port] | ["" | "http", name, port] => (false, name, port),
+        ["https", name, port] => (true, name, port),
+        _ => return None,
+    };
+    (!name.is_empty()).then_some((tls, name, port))
+}
+
+/// A redirect within the backend, as a path that leads there through the proxy. `None` for any other.
+fn through_proxy(location: &str, host: &str, prefix: &str) -> Option<String> {
+    let path = if location.starts_with('/') && !location.starts_with("//") {
+        location.to_owned()
+    } else {
+        let url: Uri = location.parse().ok()?;
+        let own = url.scheme().is_some() && url.authority()?.as_str() == host;
+        url.path_and_query().filter(|_| own)?.to_string()
+    };
+    Some(match path.starts_with(prefix) {
+        true => path,
+        false => format!("{prefix}{path}"),
+    })
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn is_tcp(port: &Value) -> bool {
+    port["protocol"]
+        .as_str()
+        .is_none_or(|protocol| protocol == "TCP")
+}
+
+fn name_of(port: &Value) -> &str {
+    port["name"].as_str().unwrap_or_default()
+}
+
+fn number_of(value: &Value) -> Option<u32> {
+    u32::try_from(value.as_u64()?).ok()
+}
+
+/// Without a port: the first that the pod declares, or 80.
+fn pod_port(pod: &Value, port: &str) -> Result<u32, StatusError> {
+    let spec = &pod["spec"];
+    let containers = items(&spec["containers"]).chain(items(&spec["initContainers"]));
+    let declared = containers.flat_map(|container| items(&container["ports"]));
+    let mut declared = declared.filter(|one| is_tcp(one));
+    let number = |one: &Value| number_of(&one["containerPort"]);
+    if port.is_empty() {
+        return Ok(declared.next().and_then(number).unwrap_or(80));
+    }
+    if port.bytes().all(|byte| byte.is_ascii_digit()) {
+        return port_number(port).ok_or_else(|| invalid_port(port));
+    }
+    let named = declared.find(|one| name_of(one) == port).and_then(number);
+    named.ok_or_else(|| StatusError::bad_request(format!("the pod has no TCP port named {port:?}")))
+}
+
+/// The name of the service's port, by which EndpointSlices know it. Without a port: the service's only one.
+fn service_port<'a>(service: &'a Value, port: &str) -> Result<&'a str, StatusError> {
+    let ports = items(&service["spec"]["ports"]).filter(|one| is_tcp(one));
+    let ports: Vec<&Value> = ports.collect();
+    let number = port_number(port);
+    let is_meant = |one: &&&Value| match number {
+        Some(_) => number_of(&one["port"]) == number,
+        None => name_of(one) == port || (port.is_empty() && ports.len() == 1),
+    };
+    let name = &service["metadata"]["name"];
+    match ports.iter().find(is_meant) {
+        Some(found) => Ok(name_of(found)),
+        None if port.is_empty() && !ports.is_empty() => Err(StatusError::bad_request(format!(
+            "service {name} has several ports: name one, as in SERVICE:PORT"
+        ))),
+        None if port.is_empty() => Err(StatusError::service_unavailable(format!(
+            "service {name} has no TCP port"
+        ))),
+        None => Err(StatusError::service_unavailable(format!(
+            "no service port {port} found for service {name}"
+        ))),
+    }
+}
+
+/// A random ready pod of the service, and its port.
+fn service_endpoint(
+    call: &RequestContext,
+    service: &Target,
+    id: &str,
+    port_name: &str,
+) -> Result<(Value, u32), StatusError> {
+    let view = call.replica().view();
+    // Most slices belong to other services, and parsing them all would be slow.
+    let slices = view.list(ENDPOINT_SLICES, Some(&service.namespace));
+    let slices: Vec<Value> = slices
+        .filter(|slice| str::from_utf8(&slice.bytes).is_ok_and(|json| json.contains(&service.name)))
+        .map(|slice| slice.to_value())
+        .filter(|slice| slice["metadata"]["labels"][SERVICE_NAME_LABEL] == service.name.as_str())
+        .collect();
+    let mut ready = Vec::new();
+    for slice in &slices {
+        let port = items(&slice["ports"]).find(|port| name_of(port) == port_name);
+        if let Some(port) = port.and_then(|port| number_of(&port["port"])) {
+            let endpoints = items(&slice["endpoints"]);
+            let endpoints = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
+            ready.extend(endpoints.map(|endpoint| (endpoint, port)));
+        }
+    }
+    if !ready.is_empty() {
+        let first = call.replica().ids().below(ready.len() as u64);
+        ready.rotate_left(first as usize);
+    }
+    let mut pods = ready.into_iter();
+    pods.find_map(|(endpoint, port)| Some((pod_of(&view, &service.namespace, endpoint)?, port)))
+        .ok_or_else(|| {
+            StatusError::service_unavailable(format!("no endpoints available for service {id:?}"))
+        })
+}
+
+fn pod_of(view: &View, namespace: &str, endpoint: &Value) -> Option<Value> {
+    let reference = &endpoint["targetRef"];
+    let name = reference["name"].as_str()?;
+    let pod = view.get(&Key::new("pods", namespace, name))?.to_value();
+    let (status, address) = (&pod["status"], &endpoint["addresses"][0]);
+    let has_address =
+        status["podIP"] == *address || items(&status["podIPs"]).any(|ip| ip["ip"] == *address);
+    (reference["kind"] == "Pod" && has_address).then_some(pod)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn ids_have_a_scheme_a_name_and_a_port() {
+        for (id, expected) in [
+            ("web", Some((false, "web", ""))),
+            ("web:80", Some((false, "web", "80"))),
+            ("http:web:ui", Some((false, "web", "ui"))),
+            ("https:web:", Some((true, "web", ""))),
+            ("ftp:web:21", None),
+            (":80", None),
+            ("https:web:1:2", None),
+        ] {
+            assert_eq!(split_id(id), expected, "{id}");
+        }
+    }
+
+    #[test]
+    fn redirects_within_the_backend_stay_in_the_proxy() {
+        for (location, expected) in [
+            ("/login?next=a", Some("/p/proxy/login?next=a")),
+            ("http://api:6443/login", Some("/p/proxy/login")),
+            ("/p/proxy/login", Some("/p/proxy/login")),
+            ("login", None),
+            ("//other.test/login", None),
+            ("https://other.test/login", None),
+        ] {
+            let found = through_proxy(location, "api:6443", "/p/proxy");
+            assert_eq!(found.as_deref(), expected, "{location}");
+        }
+    }
+
+    #[test]
+    fn ports_are_found_by_name_number_or_default() {
+        let pod = json!({"spec": {"containers": [{"ports": [
+            {"name": "dns", "containerPort": 53, "protocol": "UDP"},
+            {"containerPort": 8080},
+            {"name": "admin", "containerPort": 9090},
+        ]}]}});
+        for (port, expected) in [
+            ("", Ok(8080)),
+            ("admin", Ok(9090)),
+            ("1234", Ok(1234)),
+            ("dns", Err(400)),
+            ("0", Err(400)),
+            ("65536", Err(400)),
+        ] {
+            let found = pod_port(&pod, port).map_err(|error| error.code);
+            assert_eq!(found, expected, "{port}");
+        }
+        assert_eq!(pod_port(&json!({}), "").unwrap(), 80);
+
+        let one = json!({"spec": {"ports": [{"name": "ui", "port": 80}]}});
+        let two =
+            json!({"spec": {"ports": [{"name": "ui", "port": 80}, {"name": "b", "port": 81}]}});
+        for (service, port, expected) in [
+            (&one, "", Ok("ui")),
+            (&two, "81", Ok("b")),
+            (&two, "ui", Ok("ui")),
+            (&two, "", Err(400)),
+            (&two, "82", Err(503)),
+            (&two, "c", Err(503)),
+        ] {
+            let found = service_port(service, port).map_err(|error| error.code);
+            assert_eq!(found, expected, "{port}");
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! What is no resource: discovery, OpenAPI, version, health, metrics.
+
+use super::openapi_protobuf;
+use crate::request::RequestContext;
+use crate::request::negotiate::Accept;
+use crate::request::request_info::ResourcePath;
+use crate::response::Reply;
+use bytes::Bytes;
+use kinds::discovery::{self, version};
+use kinds::error::StatusError;
+use kinds::resources::{self, KINDS};
+use kinds::schema::openapi;
+use serde_json::{Value, json};
+use std::sync::LazyLock;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Rendered once: they are the same for the same table of kinds.
+static OPENAPI_INDEX: LazyLock<Bytes> = LazyLock::new(|| openapi::index(KINDS).to_string().into());
+static OPENAPI_V2: LazyLock<Bytes> = LazyLock::new(|| openapi::swagger(KINDS).to_string().into());
+static OPENAPI_V2_PROTOBUF: LazyLock<Bytes> =
+    LazyLock::new(|| openapi_protobuf::document(&openapi::swagger(KINDS)).into());
+
+/// Less than those who probe wait for an answer.
+const READY_WAIT: Duration = Duration::from_secs(2);
+const TEXT: &str = "text/plain; charset=utf-8";
+
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    let path = call.info.path.trim_end_matches('/');
+    let parts: Vec<&str> = path.split('/').skip(1).collect();
+    let known = matches!(
+        parts.as_slice(),
+        [
+            "api" | "apis" | "openapi" | "version" | "healthz" | "livez" | "readyz" | "metrics",
+            ..
+        ]
+    );
+    if call.info.verb != "get" && known {
+        return Err(StatusError::method_not_allowed());
+    }
+    match parts.as_slice() {
+        ["api"] => Ok(match Accept::aggregated(&call.accept_header()) {
+            Some(form) => aggregated(&discovery::aggregated_core(form), &form.content_type()),
+            None => document(
+                call,
+                &discovery::core_versions(&call.api.settings().advertise),
+            )?,
+        }),
+        ["apis"] => Ok(match Accept::aggregated(&call.accept_header()) {
+            Some(form) => aggregated(&discovery::aggregated_groups(form), &form.content_type()),
+            None => document(call, &discovery::groups())?,
+        }),
+        ["api", version] => found(call, discovery::resources("", version)),
+        ["apis", group] => discovery::group(group)
+            .map_or_else(|| Ok(not_found_page()), |group| document(call, &group)),
+        ["apis", group, version] if discovery::group(group).is_some() => {
+            found(call, discovery::resources(group, version))
+        }
+        ["openapi", "v3"] => Ok(Reply::new(200, TEXT, OPENAPI_INDEX.clone())),
+        ["openapi", "v3", rest @ ..] => {
+            found(call, openapi::document_by_name(KINDS, &rest.join("/")))
+        }
+        ["openapi", "v2"] if openapi_protobuf::is_preferred(&call.accept_header()) => {
+            let document = OPENAPI_V2_PROTOBUF.clone();
+            Ok(Reply::new(200, openapi_protobuf::CONTENT_TYPE, document))
+        }
+        ["openapi", "v2"] => Ok(Reply::new(200, "application/json", OPENAPI_V2.clone())),
+        ["version"] => document(
+            call,
+            &version::document(env!("CARGO_PKG_VERSION"), &platform()),
+        ),
+        ["healthz" | "livez" | "readyz", check @ ..] => Ok(health(call, parts[0], check).await),
+        ["metrics"] => Ok(Reply::new(
+            200,
+            "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            call.api.metrics().print(),
+        )),
+        _ => Ok(not_found_page()),
+    }
+}
+
+/// A resource's path that the table of kinds does not know.
+pub(crate) fn unknown(call: &RequestContext, path: &ResourcePath) -> Result<Reply, StatusError> {
+    // kubectl lists these before it reports an unknown kind, and reports only its failure if it cannot.
+    let is_crds = (&*path.group, &*path.version, &*path.resource)
+        == ("apiextensions.k8s.io", "v1", "customresourcedefinitions");
+    if is_crds && call.info.verb == "list" && path.namespace.is_empty() {
+        let empty = json!({
+            "kind": "CustomResourceDefinitionList", "apiVersion": "apiextensions.k8s.io/v1",
+            "metadata": {"resourceVersion": call.replica().view().revision.to_string()}, "items": [],
+        });
+        return document(call, &empty);
+    }
+    let group_known = path.group.is_empty() || discovery::group(&path.group).is_some();
+    if group_known && (resources::is_served(&path.group, &path.version) || !path.group.is_empty()) {
+        return Err(StatusError::no_such_path());
+    }
+    Ok(not_found_page())
+}
+
+fn not_found_page() -> Reply {
+    Reply::text(404, "404 page not found\n")
+}
+
+fn found(call: &RequestContext, document_found: Option<Value>) -> Result<Reply, StatusError> {
+    document(call, &document_found.ok_or_else(StatusError::no_such_path)?)
+}
+
+/// These documents have one form; who asks for tables of them gets them as they are.
+fn document(call: &RequestContext, value: &Value) -> Result<Reply, StatusError> {
+    let accept = call.accept().unwrap_or(Accept::JSON);
+    Ok(Reply::value(accept, 200, value))
+}
+
+fn aggregated(value: &Value, content_type: &str) -> Reply {
+    Reply::new(200, content_type, value.to_string())
+}
+
+fn platform() -> String {
+    let architecture = match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => other,
+    };
+    format!("{}/{architecture}", std::env::consts::OS)
+}
+
+/// `ok`, or what is wrong. Live: the process answers, and its log is sound. Ready and healthy: a majority confirms its leader too, for load
+/// balancers ask `healthz`, and must not send clients to a server that serves nobody; and a new cluster has the namespaces that they create
+/// their objects in.
+async fn health(call: &RequestContext, endpoint: &str, check: &[&str]) -> Reply {
+    let further = &call.api.readiness;
+    let mut names = vec!["ping", "log"];
+    if endpoint != "livez" {
+        names.push("leader");
+        names.extend(further.iter().map(|check| check.name));
+    }
+    let excluded: Vec<&str> = call.query.all("exclude").collect();
+    let mut checks: Vec<(&str, Option<String>)> = Vec::new();
+    for name in &names {
+        // Only what is asked for is run: `healthz/ping` must not wait for a leader.
+        if excluded.contains(name) || check.first().is_some_and(|one| one != name) {
+            continue;
+        }
+        let fault = match *name {
+            "log" => call.replica().node().status().failed,
+            "leader" => {
+                let deadline = call.deadline.min(Instant::now() + READY_WAIT);
+                let confirmed = call.replica().linearizable(deadline).await;
+                confirmed.err().map(|error| error.to_string())
+            }
+            name => {
+                let check = further.iter().find(|check| check.name == name);
+                check.and_then(|check| (check.fault)(call.replica()))
+            }
+        };
+        checks.push((*name, fault));
+    }
+    if let [one] = check {
+        return match checks.iter().find(|(name, _)| name == one) {
+            None => not_found_page(),
+            Some((_, None)) => Reply::text(200, "ok"),
+            Some((_, Some(fault))) => Reply::text(500, format!("internal server error: {fault}\n")),
+        };
+    }
+    if !check.is_empty() {
+        return not_found_page();
+    }
+    let failed = checks.iter().any(|(_, fault)| fault.is_some());
+    if !failed && call.query.get("verbose").is_none() {
+        return Reply::text(200, "ok");
+    }
+    let lines: String = checks
+        .iter()
+        .map(|(name, fault)| match fault {
+            None => format!("[+]{name} ok\n"),
+            Some(fault) => format!("[-]{name} failed: {fault}\n"),
+        })
+        .collect();
+    let last = if failed { "failed" } else { "passed" };
+    Reply::text(
+        if failed { 500 } else { 200 },
+        format!("{lines}{endpoint} check {last}\n"),
+    )
+}

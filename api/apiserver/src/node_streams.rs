@@ -1,0 +1,63 @@
+//! How the API reaches a node, for container logs and for the tunnels of exec, attach, port-forward and proxy.
+
+use agent_protocol::proto::TunnelRequest;
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::Stream;
+use serde::{Deserialize, Serialize};
+use std::pin::Pin;
+use std::sync::Arc;
+use tokio::io::DuplexStream;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Opens streams to a node's agent, whichever server holds its session.
+#[async_trait]
+pub trait NodeStreams: Send + Sync {
+    async fn logs(&self, request: LogsRequest) -> Result<LogStream, StreamError>;
+
+    async fn tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError>;
+}
+
+pub type LogStream = Pin<Box<dyn Stream<Item = Result<Bytes, StreamError>> + Send>>;
+
+/// `pods/log` for one container.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct LogsRequest {
+    pub node: String,
+    pub namespace: String,
+    pub pod: String,
+    pub uid: String,
+    pub container: String,
+    pub follow: bool,
+    pub previous: bool,
+    pub tail_lines: Option<i64>,
+    pub since_seconds: Option<i64>,
+    /// RFC 3339.
+    pub since_time: Option<String>,
+    pub timestamps: bool,
+    pub limit_bytes: Option<i64>,
+}
+
+/// Why a stream could not be opened, with the HTTP status it maps to.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[error("{message}")]
+pub struct StreamError {
+    pub code: u16,
+    pub message: String,
+}
+
+impl StreamError {
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self {
+            code: 503,
+            message: message.into(),
+        }
+    }
+}
+
+/// An open tunnel. Dropping or shutting down `io` closes it.
+pub struct Tunnel {
+    pub io: DuplexStream,
+    /// Counts towards the server's limit of tunnels while the tunnel is open or this is held.
+    pub permit: Arc<OwnedSemaphorePermit>,
+}

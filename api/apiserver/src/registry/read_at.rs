@@ -1,0 +1,193 @@
+//! A moment that a read shows: the present view, or a revision of the past. The two answer alike.
+
+use crate::response::{past_error, unavailable};
+use eventstore::{Key, Object, Text, Time, View};
+use eventstore_disk::Store;
+use kinds::error::StatusError;
+use replica::Replica;
+use std::ops::Bound;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+#[derive(Clone)]
+pub enum Moment {
+    Now(View),
+    Past {
+        store: Store,
+        revision: u64,
+        /// The time that was asked for, if it was a time.
+        time: Option<Time>,
+    },
+}
+
+/// Some of a list, in the order of namespace, then name.
+pub struct Chunk {
+    pub objects: Vec<Arc<Object>>,
+    /// There are more behind the last.
+    pub more: bool,
+}
+
+/// (namespace, name)
+pub type Place = (Text, Text);
+
+impl Moment {
+    pub fn now(view: View) -> Self {
+        Self::Now(view)
+    }
+
+    /// A revision that this server has applied. Inside an event: that event whole.
+    pub fn at(store: &Store, revision: u64) -> Result<Self, StatusError> {
+        store.not_lost(revision).map_err(past_error)?;
+        let revision = store.event_end(revision).map_err(past_error)?;
+        let view = store.view();
+        Ok(if view.revision == revision {
+            Self::Now(view)
+        } else {
+            Self::Past {
+                store: store.clone(),
+                revision,
+                time: None,
+            }
+        })
+    }
+
+    /// What `/at/<revision or RFC 3339 time>/` names. A time is the last event stamped at or before it, among all that were
+    /// acknowledged before this call; none is of a time of which a restore lost the events.
+    pub async fn named(
+        replica: &Replica,
+        text: &str,
+        deadline: Instant,
+    ) -> Result<Self, StatusError> {
+        if let Ok(revision) = text.parse::<u64>() {
+            replica
+                .not_older_than(revision, deadline)
+                .await
+                .map_err(|error| {
+                    StatusError::too_large_resource_version(error.asked, error.current)
+                })?;
+            return Self::at(replica.store(), revision);
+        }
+        let time = Time::parse(text).ok_or_else(|| {
+            StatusError::bad_request(format!(
+                "{text:?} is no moment: name a revision (1207) or a time (2026-11-21T08:00:00Z)"
+            ))
+        })?;
+        replica
+            .linearizable(deadline)
+            .await
+            .map_err(|error| unavailable(&error))?;
+        let now = replica.now();
+        if time > now {
+            return Err(StatusError::bad_request(format!(
+                "{text} is in the future: it is {}",
+                now.milli()
+            )));
+        }
+        let revision = replica.store().revision_at(time).map_err(past_error)?;
+        let revision = revision.ok_or_else(|| {
+            StatusError::expired(format!("{text} is before this cluster's first event"))
+        })?;
+        let lost = replica.store().lost_since(revision, time);
+        if let Some(ends) = lost.map_err(past_error)? {
+            return Err(StatusError::expired(format!(
+                "{text} is of what the cluster before may have done beyond what this one was made of, which ends at revision {revision}, {}: it is lost",
+                ends.milli()
+            )));
+        }
+        let mut moment = Self::at(replica.store(), revision)?;
+        if let Self::Past { time: asked, .. } = &mut moment {
+            *asked = Some(time);
+        }
+        Ok(moment)
+    }
+
+    /// When it was: the time that was asked for, else the event's. None for the present.
+    pub fn time(&self) -> Result<Option<Time>, StatusError> {
+        match self {
+            Self::Now(_) => Ok(None),
+            Self::Past {
+                time: Some(time), ..
+            } => Ok(Some(*time)),
+            Self::Past {
+                store, revision, ..
+            } => {
+                let event = store.recorded_at(*revision).map_err(past_error)?;
+                Ok(event.map(|event| event.envelope.time))
+            }
+        }
+    }
+
+    pub fn revision(&self) -> u64 {
+        match self {
+            Self::Now(view) => view.revision,
+            Self::Past { revision, .. } => *revision,
+        }
+    }
+
+    /// No more objects than this has a resource. Those of the past are not counted: each costs a read of the disk.
+    pub fn count_at_most(&self, resource: &str) -> usize {
+        match self {
+            Self::Now(view) => view.count(resource),
+            Self::Past { .. } => usize::MAX,
+        }
+    }
+
+    /// Reading costs the disk.
+    pub fn is_past(&self) -> bool {
+        matches!(self, Self::Past { .. })
+    }
+
+    pub fn get(&self, key: &Key) -> Result<Option<Arc<Object>>, StatusError> {
+        match self {
+            Self::Now(view) => Ok(view.get(key).cloned()),
+            Self::Past {
+                store, revision, ..
+            } => store.object_at(key, *revision).map_err(past_error),
+        }
+    }
+
+    /// At most `limit` objects of a resource behind a place; of one namespace if one is named.
+    pub fn chunk(
+        &self,
+        resource: &str,
+        namespace: Option<&str>,
+        after: Option<&Place>,
+        limit: usize,
+    ) -> Result<Chunk, StatusError> {
+        let from = match (after, namespace) {
+            (Some(place), _) => Bound::Excluded(place.clone()),
+            (None, Some(namespace)) => Bound::Included((namespace.into(), "".into())),
+            (None, None) => Bound::Unbounded,
+        };
+        match self {
+            Self::Now(view) => {
+                let inside = |object: &&Arc<Object>| {
+                    namespace.is_none_or(|namespace| *object.key.namespace == *namespace)
+                };
+                let mut rest = view.range(resource, from).take_while(inside);
+                let objects = rest.by_ref().take(limit).cloned().collect();
+                Ok(Chunk {
+                    objects,
+                    more: rest.next().is_some(),
+                })
+            }
+            Self::Past {
+                store, revision, ..
+            } => {
+                let page = store
+                    .list_at(
+                        resource,
+                        namespace,
+                        *revision,
+                        (from, Bound::Unbounded),
+                        limit,
+                    )
+                    .map_err(past_error)?;
+                Ok(Chunk {
+                    objects: page.objects,
+                    more: page.more,
+                })
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! What a handler knows about its request, and the object or collection that the path names.
+
+use super::headers::text;
+use super::negotiate::Accept;
+use super::request_info::RequestInfo;
+use super::{Query, User};
+use crate::state::ApiState;
+use bytes::Bytes;
+use eventstore::Key;
+use http::{HeaderMap, header};
+use kinds::error::StatusError;
+use kinds::kind::{Context, Kind};
+use kinds::table::IncludeObject;
+use replica::{Replica, Request};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::time::Instant;
+
+pub struct RequestContext {
+    pub api: Arc<ApiState>,
+    pub info: RequestInfo,
+    pub query: Query,
+    pub headers: HeaderMap,
+    pub body: Bytes,
+    pub user: User,
+    /// The proposal's id and actor; each proposal takes it and puts it back with its attempt.
+    pub request: Mutex<Request>,
+    pub deadline: Instant,
+}
+
+/// What a path names, once the table of kinds knows it.
+#[derive(Clone)]
+pub struct Target {
+    pub kind: &'static Kind,
+    /// `""` for all, or for what has none.
+    pub namespace: String,
+    /// `""` for a collection.
+    pub name: String,
+}
+
+impl Target {
+    pub fn key(&self) -> Key {
+        self.key_of(&self.name)
+    }
+
+    pub fn key_of(&self, name: &str) -> Key {
+        let namespace = if self.kind.namespaced {
+            self.namespace.as_str()
+        } else {
+            ""
+        };
+        Key::new(self.kind.resource(), namespace, name)
+    }
+
+    pub fn not_found(&self) -> StatusError {
+        StatusError::not_found(self.kind.group, self.kind.plural, &self.name)
+    }
+
+    pub fn conflict(&self) -> StatusError {
+        StatusError::modified(self.kind.group, self.kind.plural, &self.name)
+    }
+}
+
+impl RequestContext {
+    pub fn replica(&self) -> &Replica {
+        self.api.replica()
+    }
+
+    pub fn request(&self) -> Request {
+        self.request
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub fn put_request(&self, request: Request) {
+        *self.request.lock().unwrap_or_else(PoisonError::into_inner) = request;
+    }
+
+    /// The same, with proposals of its own.
+    pub fn with(&self, request: Request) -> Self {
+        Self {
+            api: self.api.clone(),
+            info: self.info.clone(),
+            query: self.query.clone(),
+            headers: self.headers.clone(),
+            body: self.body.clone(),
+            user: self.user.clone(),
+            request: Mutex::new(request),
+            deadline: self.deadline,
+        }
+    }
+
+    pub fn accept(&self) -> Result<Accept, StatusError> {
+        let header: Vec<String> = self
+            .headers
+            .get_all(header::ACCEPT)
+            .iter()
+            .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
+            .collect();
+        Accept::read(&header.join(","))
+    }
+
+    pub fn accept_header(&self) -> String {
+        text(&self.headers, header::ACCEPT)
+    }
+
+    pub fn content_type(&self) -> String {
+        text(&self.headers, header::CONTENT_TYPE)
+    }
+
+    pub fn include(&self) -> Result<IncludeObject, StatusError> {
+        IncludeObject::parse(self.query.text("includeObject"))
+    }
+
+    pub fn now_ms(&self) -> i64 {
+        self.replica().now().ms()
+    }
+
+    /// What hooks may know. A new suffix each time: a name that was taken is not tried twice.
+    pub fn context(&self) -> Context {
+        Context {
+            now: self.replica().now().to_string(),
+            user: self.user.name.clone(),
+            suffix: self.replica().ids().suffix(),
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Bounds a request in time and size.
+
+use super::request_info::RequestInfo;
+use super::{Query, options};
+use bytes::{Bytes, BytesMut};
+use http::Method;
+use http_body_util::BodyExt;
+use http_body_util::combinators::UnsyncBoxBody;
+use kinds::error::StatusError;
+use std::io;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The most a request's body may have (Kubernetes: 3 MiB).
+pub const BODY_BYTES_MAX: usize = 3 << 20;
+/// What is read past of a body that is too large.
+const PASSED_BYTES_MAX: usize = 16 << 20;
+/// How long a request may take that is no watch and no log (Kubernetes: 60 s), unless its `timeout` says less.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// When a request must be answered. `timeout` may only shorten it.
+pub(crate) fn deadline(
+    info: &RequestInfo,
+    query: &Query,
+    started: Instant,
+) -> Result<Instant, StatusError> {
+    let asked = match query.text("timeout") {
+        "" => None,
+        _ if info.long_running() => None,
+        text => Some(options::duration(text).ok_or_else(|| {
+            StatusError::bad_request(format!(
+                "invalid timeout specified in the request URL: time: invalid duration {text:?}"
+            ))
+        })?),
+    };
+    Ok(started
+        + asked
+            .filter(|asked| !asked.is_zero())
+            .map_or(REQUEST_TIMEOUT, |asked| asked.min(REQUEST_TIMEOUT)))
+}
+
+/// The whole body, bounded in bytes and time.
+pub(crate) async fn read_body(
+    method: &Method,
+    mut body: UnsyncBoxBody<Bytes, io::Error>,
+    deadline: Instant,
+) -> Result<Bytes, StatusError> {
+    if method == Method::GET || method == Method::HEAD {
+        return Ok(Bytes::new());
+    }
+    let reading = async {
+        let mut read = BytesMut::new();
+        let (mut over, mut passed) = (false, 0);
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|error| {
+                StatusError::bad_request(format!("the body could not be read: {error}"))
+            })?;
+            let Ok(piece) = frame.into_data() else {
+                continue;
+            };
+            over |= read.len() + piece.len() > BODY_BYTES_MAX;
+            if !over {
+                read.extend_from_slice(&piece);
+                continue;
+            }
+            // Many clients look for an answer only once they have sent all: what is too much is read past, within bounds.
+            read.clear();
+            passed += piece.len();
+            if passed > PASSED_BYTES_MAX {
+                break;
+            }
+        }
+        if over {
+            return Err(StatusError::request_entity_too_large(BODY_BYTES_MAX));
+        }
+        Ok(read.freeze())
+    };
+    match tokio::time::timeout_at(deadline, reading).await {
+        Ok(read) => read,
+        Err(_) => Err(StatusError::timeout(
+            "the request's body did not arrive in time",
+            0,
+        )),
+    }
+}

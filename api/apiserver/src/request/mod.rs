@@ -1,0 +1,17 @@
+//! Parses a request: its path, query, options, content types and caller.
+
+pub(crate) mod caller;
+pub(crate) mod context;
+pub mod headers;
+pub mod limits;
+pub(crate) mod negotiate;
+pub(crate) mod options;
+pub(crate) mod query;
+pub(crate) mod request_info;
+pub(crate) mod selection;
+pub(crate) mod user;
+
+pub use caller::{Caller, ClientCertificate};
+pub use context::{RequestContext, Target};
+pub use query::Query;
+pub use user::User;

@@ -1,0 +1,36 @@
+//! The authenticated user of a request.
+
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct User {
+    pub name: String,
+    pub uid: String,
+    pub groups: Vec<String>,
+    pub extra: BTreeMap<String, Vec<String>>,
+    /// Who really asks, when `name` is impersonated.
+    pub impersonator: Option<String>,
+}
+
+impl User {
+    pub fn is_in(&self, group: &str) -> bool {
+        self.groups.iter().any(|one| one == group)
+    }
+
+    /// `userInfo` of reviews.
+    pub fn to_value(&self) -> Value {
+        let mut info = Map::new();
+        info.insert("username".into(), json!(self.name));
+        if !self.uid.is_empty() {
+            info.insert("uid".into(), json!(self.uid));
+        }
+        if !self.groups.is_empty() {
+            info.insert("groups".into(), json!(self.groups));
+        }
+        if !self.extra.is_empty() {
+            info.insert("extra".into(), json!(self.extra));
+        }
+        Value::Object(info)
+    }
+}

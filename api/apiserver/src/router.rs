@@ -1,0 +1,225 @@
+//! From an HTTP request to its response: parse the path, authenticate, authorize, read the body, and call the handler.
+
+use crate::filters::actor::actor;
+use crate::filters::authentication;
+use crate::filters::authorization::{self, Attributes};
+use crate::handlers::{
+    connect, create, delete, delete_collection, discovery, patch, read, subresources, update,
+    virtual_kinds, watch,
+};
+use crate::metrics::Metrics;
+use crate::node_streams::NodeStreams;
+use crate::registry::read_at::Moment;
+use crate::request::headers::text;
+use crate::request::limits::{deadline, read_body};
+use crate::request::request_info::{RequestInfo, ResourcePath};
+use crate::request::{Caller, Query, RequestContext, Target};
+use crate::response::{self, Body, Reply, errors, pretty};
+use crate::routes::{self, Routes};
+use crate::state::{ApiState, ReadinessCheck, Settings};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::{Request, Response, header};
+use kinds::error::StatusError;
+use kinds::kind::Subresource;
+use kinds::resources;
+use prometheus_client::collector::Collector;
+use replica::{AUDIT_ID, Replica};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The API of one server. Cheap to clone.
+#[derive(Clone)]
+pub struct Api(Arc<Inner>);
+
+struct Inner {
+    state: Arc<ApiState>,
+    routes: Vec<Box<dyn Routes>>,
+}
+
+/// What the packages above add to the API.
+pub struct Extensions {
+    pub node_streams: Arc<dyn NodeStreams>,
+    pub routes: Vec<Box<dyn Routes>>,
+    pub readiness: Vec<ReadinessCheck>,
+    /// Read for each request to `/metrics`.
+    pub collectors: Vec<Box<dyn Collector>>,
+}
+
+impl Api {
+    pub fn new(replica: Replica, settings: Settings, extensions: Extensions) -> Self {
+        let state = Arc::new(ApiState {
+            replica,
+            settings,
+            node_streams: extensions.node_streams,
+            readiness: extensions.readiness,
+            metrics: Metrics::new(extensions.collectors),
+        });
+        let routes = extensions.routes;
+        Self(Arc::new(Inner { state, routes }))
+    }
+
+    /// Answers one request. Never fails: what goes wrong is a `Status`.
+    pub fn handle(
+        &self,
+        request: Request<Body>,
+        caller: Caller,
+    ) -> BoxFuture<'static, Response<Body>> {
+        Box::pin(self.clone().respond(request, caller))
+    }
+
+    async fn respond(self, request: Request<Body>, caller: Caller) -> Response<Body> {
+        let state = &self.0.state;
+        let started = Instant::now();
+        let (parts, body) = request.into_parts();
+        let query = Query::parse(parts.uri.query().unwrap_or_default());
+        let info = RequestInfo::read(&parts.method, parts.uri.path(), &query);
+        let gzip = text(&parts.headers, header::ACCEPT_ENCODING)
+            .split(',')
+            .any(|one| one.trim().starts_with("gzip"));
+        let accept = text(&parts.headers, header::ACCEPT);
+        let user_agent = text(&parts.headers, header::USER_AGENT);
+        let pretty = pretty::asked(&query, &accept, &user_agent);
+        let user = authentication::authenticate(&caller, &parts.headers);
+        let actor = actor(user.as_ref().ok(), &parts.headers, &caller);
+        let mut audit_id = text(&parts.headers, AUDIT_ID);
+        let opened = state.replica.request_called(&audit_id, actor);
+        if audit_id.is_empty() {
+            audit_id = opened.audit_id.to_string();
+        }
+        let answer = async {
+            let user = user?;
+            authorization::authorize(&user, &Attributes::of(&info))?;
+            if let Some(why) = state.replica.fenced()
+                && !info.is_about_the_server()
+            {
+                return Err(errors::fenced(&why));
+            }
+            let deadline = deadline(&info, &query, started)?;
+            let (body, unread) = match info.connects() {
+                true => (Bytes::new(), Some(Request::from_parts(parts.clone(), body))),
+                false => (read_body(&parts.method, body, deadline).await?, None),
+            };
+            let call = RequestContext {
+                api: state.clone(),
+                info: info.clone(),
+                query,
+                headers: parts.headers.clone(),
+                body,
+                user,
+                request: std::sync::Mutex::new(opened),
+                deadline,
+            };
+            match unread {
+                Some(request) => Box::pin(connect::serve(&call, request)).await,
+                None => self.route(&call).await,
+            }
+        };
+        let answer = answer.await;
+        let (reply, retry_after) = match answer {
+            Ok(reply) => (reply, None),
+            Err(error) => (Reply::error(&error), response::retry_after(&error)),
+        };
+        let took = (!info.long_running()).then(|| started.elapsed());
+        state
+            .metrics
+            .answered(info.verb, resource_label(&info), reply.code, took);
+        let reply = if pretty { reply.indented() } else { reply };
+        let mut response = reply.into_response(&audit_id, gzip);
+        if let Some(seconds) = retry_after {
+            response.headers_mut().insert(header::RETRY_AFTER, seconds);
+        }
+        response
+    }
+
+    async fn route(&self, call: &RequestContext) -> Result<Reply, StatusError> {
+        let moment = match call.info.at.clone() {
+            None => None,
+            Some(_) if call.info.verb == "watch" => {
+                return Err(StatusError::bad_request(
+                    "the past does not change: a watch needs the present; leave out /at/…",
+                ));
+            }
+            Some(_) if !matches!(call.info.verb, "get" | "list" | "head" | "options") => {
+                let mut error = StatusError::method_not_allowed();
+                error.message = "the past can only be read".into();
+                return Err(error);
+            }
+            Some(at) => Some(Moment::named(call.replica(), &at, call.deadline).await?),
+        };
+        match call.info.resource.clone() {
+            Some(path) => resource(call, path, moment).await,
+            None => match routes::find(&self.0.routes, &call.info.path) {
+                Some(routes) => routes.serve(call).await,
+                None => discovery::serve(call).await,
+            },
+        }
+    }
+}
+
+async fn resource(
+    call: &RequestContext,
+    path: ResourcePath,
+    moment: Option<Moment>,
+) -> Result<Reply, StatusError> {
+    if let Some(kind) = resources::virtual_by_plural(&path.group, &path.version, &path.resource) {
+        return virtual_kinds::serve(call, kind, &path).await;
+    }
+    let Some(kind) = resources::by_plural(&path.group, &path.version, &path.resource) else {
+        return discovery::unknown(call, &path);
+    };
+    if path.too_long
+        || (!kind.namespaced && !path.namespace.is_empty() && path.resource != "namespaces")
+    {
+        return Err(StatusError::no_such_path());
+    }
+    let namespace = if kind.namespaced {
+        path.namespace
+    } else {
+        String::new()
+    };
+    let target = Target {
+        kind,
+        namespace,
+        name: path.name,
+    };
+    if !path.subresource.is_empty() {
+        let found = kind
+            .subresources
+            .iter()
+            .copied()
+            .find(|subresource: &Subresource| subresource.name() == path.subresource);
+        let subresource = found.ok_or_else(StatusError::no_such_path)?;
+        return subresources::serve(call, &target, subresource, moment).await;
+    }
+    let across = kind.namespaced && target.namespace.is_empty();
+    match call.info.verb {
+        "list" => read::list(call, &target, moment).await,
+        "watch" => watch::serve(call, &target).await,
+        // Below here something is named, or made: not across all namespaces.
+        _ if across && (!target.name.is_empty() || call.info.verb != "deletecollection") => {
+            Err(if target.name.is_empty() {
+                StatusError::method_not_allowed()
+            } else {
+                StatusError::no_such_path()
+            })
+        }
+        "get" => read::get(call, &target, moment).await,
+        "create" if target.name.is_empty() => create::serve(call, &target).await,
+        "update" if !target.name.is_empty() => update::serve(call, &target).await,
+        "patch" if !target.name.is_empty() => patch::serve(call, &target).await,
+        "delete" => delete::serve(call, &target).await,
+        "deletecollection" if kind.verbs.contains(&"deletecollection") && !across => {
+            delete_collection::serve(call, &target).await
+        }
+        _ => Err(StatusError::method_not_allowed()),
+    }
+}
+
+/// Only a known resource becomes a metric label, because a client can ask for any path.
+fn resource_label(info: &RequestInfo) -> String {
+    let path = info.resource.as_ref();
+    let kind =
+        path.and_then(|path| resources::by_plural(&path.group, &path.version, &path.resource));
+    kind.map(|kind| kind.resource()).unwrap_or_default()
+}

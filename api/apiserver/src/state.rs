@@ -1,0 +1,51 @@
+//! What all requests of one server share: its replica, its settings, and the parts that the server hands in.
+
+use crate::metrics::Metrics;
+use crate::node_streams::NodeStreams;
+use replica::Replica;
+use std::sync::Arc;
+
+/// What the API needs of a server's configuration.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// `host:port` that clients are told.
+    pub advertise: String,
+    /// What a pod tolerates by default of not-ready and unreachable nodes.
+    pub default_not_ready_toleration_s: i64,
+    /// Where services get their addresses: `10.96.0.0/16`.
+    pub service_cidr: String,
+}
+
+/// A further check of `/readyz` and `/healthz`.
+#[derive(Clone, Copy)]
+pub struct ReadinessCheck {
+    pub name: &'static str,
+    /// Why the server is not ready; `None` if the check passes.
+    pub fault: fn(&Replica) -> Option<String>,
+}
+
+pub struct ApiState {
+    pub replica: Replica,
+    pub(crate) settings: Settings,
+    pub(crate) node_streams: Arc<dyn NodeStreams>,
+    pub(crate) readiness: Vec<ReadinessCheck>,
+    pub(crate) metrics: Metrics,
+}
+
+impl ApiState {
+    pub fn replica(&self) -> &Replica {
+        &self.replica
+    }
+
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    pub(crate) fn node_streams(&self) -> &dyn NodeStreams {
+        &*self.node_streams
+    }
+
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+}

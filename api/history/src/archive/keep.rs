@@ -1,0 +1,318 @@
+//! `--archive URL`: the leader writes history away as it is made.
+
+use super::opening::Opening;
+use super::write::{Next, Source, Written, left, write};
+use super::{Archive, ArchiveError, merge, whole};
+use async_trait::async_trait;
+use bytes::Bytes;
+use eventstore::{Time, decode, encode};
+use eventstore_disk::backup::Continue;
+use eventstore_disk::{ReadError, Store};
+use replica::{Replica, pins};
+use seams::{Refusal, RefusalCode};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+/// Between two looks for what is new: so much may be lost with all servers at once.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// A segment's bytes before compression.
+pub const SEGMENT_BYTES: usize = 8 << 20;
+/// A leader that nobody has told how far its archive reaches may look for so long before that counts as not archived.
+const FIRST_LOOK: Duration = Duration::from_secs(30);
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+/// Within it a leader folds what the one before has archived.
+const FOLD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The peers' method that asks the leader how far it has archived.
+pub const METHOD_ARCHIVED: &str = "archived";
+
+/// How the archive stands, as this server knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Archiving {
+    pub url: String,
+    /// All up to here is archived: as the archive told this server, or the leader did. None: it has heard of neither since it started,
+    /// or what the archive has is not of this history.
+    pub revision: Option<u64>,
+    /// Where it leads, or nobody archives: how old the oldest event is that is not known to be archived.
+    pub lag_s: u64,
+    pub files: u64,
+    pub bytes: u64,
+    pub failures: u64,
+    /// Why the last try failed, until one succeeds; where it does not lead, why nobody archives here.
+    pub error: Option<String>,
+    /// Since when it looks after the archive; None: it does not lead, or has not begun.
+    #[serde(skip)]
+    led: Option<Instant>,
+}
+
+impl Archiving {
+    fn to(url: &str) -> Self {
+        Self {
+            url: url.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether nobody could tell yet how far it reaches.
+    fn looks_first(&self) -> bool {
+        let looks = self.led.is_none_or(|since| since.elapsed() < FIRST_LOOK);
+        self.revision.is_none() && self.error.is_none() && looks
+    }
+}
+
+/// What all may look at while it is kept.
+pub type Shown = Arc<Mutex<Option<Archiving>>>;
+
+/// Of a server that archives there, or nowhere, and has not begun.
+pub fn begun(url: Option<&str>) -> Shown {
+    Arc::new(Mutex::new(url.map(Archiving::to)))
+}
+
+/// Runs as long as the server; works while it leads.
+pub async fn keep(replica: Replica, url: String, shown: Shown) {
+    let (opening, severed) = (Opening::at(&url), AtomicBool::new(false));
+    let written = keep_every(INTERVAL, &replica, &url, &shown, opening.clone(), &severed);
+    // Beside, for what is new must not wait for them.
+    let merged = merge::keep(&replica, opening.clone());
+    tokio::join!(written, merged, whole::keep(&replica, opening, &severed));
+}
+
+/// Whether the archive is this server's to look after. The history of one that is fenced is not the majority's.
+pub(super) fn looks_after(replica: &Replica) -> bool {
+    replica.node().status().leads() && replica.fenced().is_none() && replica.view().level > 0
+}
+
+/// `severed`: something is missing before what is archived last (`whole`).
+pub async fn keep_every(
+    interval: Duration,
+    replica: &Replica,
+    url: &str,
+    shown: &Shown,
+    mut opening: Opening,
+    severed: &AtomicBool,
+) {
+    let show = |change: &dyn Fn(&mut Archiving)| {
+        let mut shown = lock(shown);
+        change(shown.get_or_insert_with(|| Archiving::to(url)));
+    };
+    show(&|_| {});
+    // How far it has come, also where it could not go on from there.
+    let known: Mutex<Option<Written>> = Mutex::default();
+    let know = |written| *lock(&known) = written;
+    loop {
+        sleep(interval).await;
+        if !looks_after(replica) {
+            know(None);
+            show(&|shown| {
+                if shown.led.take().is_some() {
+                    shown.error = None;
+                }
+            });
+            if let Some((leader, told)) = ask(replica).await {
+                show(&|shown| hear(shown, &leader, &told));
+            }
+            continue;
+        }
+        show(&|shown| {
+            // What was said of another leader is not true of this one.
+            if shown.led.is_none() {
+                (shown.led, shown.error) = (Some(Instant::now()), None);
+            }
+        });
+        let source = OfServer {
+            replica: replica.clone(),
+            of: OfStore {
+                store: replica.store().clone(),
+                segment_bytes: SEGMENT_BYTES,
+            },
+        };
+        let look = severed.load(Ordering::Relaxed);
+        let reached = |written: &Written| {
+            if look {
+                severed.store(false, Ordering::Relaxed);
+            }
+            // What is ahead of this history is not of it, or is not folded yet.
+            let here = written.revision <= replica.view().revision;
+            show(&|shown| shown.revision = here.then_some(written.revision));
+            know(Some(written.clone()));
+        };
+        let before = lock(&known).clone();
+        let archive = opening.archive().await;
+        match go_on(archive, &source, before, look, reached).await {
+            Ok(written) => show(&|shown| {
+                shown.revision = Some(written.revision);
+                shown.files += written.files;
+                shown.bytes += written.bytes;
+                shown.error = None;
+            }),
+            Err(error) => {
+                tracing::warn!(%error, "history could not be archived; trying again");
+                show(&|shown| {
+                    shown.failures += 1;
+                    shown.error = Some(error.to_string());
+                });
+            }
+        }
+    }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Behind what is known, or else behind what whoever led before has left. `look`: behind what can be restored.
+async fn go_on(
+    archive: Result<Archive, ArchiveError>,
+    source: &OfServer,
+    known: Option<Written>,
+    look: bool,
+    reached: impl Fn(&Written) + Send,
+) -> Result<Written, ArchiveError> {
+    let (archive, view) = (archive?, source.replica.view());
+    let known = match known {
+        _ if look => None,
+        None => left(&archive, view.cluster, view.revision).await?,
+        known => known,
+    };
+    write(&archive, source, known.as_ref(), reached).await
+}
+
+/// What the leader says of its archive. None: it keeps none.
+type Told = Option<(String, Option<u64>)>;
+
+/// So that whoever leads next knows how far the archive reaches, though it can't be read then. None: nobody could be asked.
+async fn ask(replica: &Replica) -> Option<(String, Told)> {
+    let (_, leader) = replica.node().led()?;
+    if leader.id == replica.node().id() {
+        return None;
+    }
+    let asked = replica
+        .node()
+        .call(&leader, METHOD_ARCHIVED, Bytes::new(), ASK_TIMEOUT);
+    let told = decode(&asked.await.ok()?).ok()?;
+    Some((leader.name, told))
+}
+
+fn hear(shown: &mut Archiving, leader: &str, told: &Told) {
+    shown.error = match told {
+        Some((url, revision)) if *url == shown.url => {
+            shown.revision = revision.or(shown.revision);
+            None
+        }
+        Some((url, _)) => Some(format!("{leader}, which leads, archives to {url}")),
+        None => Some(format!(
+            "{leader}, which leads, was started without --archive"
+        )),
+    };
+}
+
+/// The leader's side.
+pub fn told(replica: &Replica, shown: &Shown) -> Result<Bytes, Refusal> {
+    if !replica.node().status().leads() {
+        let why = "this server does not lead";
+        return Err(Refusal::new(RefusalCode::Unavailable, why));
+    }
+    let shown = lock(shown);
+    let told: Told = shown
+        .as_ref()
+        .map(|shown| (shown.url.clone(), shown.revision));
+    Ok(encode(&told).into())
+}
+
+/// How it stands at this moment, also while something is being written; None: no archive is kept.
+pub fn shown(replica: &Replica, shown: &Shown) -> Option<Archiving> {
+    let shown = lock(shown).clone()?;
+    // Where another leads and archives, that one says how late it is.
+    let tells = shown.error.is_some() || replica.node().status().leads();
+    let lag_s = match tells && !shown.looks_first() {
+        // What nobody has told of is not taken for archived.
+        true => lag_s(replica, shown.revision.unwrap_or(0)),
+        false => 0,
+    };
+    Some(Archiving { lag_s, ..shown })
+}
+
+/// The age of the first event behind a revision, as far as history reaches.
+fn lag_s(replica: &Replica, revision: u64) -> u64 {
+    let store = replica.store();
+    let first = store.recorded_at((revision + 1).max(store.horizon()));
+    let first = first.ok().flatten();
+    let since: Option<Time> = first.map(|event| event.envelope.time);
+    since.map_or(0, |since| {
+        (replica.now().ms() - since.ms()).max(0) as u64 / 1_000
+    })
+}
+
+/// A server's own store, of which no horizon passes what is being read.
+struct OfServer {
+    replica: Replica,
+    of: OfStore,
+}
+
+#[async_trait]
+impl Source for OfServer {
+    async fn cluster(&self) -> Result<Uuid, ArchiveError> {
+        self.of.cluster().await
+    }
+
+    async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
+        pins::of_base(&self.replica, from.as_ref()).await;
+        self.of.base_page(from).await
+    }
+
+    async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError> {
+        pins::pin(&self.replica, after).await;
+        if after > self.replica.view().revision {
+            // Who led before has archived what is not folded here yet, or nobody of this cluster has.
+            let deadline = Instant::now() + FOLD_TIMEOUT;
+            let view = self.replica.linearizable(deadline).await;
+            let view = view.map_err(|error| ArchiveError::Source(error.to_string()))?;
+            if after > view.revision {
+                return Err(ArchiveError::ahead(after));
+            }
+        }
+        self.of.segment_after(after).await
+    }
+}
+
+/// A store, whose horizon may move on meanwhile.
+pub struct OfStore {
+    pub store: Store,
+    /// Before compression.
+    pub segment_bytes: usize,
+}
+
+#[async_trait]
+impl Source for OfStore {
+    async fn cluster(&self) -> Result<Uuid, ArchiveError> {
+        Ok(self.store.view().cluster)
+    }
+
+    async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
+        let page = self.store.base_page(from).map_err(of_store)?;
+        Ok(page.map(|(_, page)| page.into()))
+    }
+
+    async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError> {
+        match self.store.segment_after(after, self.segment_bytes) {
+            Ok(Some((_, file))) => Ok(Next::Segment(file.into())),
+            // Another server has archived what is not folded here yet.
+            Ok(None) | Err(ReadError::FutureRevision { .. }) => Ok(Next::Nothing),
+            Err(ReadError::Compacted { .. }) => Ok(Next::Pruned),
+            Err(ReadError::Inside { asked, ends }) => {
+                Err(ArchiveError::of_another_history(&format!(
+                    "an event ended at revision {asked} where this was archived, and here it goes on to revision {ends}"
+                )))
+            }
+            Err(error) => Err(of_store(error)),
+        }
+    }
+}
+
+fn of_store(error: ReadError) -> ArchiveError {
+    ArchiveError::Source(error.to_string())
+}

@@ -1,0 +1,163 @@
+//! `reckon backup verify`: every stretch is loaded as a restore would load it, and what belongs to none is read.
+
+use super::load;
+use super::load::{read_page, read_segment};
+use super::{Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, READS, Stored};
+use eventstore::Digest;
+use eventstore_disk::{Store, StoreConfig};
+use futures::StreamExt;
+use seams::{Directory, FileDirectory, Runtime, ThreadRuntime};
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Of one that is sound.
+#[derive(Clone, Debug)]
+pub struct Verified {
+    pub chain: Chain,
+    pub events: u64,
+    pub versions: u64,
+    pub digest: Digest,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    pub sound: Vec<Verified>,
+    pub gaps: Vec<Gap>,
+    /// Pages of bases that were never ended: how many.
+    pub broken_off: usize,
+    /// What is damaged or missing; empty: all is sound.
+    pub wrong: Vec<String>,
+    /// Damaged files whose events others have.
+    pub needless: Vec<String>,
+}
+
+/// Reads every file. Takes room for the longest stretch under a directory, and leaves nothing there. `told` is called with the revision reached.
+/// An error says that the store, or that directory, can't be used.
+pub async fn verify(
+    archive: &Archive,
+    chains: &Chains,
+    place: &Path,
+    told: impl Fn(u64),
+) -> Result<Report, ArchiveError> {
+    let mut report = Report {
+        gaps: chains.gaps(),
+        broken_off: chains.broken_off.len(),
+        wrong: chains.wrong.iter().map(ToString::to_string).collect(),
+        needless: chains.needless.iter().map(ToString::to_string).collect(),
+        ..Report::default()
+    };
+    for (chain, number) in chains.all.iter().zip(1..) {
+        let folder = place.join(format!("stretch-{number}"));
+        let verified = whole(archive, chain, &chains.spare, &folder, &told).await;
+        std::fs::remove_dir_all(&folder).map_err(|error| source(&error))?;
+        match verified {
+            Ok(verified) => report.sound.push(verified),
+            Err(error @ (ArchiveError::File { .. } | ArchiveError::Load { .. })) => {
+                // One is named already; others may be damaged too.
+                let error = error.to_string();
+                let found = all_read(archive, chain.files()).await?;
+                if !found.contains(&error) {
+                    report.wrong.push(error);
+                }
+                report.wrong.extend(found);
+            }
+            Err(ArchiveError::Asked(wrong)) => report.wrong.push(wrong),
+            Err(other) => return Err(other),
+        }
+    }
+    let spare = chains.spare.iter().flat_map(|base| &base.pages);
+    let severed = chains.wrong.iter().filter(|wrong| !wrong.damaged);
+    let severed = severed.flat_map(|wrong| &wrong.files);
+    let rest = spare.chain(&chains.broken_off).chain(severed);
+    report.wrong.extend(all_read(archive, rest).await?);
+    Ok(report)
+}
+
+async fn whole(
+    archive: &Archive,
+    chain: &Chain,
+    spare: &[BaseFiles],
+    folder: &Path,
+    told: impl Fn(u64),
+) -> Result<Verified, ArchiveError> {
+    let directory = FileDirectory::open(folder).map_err(|error| source(&error))?;
+    let directory: Arc<dyn Directory> = Arc::new(directory);
+    let loaded = load(archive, chain, &*directory, "state", told).await?;
+    let store = Store::open(directory, "state", StoreConfig::default());
+    let store = store.map_err(|error| source(&error))?;
+    let versions = checked(&store, chain).await?;
+    for base in spare {
+        let beginning = &base.head.beginning;
+        let event = match store.recorded_at(beginning.revision) {
+            Ok(Some(event)) => event,
+            // It is inside of another.
+            Ok(None) | Err(_) => continue,
+        };
+        if (event.revision(), event.digest) != (beginning.revision, beginning.digest) {
+            let name = base.pages.first().map(|page| page.name.to_string());
+            return Err(ArchiveError::Asked(format!(
+                "{}: it is of another history than the events around it",
+                name.unwrap_or_default()
+            )));
+        }
+    }
+    Ok(Verified {
+        chain: chain.clone(),
+        events: loaded.events,
+        versions,
+        digest: loaded.view.digest,
+    })
+}
+
+/// Checks all that was loaded of a chain, and says how many versions of objects that is. On a thread of its own, and only for as long as it is
+/// waited for: who stops waiting removes all of it, and nothing may have it open then.
+async fn checked(store: &Store, chain: &Chain) -> Result<u64, ArchiveError> {
+    let worker = ThreadRuntime.worker("verify");
+    let worker = worker.map_err(|error| source(&error))?;
+    // It goes before the worker does, which waits for its thread.
+    let waits = Arc::new(());
+    let (store, waited_for) = (store.clone(), Arc::downgrade(&waits));
+    let check = move || {
+        let all = store.horizon().max(1)..=u64::MAX;
+        store.verify_while(all, |_| waited_for.strong_count() > 0)
+    };
+    let found = seams::run(&*worker, check).await;
+    match found.map_err(|error| source(&error))? {
+        Ok(verified) => Ok(verified.versions),
+        Err(error) => Err(ArchiveError::Asked(format!("{chain}: {error}"))),
+    }
+}
+
+fn source(error: &dyn fmt::Display) -> ArchiveError {
+    ArchiveError::Source(error.to_string())
+}
+
+/// Which of them are damaged.
+async fn all_read(
+    archive: &Archive,
+    files: impl Iterator<Item = &Stored>,
+) -> Result<Vec<String>, ArchiveError> {
+    let mut wrong = Vec::new();
+    let reads = files.map(|file| async move {
+        if file.name.as_ref().contains("/base/") {
+            return read_page(archive, file).await.map(drop);
+        }
+        match read_segment(archive, file).await {
+            // It was made part of a longer one meanwhile.
+            Err(error) if error.is_gone() => Ok(()),
+            read => read.map(drop),
+        }
+    });
+    let mut reads = futures::stream::iter(reads).buffered(READS);
+    while let Some(read) = reads.next().await {
+        match read {
+            Ok(()) => {}
+            Err(error @ ArchiveError::File { .. }) => wrong.push(error.to_string()),
+            Err(other) => return Err(other),
+        }
+        // As in `load`: files that were fetched ahead would let nobody else have this thread.
+        tokio::task::yield_now().await;
+    }
+    Ok(wrong)
+}

@@ -1,0 +1,400 @@
+//! Brings an archive up to what a cluster has: `reckon backup create` through the API, `--archive` on the leader.
+//!
+//! It goes on behind what can be restored, which need not be the last file: what lies behind a hole is of no use until the hole is filled, and
+//! history can do that as long as it reaches back so far. Nor is anything taken for archived because it was once written: before a file
+//! comes the one that it follows must be there.
+//!
+//! No old file may keep what is new from being archived: one that is damaged stays where it is, and what it had is written beside it; where one
+//! can't be read at all, it goes on behind the last.
+
+use super::chains::{Heads, LOOKS};
+use super::contents::Merged;
+use super::load::{read_page, read_segment};
+use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, of_file};
+use async_trait::async_trait;
+use bytes::Bytes;
+use eventstore::{Digest, encode};
+use eventstore_disk::backup::{Base, Continue, FileError, Segment, SegmentHead};
+use object_store::path::Path;
+use uuid::Uuid;
+
+/// An archive mostly ends so near to where history does.
+const NEAR_REVISIONS: u64 = 1_024;
+/// And otherwise so many times as far back, and again.
+const FURTHER: u64 = 16;
+/// So many files that lie beside each other, all of the same segment, may be damaged.
+const BESIDE_MAX: usize = 8;
+
+/// Where the files come from: a store, or a server's API.
+#[async_trait]
+pub trait Source: Send + Sync {
+    async fn cluster(&self) -> Result<Uuid, ArchiveError>;
+
+    /// A page of the base; None: none is needed.
+    async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError>;
+
+    /// The next segment; None: there is nothing after that revision yet.
+    async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError>;
+}
+
+pub enum Next {
+    Segment(Bytes),
+    Nothing,
+    /// History begins only later: a new base is needed.
+    Pruned,
+}
+
+/// What was written, and how far the archive reaches now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Written {
+    pub cluster: Uuid,
+    pub files: u64,
+    pub bytes: u64,
+    pub revision: u64,
+    pub digest: Digest,
+    /// Why nobody could look whether all before it is there: it was gone on behind the last file.
+    pub unseen: Option<String>,
+    /// The file that ends there; None: there is none.
+    last: Option<Path>,
+    /// Where files begin that lie behind a hole: once it is filled up to there, they are of use again.
+    severed: Option<u64>,
+}
+
+/// Writes all that is not there yet. `told` is called with how far it reaches, first as it was found and then after each file. `known`: what
+/// an earlier call returned or told, so that the archive need not be looked through again.
+pub async fn write(
+    archive: &Archive,
+    source: &dyn Source,
+    known: Option<&Written>,
+    told: impl Fn(&Written) + Send,
+) -> Result<Written, ArchiveError> {
+    let cluster = source.cluster().await?;
+    let known = known.filter(|known| known.cluster == cluster && known.last.is_some());
+    let mut writing = Writing {
+        archive,
+        source,
+        written: Written {
+            cluster,
+            files: 0,
+            bytes: 0,
+            unseen: None,
+            ..known.cloned().unwrap_or_default()
+        },
+        heads: Heads::new(),
+        looks: 0,
+    };
+    // Also where nothing is to be written: an archive that was emptied is no archive of all that.
+    if known.is_none() || !writing.is_there().await? {
+        writing.look().await?;
+    }
+    told(&writing.written);
+    loop {
+        match source.segment_after(writing.written.revision).await? {
+            Next::Nothing => return Ok(writing.written),
+            Next::Pruned => writing.base().await?,
+            Next::Segment(file) => match writing.is_there().await? {
+                true => writing.segment(file).await?,
+                // Somebody has emptied it, or mounted another disk there.
+                false => writing.look().await?,
+            },
+        }
+        writing.join().await?;
+        told(&writing.written);
+    }
+}
+
+/// What a call of `write` knows.
+struct Writing<'a> {
+    archive: &'a Archive,
+    source: &'a dyn Source,
+    written: Written,
+    heads: Heads,
+    looks: usize,
+}
+
+impl Writing<'_> {
+    /// Whether the file is there behind which it goes on.
+    async fn is_there(&self) -> Result<bool, ArchiveError> {
+        let Some(last) = &self.written.last else {
+            return Ok(true);
+        };
+        match self.archive.stored(last.clone()).await {
+            Ok(_) => Ok(true),
+            // Or it was made part of a longer one, for others came behind it.
+            Err(error) if error.is_gone() => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Finds the end of what can be restored, and begins anew where nothing can.
+    ///
+    /// That takes the names of all files and the head of each, as `reckon backup list` does: 16 at once, and but for the newest few dozen a file
+    /// has about a mebibyte (`merge`), so ten gibibytes take half a minute where a request takes 50 ms. That is little for a command, and for
+    /// a leader that has found something missing; whoever comes to lead goes by `left`.
+    async fn look(&mut self) -> Result<(), ArchiveError> {
+        self.looks += 1;
+        if self.looks > LOOKS {
+            return Err(ArchiveError::Asked(format!(
+                "{}: what is written there is gone again at once",
+                self.archive.url()
+            )));
+        }
+        // Files of these names may be others by now.
+        self.heads.clear();
+        let cluster = self.written.cluster;
+        let found = Chains::found(self.archive, cluster, &mut self.heads).await;
+        let chains = match found {
+            Err(error) if matches!(error, ArchiveError::Store { .. }) && !error.is_gone() => {
+                return self.go_on_unseen(error).await;
+            }
+            found => found?,
+        };
+        let newest = chains.as_ref().and_then(Chains::newest);
+        let ends = newest.map_or(0, Chain::last);
+        self.written.severed = chains.as_ref().and_then(|chains| chains.severed(ends));
+        match newest {
+            Some(chain) => self.go_on_behind(chain).await,
+            None => self.base().await,
+        }
+    }
+
+    /// A bucket's rule may have moved old files to where nobody can read them at once, or a disk has lost one. That is told once: whoever goes on
+    /// from here does not look again.
+    async fn go_on_unseen(&mut self, error: ArchiveError) -> Result<(), ArchiveError> {
+        let (files, bytes) = (self.written.files, self.written.bytes);
+        // Of all names, for nobody says here where history ends.
+        let Some(left) = left(self.archive, self.written.cluster, 0).await? else {
+            return Err(error);
+        };
+        tracing::warn!(%error, "not all that is archived can be read; what is new is archived behind the last file");
+        self.written = Written {
+            files,
+            bytes,
+            unseen: Some(error.to_string()),
+            ..left
+        };
+        Ok(())
+    }
+
+    /// Once a hole is filled, what lay behind it need not be written again.
+    async fn join(&mut self) -> Result<(), ArchiveError> {
+        let (cluster, reaches) = (self.written.cluster, self.written.revision);
+        let severed = self.written.severed;
+        if severed.is_none_or(|severed| severed > reaches + 1) {
+            return Ok(());
+        }
+        let chains = Chains::found(self.archive, cluster, &mut self.heads).await?;
+        let newest = chains.as_ref().and_then(Chains::newest);
+        if let Some(chain) = newest.filter(|chain| chain.last() > reaches) {
+            self.go_on_behind(chain).await?;
+        }
+        let reaches = self.written.revision;
+        self.written.severed = chains.as_ref().and_then(|chains| chains.severed(reaches));
+        Ok(())
+    }
+
+    async fn go_on_behind(&mut self, chain: &Chain) -> Result<(), ArchiveError> {
+        let last = chain.files().last();
+        // Of a base only heads were read, and no checksum.
+        if let Some(page) = last.filter(|_| chain.segments.is_empty()) {
+            read_page(self.archive, page).await.map_err(in_the_way)?;
+        }
+        let written = &mut self.written;
+        (written.revision, written.digest) = (chain.last(), chain.digest());
+        written.last = last.map(|file| file.name.clone());
+        Ok(())
+    }
+
+    /// Writes a base, if one is needed: segments follow it, or else the founding.
+    async fn base(&mut self) -> Result<(), ArchiveError> {
+        let written = &mut self.written;
+        (written.revision, written.digest, written.last) = (0, Digest::default(), None);
+        let mut from = None;
+        while let Some(page) = self.source.base_page(from).await? {
+            let mut head = Base::read_head(&page).map_err(of_source)?;
+            let (revision, digest) = (head.beginning.revision, head.beginning.digest);
+            let name = self.archive.base_name(written.cluster, revision, head.page);
+            let bytes = page.len() as u64;
+            if self.archive.put_new(&name, page.into()).await? {
+                written.files += 1;
+                written.bytes += bytes;
+            } else {
+                // One that is there is of the same moment, but may end elsewhere: fewer resources may reach back so far by now.
+                let there = self.archive.stored(name.clone()).await?;
+                let found = self.archive.base_head(&there).await;
+                head = found.map_err(in_the_way)?;
+                if (head.beginning.revision, head.beginning.digest) != (revision, digest) {
+                    return Err(of_another(&name));
+                }
+            }
+            (written.revision, written.digest, written.last) = (revision, digest, Some(name));
+            from = head.next;
+            if from.is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn segment(&mut self, file: Bytes) -> Result<(), ArchiveError> {
+        let new = Segment::read_head(&file).map_err(of_source)?;
+        self.written.is_followed_by(&new)?;
+        let (mut name, mut names) = (SegmentName::of_first(new.first), 1);
+        loop {
+            let path = self.archive.segment_name(self.written.cluster, name);
+            let put = self.put(&path, &file, &new).await;
+            let head = match put {
+                Ok(head) => head,
+                Err(ArchiveError::File { .. }) if names < BESIDE_MAX => {
+                    names += 1;
+                    name = beside(name, &file)?;
+                    continue;
+                }
+                Err(error) if error.is_gone() => return self.look().await,
+                Err(error) => return Err(in_the_way(error)),
+            };
+            let written = &mut self.written;
+            (written.revision, written.digest, written.last) = (head.last, head.digest, Some(path));
+            return Ok(());
+        }
+    }
+
+    /// Says what lies there then: somebody else may archive too, and it goes on behind what that one has written.
+    async fn put(
+        &mut self,
+        name: &Path,
+        file: &Bytes,
+        new: &SegmentHead,
+    ) -> Result<SegmentHead, ArchiveError> {
+        if !self.archive.put_new(name, file.clone().into()).await? {
+            return self.there(name, new).await;
+        }
+        self.written.files += 1;
+        self.written.bytes += file.len() as u64;
+        Ok(new.clone())
+    }
+
+    /// The file that has the place of a new one. It is read whole: only its checksum tells whether its head is true.
+    async fn there(&self, name: &Path, new: &SegmentHead) -> Result<SegmentHead, ArchiveError> {
+        let file = self.archive.stored(name.clone()).await?;
+        let there = read_segment(self.archive, &file).await?.head;
+        // A file of another name was put there: nobody who reads takes it for what belongs there (`chains`).
+        if (there.cluster, there.first) != (new.cluster, new.first) {
+            let says = format!("revision {} of cluster {}", there.first, there.cluster);
+            return Err(of_file(&file)(FileError::Head(says)));
+        }
+        match there.before == new.before {
+            true => Ok(there),
+            false => Err(of_another(name)),
+        }
+    }
+}
+
+impl Written {
+    fn is_followed_by(&self, head: &SegmentHead) -> Result<(), ArchiveError> {
+        if self.revision > 0 && head.before != self.digest {
+            return Err(ArchiveError::of_another_history(&format!(
+                "what is archived up to revision {} is another history than this cluster's: its digest is {}, here it is {}",
+                self.revision, self.digest, head.before
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// What an earlier leader has left, as `write` would have returned it. It is looked for from about the newest revision back, so that not all is
+/// listed; whether all before it is there is looked at later (`whole`). None: there is nothing, or its last file is damaged.
+pub async fn left(
+    archive: &Archive,
+    cluster: Uuid,
+    newest: u64,
+) -> Result<Option<Written>, ArchiveError> {
+    let (mut back, mut looks) = (NEAR_REVISIONS, 1);
+    loop {
+        let from = newest.saturating_sub(back);
+        let contents = archive.contents_from(cluster, from).await?;
+        match end(archive, &contents).await {
+            Ok(None) if from > 0 => back = back.saturating_mul(FURTHER),
+            Ok(end) => {
+                return Ok(end.map(|(revision, digest, last)| Written {
+                    cluster,
+                    revision,
+                    digest,
+                    last: Some(last),
+                    ..Written::default()
+                }));
+            }
+            Err(ArchiveError::File { .. }) => return Ok(None),
+            // Others came behind it, and it was made part of a longer one.
+            Err(error) if error.is_gone() && looks < LOOKS => looks += 1,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Of what was listed: the last revision, the digest there, and the file. That is read whole, as above.
+async fn end(
+    archive: &Archive,
+    contents: &Contents,
+) -> Result<Option<(u64, Digest, Path)>, ArchiveError> {
+    let segments = contents.segments.iter();
+    let segment = match segments.max_by_key(|(name, _)| name.reaches()) {
+        Some((_, last)) => {
+            let head = read_segment(archive, last).await?.head;
+            Some((head.last, head.digest, last.name.clone()))
+        }
+        None => None,
+    };
+    let behind = segment.as_ref().map_or(0, |(last, ..)| last + 1);
+    for (_, pages) in contents.bases.range(behind..).rev() {
+        let Some((_, last)) = pages.last_key_value() else {
+            continue;
+        };
+        let head = read_page(archive, last).await?.head;
+        // One that broke off is none.
+        if head.next.is_none() && head.page as usize + 1 == pages.len() {
+            let beginning = head.beginning;
+            let name = last.name.clone();
+            return Ok(Some((beginning.revision, beginning.digest, name)));
+        }
+    }
+    Ok(segment)
+}
+
+/// The next name for a segment where a damaged file has this one. It is that of a merged segment, which all who read take. One byte more than it
+/// has makes another name again.
+fn beside(name: SegmentName, file: &[u8]) -> Result<SegmentName, ArchiveError> {
+    let Segment { head, events } = Segment::read(file).map_err(of_source)?;
+    let bytes = match name.merged {
+        Some(merged) => merged.bytes + 1,
+        None => events.iter().map(|event| encode(event).len() as u64).sum(),
+    };
+    let merged = Merged {
+        last: head.last,
+        bytes,
+    };
+    Ok(SegmentName {
+        first: head.first,
+        merged: Some(merged),
+    })
+}
+
+/// A damaged file has the place of one that is to be written.
+fn in_the_way(error: ArchiveError) -> ArchiveError {
+    match error {
+        ArchiveError::File { .. } => ArchiveError::Asked(format!(
+            "nothing can be archived behind {error}. Remove that file: what history still has of it is archived again"
+        )),
+        other => other,
+    }
+}
+
+fn of_another(name: &Path) -> ArchiveError {
+    ArchiveError::of_another_history(&format!(
+        "{name} is there already and is not of this history"
+    ))
+}
+
+fn of_source(error: FileError) -> ArchiveError {
+    ArchiveError::Source(format!("the server sent no part of a backup: {error}"))
+}

@@ -1,0 +1,294 @@
+//! A server that does not run: what its directory holds, and making a cluster of it alone when a majority is lost for good.
+//!
+//! To say at which revision it would stand, the log behind what `state/` has flushed is folded in memory: nothing is applied, for
+//! what is in the log may be taken back once the server meets its leader.
+
+mod succession;
+
+use eventstore::{LevelTooHigh, Position, State};
+use eventstore_disk::{Store, StoreConfig, StoreError};
+use raft::{Applied, Member, Offline};
+use seams::{Directory, DiskError, FileDirectory, SystemClock, SystemEntropy};
+use serde::Serialize;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use succession::{Succession, succession};
+
+#[derive(Debug, thiserror::Error)]
+pub enum OfflineError {
+    #[error("{0} is no server's directory: there is no file 'node' in it")]
+    NoServer(PathBuf),
+    #[error("a server runs on {path}{}: stop it first, or look at a copy", pid.map_or_else(String::new, |pid| format!(" (process {pid})")))]
+    Running { path: String, pid: Option<u32> },
+    #[error("the directory: {0}")]
+    Disk(#[from] DiskError),
+    #[error("the Raft log: {0}")]
+    Log(#[from] std::io::Error),
+    #[error("the state: {0}")]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Level(#[from] LevelTooHigh),
+    #[error(
+        "this server is fenced, for its state is not what the majority's is ({0}): recover from another server's disk; if there is none \
+         that can be used, say --even-if-fenced, and what this one has is the cluster's history from then on"
+    )]
+    Fenced(String),
+    #[error("the cluster can't go on from this disk: {0}")]
+    Refused(String),
+}
+
+/// A moment of the history.
+#[derive(Clone, Debug, Serialize)]
+pub struct Stands {
+    /// The log entry that it is behind.
+    pub index: u64,
+    pub revision: u64,
+    /// The log's clock, RFC 3339.
+    pub time: String,
+    pub digest: String,
+}
+
+/// What a directory holds.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Inspection {
+    pub id: u64,
+    pub name: Option<String>,
+    /// The cluster's name to raft: the authority's digest, with an end of its own after a recovery.
+    pub cluster: String,
+    /// Why it serves nobody, if it does not: its state is not what the majority's is.
+    pub fenced: Option<String>,
+    /// The last term that it has heard of.
+    pub term: u64,
+    pub last_term: u64,
+    pub last_index: u64,
+    /// What its state has on disk.
+    pub applied: Stands,
+    /// What it is known to have heard is committed: at least this was acknowledged to somebody, or may have been.
+    pub committed: Stands,
+    /// All that its log has.
+    pub whole: Stands,
+    /// Entries that are in its log and not known to be committed.
+    pub uncommitted_entries: u64,
+    pub members: Vec<InspectedMember>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct InspectedMember {
+    pub id: u64,
+    pub name: String,
+    pub address: String,
+    pub voter: bool,
+}
+
+impl From<Member> for InspectedMember {
+    fn from(member: Member) -> Self {
+        Self {
+            id: member.peer.id,
+            name: member.peer.name,
+            address: member.peer.address,
+            voter: member.voter,
+        }
+    }
+}
+
+/// What a recovery made.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Recovery {
+    /// As it was before.
+    pub before: Inspection,
+    /// The cluster's new name to raft.
+    pub cluster: String,
+    /// Where it stands: all that its log had, also what is not known to have been committed.
+    pub revision: u64,
+    /// Revisions that are passed over behind that, for the others may have given them out.
+    pub gap: u64,
+    /// It goes on above this one.
+    pub goes_on_above: u64,
+    /// None: there was no other member, so nothing is.
+    pub may_be_missing: Option<MayBeMissing>,
+}
+
+/// What others may have acknowledged that the cluster goes on without.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MayBeMissing {
+    /// Every change above this revision.
+    pub above_revision: u64,
+    /// The log's clock at that revision, RFC 3339: what was written later is missing.
+    pub after: String,
+    /// Who may have it.
+    pub on_servers: Vec<String>,
+}
+
+impl Recovery {
+    fn of(before: Inspection, cluster: String, next: Option<&Succession>) -> Self {
+        let others = before
+            .members
+            .iter()
+            .filter(|member| member.id != before.id);
+        let others: Vec<String> = others.map(|member| member.name.clone()).collect();
+        let may_be_missing = (!others.is_empty()).then(|| MayBeMissing {
+            above_revision: before.whole.revision,
+            after: before.whole.time.clone(),
+            on_servers: others,
+        });
+        Self {
+            cluster,
+            revision: before.whole.revision,
+            gap: next.map_or(0, |next| next.gap),
+            goes_on_above: next.map_or(0, |next| next.revision),
+            may_be_missing,
+            before,
+        }
+    }
+}
+
+/// How a cluster is to go on from one disk.
+#[derive(Clone, Debug)]
+pub struct Asked {
+    /// Revisions to pass over: more than the others may have given out beyond what this disk has.
+    pub gap: u64,
+    /// Also from the disk of a server that is fenced.
+    pub even_if_fenced: bool,
+    /// Who asks.
+    pub user: String,
+}
+
+/// Reads a server's directory. Nothing of what the server keeps is changed: an earlier release that has written it can go on with it.
+pub fn inspect(data_dir: &Path) -> Result<Inspection, OfflineError> {
+    let directory = open(data_dir)?;
+    let log = Offline::look_at(directory.clone())?;
+    Ok(Opened::of(directory, log)?.inspect()?.0)
+}
+
+/// Makes the server of this directory the only member, with all that its log has.
+pub fn recover(data_dir: &Path, asked: &Asked) -> Result<Recovery, OfflineError> {
+    let directory = open(data_dir)?;
+    if let Some(why) = replica::why_fenced(&*directory)?
+        && !asked.even_if_fenced
+    {
+        return Err(OfflineError::Fenced(why));
+    }
+    let log = Offline::open(directory.clone())?;
+    let opened = Opened::of(directory, log)?;
+    let (before, state) = opened.inspect()?;
+    let at = opened.log.recovers_at(&opened.applied);
+    let at = Position {
+        term: at.term,
+        index: at.index,
+    };
+    let next = succession(state, at, asked, &SystemClock, &SystemEntropy)?;
+    let entries = next.as_ref().map(|next| next.entries.clone());
+    let whose = opened
+        .log
+        .recover(&opened.applied, entries.unwrap_or_default(), &SystemEntropy)?;
+    // Not before: with the others it would go on as what it was fenced for.
+    replica::lower_fence(&*opened.directory)?;
+    Ok(Recovery::of(before, whose.cluster, next.as_ref()))
+}
+
+fn open(data_dir: &Path) -> Result<Arc<dyn Directory>, OfflineError> {
+    // Opening would make it.
+    if !data_dir.join("node").is_file() {
+        return Err(OfflineError::NoServer(data_dir.to_owned()));
+    }
+    let directory = FileDirectory::open(data_dir).map_err(|error| match error {
+        DiskError::InUse { path, pid } => OfflineError::Running { path, pid },
+        error => OfflineError::Disk(error),
+    })?;
+    Ok(Arc::new(directory))
+}
+
+struct Opened {
+    directory: Arc<dyn Directory>,
+    log: Offline,
+    state: State,
+    applied: Applied,
+}
+
+impl Opened {
+    fn of(directory: Arc<dyn Directory>, log: Offline) -> Result<Self, OfflineError> {
+        let database = replica::current_database(&*directory)?;
+        let config = StoreConfig::default();
+        // The state is only read: what follows is applied by the server.
+        let config = StoreConfig {
+            disk: config.disk.read_only(),
+            ..config
+        };
+        let (state, membership) = Store::read_state(&*directory, &database, &config)?;
+        let Position { term, index } = state.view().position;
+        let applied = Applied {
+            position: (index > 0).then_some(raft::Position { term, index }),
+            membership,
+        };
+        Ok(Self {
+            directory,
+            log,
+            state,
+            applied,
+        })
+    }
+
+    /// What is there, and the state with all of the log.
+    fn inspect(&self) -> Result<(Inspection, State), OfflineError> {
+        let members = self.log.members(&self.applied)?;
+        let whose = self.log.whose();
+        let applied = stands(&self.state);
+        let mut state = self.state.clone();
+        let committed_index = self.log.committed().map_or(0, |committed| committed.index);
+        let (mut committed, mut uncommitted_entries) = (applied.clone(), 0);
+        self.log.entries(self.applied.position, |entry| {
+            let position = Position {
+                term: entry.position.term,
+                index: entry.position.index,
+            };
+            // The entry with which a cluster begins: the store counts from 1.
+            if position.index == 0 {
+                return Ok(());
+            }
+            match &entry.payload {
+                Some(payload) => {
+                    let entry = Store::read_entry(position, payload)?;
+                    state.can_apply(&entry)?;
+                    state.apply(position, &entry);
+                }
+                None => state.advance(position),
+            }
+            if position.index <= committed_index {
+                committed = stands(&state);
+            } else {
+                uncommitted_entries += 1;
+            }
+            Ok::<(), OfflineError>(())
+        })?;
+        let last = self.log.last().unwrap_or_default();
+        let own = members.iter().find(|member| member.peer.id == whose.id);
+        let inspection = Inspection {
+            id: whose.id,
+            name: own.map(|member| member.peer.name.clone()),
+            cluster: whose.cluster,
+            fenced: replica::why_fenced(&*self.directory)?,
+            term: self.log.term(),
+            last_term: last.term,
+            last_index: last.index,
+            applied,
+            committed,
+            whole: stands(&state),
+            uncommitted_entries,
+            members: members.into_iter().map(InspectedMember::from).collect(),
+        };
+        Ok((inspection, state))
+    }
+}
+
+fn stands(state: &State) -> Stands {
+    let view = state.view();
+    Stands {
+        index: view.position.index,
+        revision: view.revision,
+        time: view.clock.milli(),
+        digest: view.digest.to_string(),
+    }
+}

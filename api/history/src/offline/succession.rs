@@ -1,0 +1,253 @@
+//! What the log of a recovered cluster goes on with, behind all that its disk has.
+//!
+//! The servers that are lost may have given out revisions that this one never saw. They are not given out anew, for whoever has seen one of
+//! them would take another's object for the one it knows: an event passes over them, the same with which a cluster begins that is made from a
+//! backup. From there on it is another cluster, with an archive of its own.
+//!
+//! Its nodes are the ones of before, unlike those of a backup: the first half of the id stays, by which their agents know it, and so do their
+//! sessions, under new epochs: one whose agent does not come back is lost after the grace, as ever.
+
+use super::{Asked, OfflineError};
+use crate::archive::restore::{drawn, operator, random};
+use bytes::Bytes;
+use eventstore::{
+    Act, Cause, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
+    encode,
+};
+use seams::{Clock, Entropy};
+use uuid::Uuid;
+
+/// What follows the entry that says who the members are.
+pub(super) struct Succession {
+    pub entries: Vec<Bytes>,
+    /// The last of those that are passed over: the new cluster's first event.
+    pub revision: u64,
+    /// How many are passed over.
+    pub gap: u64,
+}
+
+/// `state`: with all of the log. `at`: where the members' entry stands. None: the cluster was never founded, and will be.
+pub(super) fn succession(
+    state: State,
+    at: Position,
+    asked: &Asked,
+    clock: &dyn Clock,
+    entropy: &dyn Entropy,
+) -> Result<Option<Succession>, OfflineError> {
+    let before = state.view().clone();
+    if before.level == 0 {
+        return Ok(None);
+    }
+    let mut writing = Writing {
+        now: Time::from_ms(clock.wall_ms() as i64).max(before.clock),
+        state,
+        at,
+        user: &asked.user,
+        entropy,
+        id: drawn(entropy),
+        cause: 0,
+        entries: Vec::new(),
+    };
+    if before.level < 2 {
+        // Said in words that the level before has.
+        let intent = Intent::Reconcile {
+            what: "raise the log's level to 2".into(),
+        };
+        writing.take(intent, Act::RaiseLevel { level: 2 })?;
+    }
+    let ends = writing.state.view().revision;
+    let restored = Act::Restored {
+        cluster: after(before.cluster, entropy),
+        gap: asked.gap,
+        at: before.revision,
+    };
+    let at = before.revision;
+    writing.take(Intent::Restore { at }, restored)?;
+    let begins = writing.cause;
+    for (node, session) in before.sessions() {
+        // One that was lost matters where the node is still waited for.
+        if session.lost.is_none() || before.get(&Key::new("nodes", "", node.clone())).is_some() {
+            let (node, server) = (node.clone(), session.server.clone());
+            writing.cause = begins;
+            writing.take(Intent::Session, Act::OpenSession { node, server })?;
+        }
+    }
+    Ok(Some(Succession {
+        entries: writing.entries,
+        revision: begins,
+        gap: begins - ends,
+    }))
+}
+
+/// An id of its own, in which agents know the cluster that they belong to ([`agent_protocol::has_nodes_of`]).
+fn after(cluster: Uuid, entropy: &dyn Entropy) -> Uuid {
+    let mut bytes = drawn(entropy).uuid.into_bytes();
+    bytes[..8].copy_from_slice(&cluster.as_bytes()[..8]);
+    Uuid::from_bytes(bytes)
+}
+
+/// Writes entries for a log that is not written yet, and folds them, so that what the server will make of them is known.
+struct Writing<'a> {
+    state: State,
+    /// Of the last entry.
+    at: Position,
+    now: Time,
+    user: &'a str,
+    entropy: &'a dyn Entropy,
+    /// Of all its events; each is an attempt of its own.
+    id: ProposalId,
+    /// The event that the next one follows from; 0: there is none.
+    cause: u64,
+    entries: Vec<Bytes>,
+}
+
+impl Writing<'_> {
+    fn take(&mut self, intent: Intent, act: Act) -> Result<(), OfflineError> {
+        let proposal = Proposal {
+            id: self.id,
+            actor: operator(self.user),
+            cause: Cause {
+                revision: self.cause,
+                round: 0,
+            },
+            intent,
+            first_sent: self.state.view().position.index,
+            salt: Salt(random(self.entropy)),
+            expectations: Vec::new(),
+            act,
+        };
+        let entry = Entry {
+            clock: self.now,
+            proposals: vec![proposal],
+        };
+        self.at.index += 1;
+        let applied = self.state.apply(self.at, &entry);
+        match applied.outcomes.first() {
+            Some((_, Outcome::Accepted { last, .. })) => {
+                self.id.attempt += 1;
+                self.cause = *last;
+                self.entries.push(encode(&entry).into());
+                Ok(())
+            }
+            Some((_, Outcome::Rejected(why))) => Err(OfflineError::Refused(why.to_string())),
+            None => Err(OfflineError::Refused("nothing came of it".to_owned())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_entry::entry;
+    use agent_protocol::has_nodes_of;
+    use eventstore::Happened;
+    use eventstore_disk::{Store, StoreConfig};
+    use seams::{FileDirectory, SystemClock, SystemEntropy};
+    use std::sync::Arc;
+
+    fn founding(level: u32) -> Vec<Entry> {
+        let act = Act::Found {
+            cluster: Uuid::from_u128(7 << 64),
+            level,
+        };
+        let nodes = ["there", "lost"].map(|node| Act::OpenSession {
+            node: node.into(),
+            server: "server-2".into(),
+        });
+        let lost = Act::LoseSession {
+            node: "lost".into(),
+            epoch: 3,
+        };
+        let acts = [act].into_iter().chain(nodes).chain([lost]);
+        (1..)
+            .zip(acts)
+            .map(|(index, act)| entry(index, act))
+            .collect()
+    }
+
+    fn founded(level: u32) -> State {
+        let mut state = State::default();
+        for (index, entry) in (1..).zip(founding(level)) {
+            state.apply(Position { term: 1, index }, &entry);
+        }
+        assert_eq!(state.view().revision, 4);
+        state
+    }
+
+    #[test]
+    fn it_goes_on_far_above_with_the_same_nodes() {
+        let asked = Asked {
+            gap: 1_000,
+            even_if_fenced: false,
+            user: "operator".to_owned(),
+        };
+        let at = Position { term: 2, index: 5 };
+        let make = |state, asked| succession(state, at, asked, &SystemClock, &SystemEntropy);
+        assert!(make(State::default(), &asked).unwrap().is_none());
+        for (level, raised) in [(1, 1), (2, 0)] {
+            let mut state = founded(level);
+            let before = state.view().clone();
+            let next = make(state.clone(), &asked).unwrap().unwrap();
+            assert_eq!((next.gap, next.revision), (1_000, 1_004 + raised));
+            let mut events = Vec::new();
+            for (index, bytes) in (6..).zip(&next.entries) {
+                let entry = eventstore::decode(bytes).unwrap();
+                events.extend(state.apply(Position { term: 2, index }, &entry).events);
+            }
+            let happened = |at: usize| &events[raised as usize + at].0.envelope.happened;
+            assert!(matches!(happened(0), Happened::Restored { at: 4, .. }));
+            assert!(
+                matches!(happened(1), Happened::SessionOpened { node, .. } if &**node == "there")
+            );
+            assert_eq!(events.len(), raised as usize + 2);
+
+            let view = state.view();
+            assert_ne!(view.cluster, before.cluster);
+            let (is, was) = (view.cluster.to_string(), before.cluster.to_string());
+            assert!(has_nodes_of(&is, &was), "{is} after {was}");
+            let session = view.session("there").unwrap();
+            assert_eq!((session.epoch, session.lost), (next.revision + 1, None));
+            assert_eq!(view.session("lost"), None);
+        }
+        let wide = Asked {
+            gap: u64::MAX,
+            ..asked.clone()
+        };
+        let refused = make(founded(2), &wide).err().unwrap().to_string();
+        assert!(refused.contains("the gap is too wide"), "{refused}");
+    }
+
+    /// Also where the log has to be raised first to the level that can say so.
+    #[test]
+    fn no_revision_that_may_have_been_given_out_is_taken_for_known() {
+        let asked = Asked {
+            gap: 1_000,
+            even_if_fenced: false,
+            user: "operator".to_owned(),
+        };
+        for level in [1, 2] {
+            let (state, at) = (founded(level), Position { term: 2, index: 5 });
+            let next = succession(state, at, &asked, &SystemClock, &SystemEntropy);
+            let next = next.unwrap().unwrap();
+            let folder = tempfile::tempdir().unwrap();
+            let directory = Arc::new(FileDirectory::open(folder.path()).unwrap());
+            let store = Store::open(directory, "state", StoreConfig::default()).unwrap();
+            let entries = next.entries.iter();
+            let entries = entries.map(|bytes| eventstore::decode(bytes).unwrap());
+            for (index, entry) in (1..).zip(founding(level).into_iter().chain(entries)) {
+                let position = Position { term: 2, index };
+                store.apply(vec![(position, Some(entry))], &[]).unwrap();
+            }
+            for (revision, is_lost) in [
+                (4, false),
+                (5, true),
+                (6, true),
+                (next.revision - 1, true),
+                (next.revision, false),
+            ] {
+                let known = store.not_lost(revision);
+                assert_eq!(known.is_err(), is_lost, "level {level}: {revision}");
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! `GET /reckon/v1/history`: an object's changes, newest first; or what came of a request by its Audit-Id. `…/events`: all events.
+
+use super::item::{self, Restores};
+use super::{before_horizon, named, number};
+use apiserver::request::RequestContext;
+use apiserver::request::limits::REQUEST_TIMEOUT;
+use apiserver::response::{Reply, past_error, unavailable};
+use eventstore::{Envelope, Happened, Key, Outcome, ProposalId};
+use kinds::error::StatusError;
+use replica::called;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+const LIMIT: u64 = 100;
+const LIMIT_MAX: u64 = 1_000;
+
+/// `?resource=&namespace=&name=[&limit=&before=]`, or `?id=`. `before` is the `changeRevision` behind which the page before ended.
+pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    call.replica()
+        .linearizable(call.deadline)
+        .await
+        .map_err(|error| unavailable(&error))?;
+    let id = call.query.text("id");
+    if !id.is_empty() {
+        return outcome(call, id).await;
+    }
+    let (_, key) = named(call)?;
+    of_key(call, &key)
+}
+
+/// An object's changes.
+pub fn of_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusError> {
+    let limit = limit(call)?;
+    let versions = call
+        .replica()
+        .store()
+        .history(key, number(call, "before")?, limit)
+        .map_err(past_error)?;
+    if versions.is_empty() {
+        before_horizon(call, key)?;
+    }
+    let envelopes = versions.iter().map(|version| &version.event.envelope);
+    let restores = restores(call, envelopes)?;
+    let items: Vec<Value> = versions
+        .iter()
+        .map(|version| {
+            item::with_change(
+                restores.item(&version.event.envelope),
+                key,
+                version.revision,
+                version.before.as_deref(),
+                version.after.as_deref(),
+            )
+        })
+        .collect();
+    Ok(Reply::json(200, &json!({"items": items})))
+}
+
+/// `?from=&to=&limit=`: events in order, each with the keys it changed. Without `from` they begin where history does.
+pub(super) async fn events(call: &RequestContext) -> Result<Reply, StatusError> {
+    let view = call
+        .replica()
+        .linearizable(call.deadline)
+        .await
+        .map_err(|error| unavailable(&error))?;
+    let to = number(call, "to")?.unwrap_or(view.revision);
+    // A `to` before the horizon is refused, as such a `from` is.
+    let begins = call.replica().store().horizon().max(1).min(to);
+    let from = number(call, "from")?.unwrap_or(begins);
+    let recorded = call
+        .replica()
+        .store()
+        .recorded(from..=to, limit(call)?)
+        .map_err(past_error)?;
+    let restores = restores(call, recorded.iter().map(|event| &event.envelope))?;
+    let items: Vec<Value> = recorded
+        .iter()
+        .map(|event| {
+            let mut item = restores.item(&event.envelope);
+            item.insert("digest".into(), json!(event.digest.to_string()));
+            if let Happened::Objects(records) = &event.envelope.happened {
+                let keys: Vec<String> = records
+                    .iter()
+                    .filter(|record| !record.key.hidden())
+                    .map(|record| record.key.to_string())
+                    .collect();
+                item.insert("keys".into(), json!(keys));
+            }
+            Value::Object(item)
+        })
+        .collect();
+    Ok(Reply::json(
+        200,
+        &json!({"items": items, "revision": view.revision}),
+    ))
+}
+
+fn restores<'a>(
+    call: &RequestContext,
+    envelopes: impl Iterator<Item = &'a Envelope>,
+) -> Result<Restores, StatusError> {
+    let store = call.replica().store();
+    Restores::among(store, envelopes).map_err(|error| past_error(error.into()))
+}
+
+fn limit(call: &RequestContext) -> Result<usize, StatusError> {
+    Ok(number(call, "limit")?.unwrap_or(LIMIT).clamp(1, LIMIT_MAX) as usize)
+}
+
+/// What came of a request: of its last try that is still known, and all that it did.
+async fn outcome(call: &RequestContext, id: &str) -> Result<Reply, StatusError> {
+    // It, another try behind one that was rejected, or another part may be on its way into the log yet.
+    let decided = call.replica().decided(call.deadline).await;
+    // The events are not read: they may be past the horizon, and the outcome is known all the same.
+    let known = call.replica().store().outcomes_among(&called(id));
+    let known = known.map_err(|error| past_error(error.into()))?;
+    let accepted = known.iter().filter_map(|(id, outcome)| match outcome {
+        Outcome::Accepted { last, .. } => Some((*last, id.uuid)),
+        Outcome::Rejected(_) => None,
+    });
+    let accepted: BTreeMap<u64, Uuid> = accepted.collect();
+    // Callers may have named several alike: that which did something last.
+    let newest = accepted.last_key_value().map(|(_, uuid)| *uuid);
+    let of_newest = |id: &ProposalId| newest.is_none_or(|uuid| id.uuid == uuid);
+    let last = known.into_iter().rfind(|(id, _)| of_newest(id));
+    if decided.is_err() && !matches!(last, Some((_, Outcome::Accepted { .. }))) {
+        return Err(StatusError::timeout(
+            &format!(
+                "what comes of request {id} is not known yet: it may still be done; ask again"
+            ),
+            1,
+        ));
+    }
+    let (ProposalId { attempt, .. }, outcome) = last.ok_or_else(|| {
+        // Who is cut off from the others tries on for as long as its caller may wait, and they can't know.
+        let s = REQUEST_TIMEOUT.as_secs();
+        StatusError::new(404, "NotFound", format!("nothing is known of request {id}: it has changed nothing so far, or was longer ago than outcomes are kept. Until {s} s after it was sent it may still be done, by a server that is cut off from the others"), Value::Null)
+    })?;
+    let mut told = match outcome {
+        Outcome::Accepted { first, last } => {
+            json!({"id": id, "attempt": attempt, "outcome": "accepted", "first": first, "revision": last})
+        }
+        Outcome::Rejected(rejection) => {
+            json!({"id": id, "attempt": attempt, "outcome": "rejected", "why": rejection.to_string()})
+        }
+    };
+    told["revisions"] = json!(accepted.keys().collect::<Vec<_>>());
+    Ok(Reply::json(200, &told))
+}

@@ -1,0 +1,133 @@
+//! `/reckon/v1/holds`: who keeps history from being pruned, and from which revision on. GET lists, POST `{"name", "at"}` holds and names
+//! the resources whose history begins later, DELETE `…/NAME` releases.
+
+use apiserver::registry::read_at::Moment;
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, propose_error, unavailable};
+use eventstore::{Act, Intent, Rejection, View};
+use kinds::error::StatusError;
+use replica::{Draft, ProposeError};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// A name is said in commands and messages.
+const NAME_CHARS_MAX: usize = 253;
+
+#[derive(Deserialize)]
+struct Hold {
+    name: String,
+    /// A revision or a time; the newest revision when it is not said, which only a new hold may leave out.
+    at: Option<String>,
+}
+
+pub(super) async fn serve(call: &RequestContext, name: Option<&str>) -> Result<Reply, StatusError> {
+    match (call.info.verb, name) {
+        ("get", None) => list(call).await,
+        ("create", None) => hold(call).await,
+        ("delete", Some(name)) => release(call, name).await,
+        _ => Err(StatusError::method_not_allowed()),
+    }
+}
+
+async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
+    let view = call
+        .replica()
+        .linearizable(call.deadline)
+        .await
+        .map_err(|error| unavailable(&error))?;
+    let holds: Vec<Value> = view
+        .retention
+        .holds()
+        .map(|(name, revision)| json!({"name": &**name, "revision": revision}))
+        .collect();
+    Ok(Reply::json(
+        200,
+        &json!({"items": holds, "horizon": view.retention.horizon()}),
+    ))
+}
+
+async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
+    let asked: Hold = serde_json::from_slice(&call.body).map_err(|error| {
+        StatusError::bad_request(format!(
+            "the body is to be {{\"name\": …, \"at\": …}}: {error}"
+        ))
+    })?;
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+    if asked.name.is_empty() || asked.name.len() > NAME_CHARS_MAX || !asked.name.chars().all(plain)
+    {
+        return Err(StatusError::bad_request(
+            "a hold's name is made of letters, digits, '-', '.' and '_'",
+        ));
+    }
+    let revision = match &asked.at {
+        Some(at) => {
+            let moment = Moment::named(call.replica(), at, call.deadline).await?;
+            // A revision inside an event is read as of that event's end, and is to be kept itself: an object's version may lie before it.
+            at.parse().unwrap_or(moment.revision())
+        }
+        None => {
+            let view = call.replica().linearizable(call.deadline).await;
+            let view = view.map_err(|error| unavailable(&error))?;
+            not_held(&view, &asked.name)?;
+            view.revision
+        }
+    };
+    let act = Act::Hold {
+        name: asked.name.as_str().into(),
+        revision,
+    };
+    propose(call, Intent::Hold, act).await?;
+    // Of some resources less is kept than of the rest, and no hold brings back what has gone.
+    let view = call.replica().view();
+    let horizons = view.retention.resources();
+    let later: BTreeMap<&str, u64> = horizons
+        .filter(|(_, horizon)| *horizon > revision)
+        .map(|(resource, horizon)| (&**resource, horizon))
+        .collect();
+    Ok(Reply::json(
+        201,
+        &json!({"name": asked.name, "revision": revision, "horizons": later}),
+    ))
+}
+
+/// A hold that is there moves only where it is told to: from now on it would keep nothing of what it has kept so far.
+fn not_held(view: &View, name: &str) -> Result<(), StatusError> {
+    let mut holds = view.retention.holds();
+    match holds.find(|(held, _)| held.as_str() == name) {
+        None => Ok(()),
+        Some((_, revision)) => {
+            let why = format!(
+                "{name} holds from {revision} on; move it with --at, or let it go with --release"
+            );
+            Err(StatusError::new(409, "Conflict", why, Value::Null))
+        }
+    }
+}
+
+async fn release(call: &RequestContext, name: &str) -> Result<Reply, StatusError> {
+    propose(call, Intent::Release, Act::Release { name: name.into() }).await?;
+    Ok(Reply::json(200, &json!({"name": name})))
+}
+
+async fn propose(call: &RequestContext, intent: Intent, act: Act) -> Result<(), StatusError> {
+    let mut request = call.request();
+    let draft = Draft {
+        intent,
+        expectations: Vec::new(),
+        act,
+    };
+    let proposed = call
+        .replica()
+        .propose(&mut request, draft, call.deadline)
+        .await;
+    call.put_request(request);
+    match proposed {
+        Ok(_) => Ok(()),
+        // Its own words say what to do instead.
+        Err(ProposeError::Rejected(Rejection::NotNow(why))) => {
+            Err(StatusError::new(409, "Conflict", why, Value::Null))
+        }
+        Err(error) => Err(propose_error(error)),
+    }
+}

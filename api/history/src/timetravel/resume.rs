@@ -1,0 +1,112 @@
+//! A restore that broke off goes on, through whichever server is asked: what it has done is in the log, under its id.
+
+use super::diff::{changed, whole};
+use super::forward::Shown;
+use apiserver::request::RequestContext;
+use apiserver::response::{past_error, propose_error};
+use eventstore::{Cause, Event, Intent, Key, Object, Outcome};
+use eventstore_disk::Store;
+use kinds::error::StatusError;
+use replica::Request;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The server that was asked before may not have heard yet that nobody waits for it, and others may be asked to go on at the same time. So
+/// that no try of one is taken for another's, each has numbers of its own: it begins at one of so many places behind the last that is known.
+const PLACES: u64 = 1_000;
+const TRIES_APART: u32 = 10_000;
+
+/// What a restore has done so far.
+#[derive(Default)]
+pub(super) struct Done {
+    pub restored: BTreeSet<Key>,
+    pub revisions: Vec<u64>,
+    last_try: Option<u32>,
+}
+
+/// What was done, and the request with which it goes on.
+pub(super) async fn begin(
+    call: &RequestContext,
+    id: Uuid,
+    at: u64,
+    shown: &mut Shown,
+) -> Result<(Done, Request), StatusError> {
+    // An event of it may be on its way into the log yet.
+    let decided = call.replica().decided(call.deadline).await;
+    decided.map_err(propose_error)?;
+    let done = done(call.replica().store(), id, at, &[], shown)?;
+    let own = call.request();
+    let last = done.last_try.unwrap_or_default() / TRIES_APART;
+    let place = last + 1 + call.replica().ids().below(PLACES) as u32;
+    let request = Request {
+        audit_id: id,
+        attempt: place.saturating_mul(TRIES_APART),
+        cause: Cause {
+            revision: done.revisions.last().copied().unwrap_or_default(),
+            ..own.cause
+        },
+        ..own
+    };
+    Ok((done, request))
+}
+
+/// What was done as of a revision under an id, but for the events that are known.
+pub(super) fn done(
+    store: &Store,
+    id: Uuid,
+    at: u64,
+    known: &[u64],
+    shown: &mut Shown,
+) -> Result<Done, StatusError> {
+    let outcomes = store.outcomes_of(&[id].into(), 0);
+    let outcomes = outcomes.map_err(|error| past_error(error.into()))?;
+    let mut done = Done {
+        last_try: outcomes.keys().next_back().map(|tried| tried.attempt),
+        ..Done::default()
+    };
+    let accepted = outcomes.into_values().filter_map(|outcome| match outcome {
+        Outcome::Accepted { last, .. } => Some(last),
+        Outcome::Rejected(_) => None,
+    });
+    // As it happened, whoever tried it.
+    let accepted: BTreeSet<u64> = accepted.filter(|last| !known.contains(last)).collect();
+    for last in accepted {
+        let event = store.event_at(last).map_err(past_error)?;
+        let event = event.filter(|event| event.envelope.intent == Intent::Restore { at });
+        let event = event.ok_or_else(|| {
+            StatusError::bad_request(format!("{id} is no restore as of revision {at}"))
+        })?;
+        done.revisions.push(last);
+        for (key, (before, after)) in objects(&event) {
+            show(key, before, after, shown);
+            done.restored.insert(key.clone());
+        }
+    }
+    Ok(done)
+}
+
+type Version<'a> = Option<&'a Arc<Object>>;
+
+/// Each object that an event changed, before and after it.
+fn objects(event: &Event) -> BTreeMap<&Key, (Version<'_>, Version<'_>)> {
+    let mut objects = BTreeMap::new();
+    for folded in event.objects.iter().filter(|folded| !folded.key.hidden()) {
+        let (before, after) = (folded.before.as_ref(), folded.after.as_ref());
+        let changed = objects.entry(&folded.key).or_insert((before, after));
+        changed.1 = after;
+    }
+    objects
+}
+
+fn show(key: &Key, before: Version, after: Version, shown: &mut Shown) {
+    let value = |version: Version| version.map_or(Value::Null, |object| object.to_value());
+    let (old, new) = (value(before), value(after));
+    let living = after.is_some_and(|object| object.living());
+    match (before.is_some(), living) {
+        (true, true) => shown.push(key, "updated", &changed(&old, &new)),
+        (true, false) => shown.push(key, "deleted", &changed(&whole(&old), &whole(&Value::Null))),
+        (false, _) => shown.push(key, "created", &changed(&whole(&Value::Null), &whole(&new))),
+    }
+}

@@ -1,0 +1,81 @@
+//! `GET /reckon/v1/verify`: checks every digest of this server's history. JSON lines: progress, and at the end the finding.
+//!
+//! It reads all of the disk, for minutes: it ends once nobody waits for it any more, and whoever asks meanwhile waits for its turn.
+
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
+use bytes::Bytes;
+use eventstore_disk::VerifyError;
+use http_body::Frame;
+use http_body_util::{BodyExt, StreamBody};
+use kinds::error::StatusError;
+use replica::Replica;
+use serde_json::{Value, json};
+use tokio::sync::{Mutex, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+
+/// Between two lines of progress, in revisions.
+const PROGRESS_REVISIONS: u64 = 1_000;
+/// Lines that may wait for a slow reader; more are left out, but never the last.
+pub const LINES_MAX: usize = 64;
+
+/// Held by the check that goes on. A process is one server; only tests have several, which take turns too.
+pub static TURN: Mutex<()> = Mutex::const_new(());
+
+pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    let replica = call.replica().clone();
+    let (sender, receiver) = mpsc::channel::<Value>(LINES_MAX);
+    tokio::spawn(async move {
+        let turn = tokio::select! {
+            turn = TURN.lock() => turn,
+            () = sender.closed() => return,
+        };
+        let last = check(&replica, &sender);
+        drop(turn);
+        if let Some(last) = last {
+            // Whoever asked may have gone.
+            drop(sender.send(last).await);
+        }
+    });
+    let lines = futures::StreamExt::map(ReceiverStream::new(receiver), |line| {
+        Ok(Frame::data(Bytes::from(format!("{line}\n"))))
+    });
+    Ok(Reply::stream(
+        "application/json",
+        StreamBody::new(lines).boxed_unsync(),
+    ))
+}
+
+/// The finding. None: it was broken off, for nobody waits for it, or the server stops.
+pub fn check(replica: &Replica, lines: &mpsc::Sender<Value>) -> Option<Value> {
+    let store = replica.store();
+    let (from, to) = (store.horizon().max(1), store.view().revision);
+    let mut told = 0;
+    let found = store.verify_while(from..=to, |revision| {
+        if revision >= told + PROGRESS_REVISIONS {
+            told = revision;
+            // A reader that lags misses a line of progress and nothing else.
+            drop(lines.try_send(json!({"revision": revision, "of": to})));
+        }
+        !lines.is_closed() && !has_ended(replica)
+    });
+    match found {
+        Ok(verified) => Some(
+            json!({"ok": true, "events": verified.events, "versions": verified.versions, "revision": verified.revision, "digest": verified.digest.to_string()}),
+        ),
+        Err(VerifyError::Wrong { revision, what }) => {
+            Some(json!({"ok": false, "revision": revision, "what": what}))
+        }
+        Err(VerifyError::Store(error)) => {
+            Some(json!({"ok": false, "revision": null, "what": error.to_string()}))
+        }
+        Err(VerifyError::BrokenOff) => None,
+    }
+}
+
+/// Whether nobody tells any more how this server's node stands.
+fn has_ended(replica: &Replica) -> bool {
+    let mut status = replica.node().watch();
+    drop(status.borrow_and_update());
+    status.has_changed().is_err()
+}

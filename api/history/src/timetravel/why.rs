@@ -1,0 +1,111 @@
+//! `GET /reckon/v1/why`: the chain of causes behind an object, from its creation (or a given revision) back to somebody's act.
+//!
+//! A reconciler's event names the revision that woke it; the event that holds that revision is the link before. A user's act, an agent's
+//! report or a server's own act has no cause and ends the chain; a restore's further events name the one before. Where the rest lies
+//! before the horizon, the links up to there are told.
+
+use super::item::{self, Restores};
+use super::{before_horizon, named, number};
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, past_error, unavailable};
+use eventstore::{Envelope, Event, Folded, Key};
+use eventstore_disk::ReadError;
+use kinds::error::StatusError;
+use serde_json::{Value, json};
+
+/// Links shown at most.
+const LINKS_MAX: usize = 64;
+/// Versions read at once while the creation is looked for.
+const VERSIONS: usize = 256;
+
+/// `?resource=&namespace=&name=[&revision=]`
+pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    call.replica()
+        .linearizable(call.deadline)
+        .await
+        .map_err(|error| unavailable(&error))?;
+    let (kind, key) = named(call)?;
+    let start = match number(call, "revision")? {
+        Some(revision) => Some(revision),
+        None => created(call, &key)?,
+    };
+    let Some(start) = start else {
+        before_horizon(call, &key)?;
+        return Err(StatusError::not_found(kind.group, kind.plural, &key.name));
+    };
+    let mut events = Vec::new();
+    let (mut revision, mut wanted) = (start, Some(key));
+    let mut ended = false;
+    while events.len() < LINKS_MAX {
+        let event = match call.replica().store().event_at(revision) {
+            Ok(Some(event)) => event,
+            Ok(None) => break,
+            Err(ReadError::Compacted { .. }) if !events.is_empty() => break,
+            Err(error) => return Err(past_error(error)),
+        };
+        let Envelope { cause, first, .. } = event.envelope;
+        let cause = cause.revision;
+        events.push((event, revision, wanted));
+        // A cause lies before what it caused: anything else would be no chain.
+        if cause == 0 || cause >= first {
+            ended = true;
+            break;
+        }
+        (revision, wanted) = (cause, None);
+    }
+    let envelopes = events.iter().map(|(event, _, _)| &event.envelope);
+    let restores = Restores::among(call.replica().store(), envelopes);
+    let restores = restores.map_err(|error| past_error(error.into()))?;
+    let chain: Vec<Value> = events
+        .iter()
+        .map(|(event, revision, wanted)| link(&restores, event, *revision, wanted.as_ref()))
+        .collect();
+    Ok(Reply::json(
+        200,
+        &json!({"chain": chain, "complete": ended}),
+    ))
+}
+
+/// The revision of the object's last creation; None: it was never there, as far as history reaches.
+fn created(call: &RequestContext, key: &Key) -> Result<Option<u64>, StatusError> {
+    let mut before = None;
+    let mut oldest = None;
+    loop {
+        let versions = call
+            .replica()
+            .store()
+            .history(key, before, VERSIONS)
+            .map_err(past_error)?;
+        for version in &versions {
+            if version.after.is_some() && version.before.is_none() {
+                return Ok(Some(version.revision));
+            }
+            oldest = Some(version.revision);
+        }
+        // Its creation is before the horizon: the chain begins with the oldest change that is known.
+        if versions.len() < VERSIONS {
+            return Ok(oldest);
+        }
+        before = oldest;
+    }
+}
+
+/// The event, with the change that is meant: the key's, or the revision's, or the first that is not hidden.
+fn link(restores: &Restores, event: &Event, revision: u64, wanted: Option<&Key>) -> Value {
+    let own = restores.item(&event.envelope);
+    let by = |meant: &dyn Fn(&Folded) -> bool| event.objects.iter().find(|folded| meant(folded));
+    let meant = wanted
+        .and_then(|key| by(&|folded| folded.key == *key))
+        .or_else(|| by(&|folded| folded.revision == revision && !folded.key.hidden()))
+        .or_else(|| by(&|folded| !folded.key.hidden()));
+    match meant {
+        Some(folded) => item::with_change(
+            own,
+            &folded.key,
+            folded.revision,
+            folded.before.as_deref(),
+            folded.after.as_deref(),
+        ),
+        None => Value::Object(own),
+    }
+}

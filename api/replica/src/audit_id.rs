@@ -1,0 +1,64 @@
+//! What a request is called, its `Audit-Id`, and the id under which that is done once.
+//!
+//! As at kube-apiserver, a caller may name its request itself, by whatever text, so that it can ask what came of it though no answer
+//! reached it. Nobody keeps callers from naming two requests alike, and to take the second for a repetition of the first would be to lose it.
+//! So the name is half of the id, and the other half is drawn; who asks by the name is told of all that were named so.
+
+use crate::IdGenerator;
+use eventstore::Digest;
+use std::ops::RangeInclusive;
+use uuid::{Builder, Uuid};
+
+/// The header that names a request, and gRPC's metadata.
+pub const AUDIT_ID: &str = "audit-id";
+/// Bytes of an id that are its name's.
+const NAME_BYTES: usize = 8;
+
+/// An id for a request that its caller gave this name.
+pub(crate) fn of_name(name: &str, ids: &IdGenerator) -> Uuid {
+    let mut drawn = [0; 16];
+    drawn.copy_from_slice(ids.uuid().as_bytes());
+    behind(name, drawn)
+}
+
+/// The ids of all requests that an `Audit-Id` may stand for: a server's own is a single one, and may be a caller's name too.
+pub fn called(audit_id: &str) -> Vec<RangeInclusive<Uuid>> {
+    let own = Uuid::parse_str(audit_id).ok().map(|id| id..=id);
+    let named = behind(audit_id, [0; 16])..=behind(audit_id, [0xff; 16]);
+    own.into_iter().chain([named]).collect()
+}
+
+/// RFC 9562 version 8, which no server draws.
+fn behind(name: &str, mut bytes: [u8; 16]) -> Uuid {
+    let digest = Digest::of(&[name.as_bytes()]);
+    bytes[..NAME_BYTES].copy_from_slice(&digest.0[..NAME_BYTES]);
+    Builder::from_custom_bytes(bytes).into_uuid()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seams::SystemEntropy;
+    use std::sync::Arc;
+
+    #[test]
+    fn requests_are_found_by_their_name_and_never_taken_for_each_other() {
+        let ids = IdGenerator::new(Arc::new(SystemEntropy));
+        let own = ids.uuid_at(1_800_000_000_000);
+        let (first, second) = (of_name("a", &ids), of_name("a", &ids));
+        let as_an_id = of_name(&own.to_string(), &ids);
+        assert_ne!(first, second);
+        for (name, found) in [
+            ("a", &[first, second][..]),
+            ("b", &[]),
+            (&own.to_string(), &[own, as_an_id]),
+            (&first.to_string(), &[first]),
+        ] {
+            let ranges = called(name);
+            for id in [own, first, second, as_an_id] {
+                let is_called = ranges.iter().any(|range| range.contains(&id));
+                assert_eq!(is_called, found.contains(&id), "{name}: {id}");
+            }
+        }
+    }
+}

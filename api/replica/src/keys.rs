@@ -1,0 +1,8 @@
+//! Hidden resources that more than one package names. Their objects are in the log and in history, but the API does not serve them.
+
+/// One record for each server that was ever a member or invited.
+pub const MEMBERS: &str = "~members";
+/// The values of the key-value service.
+pub const KEY_VALUES: &str = "~log";
+/// One key for each node, written by every bind that is not the scheduler's.
+pub const BINDS: &str = "~binds";

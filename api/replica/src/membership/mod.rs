@@ -1,0 +1,6 @@
+//! The records of who is to be a member, and the loop that makes Raft's membership follow them.
+
+pub mod reconcile;
+pub mod record;
+pub mod replaced;
+pub mod stored;

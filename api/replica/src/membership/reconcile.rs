@@ -1,0 +1,298 @@
+//! The leader makes Raft's membership follow the records: takes in who has joined, promotes who has caught up, sends away who is to
+//! go. One step at a time, decided afresh from what is there, so that a new leader goes on where the last one died.
+
+use super::record::{self, Record, Wanted};
+use super::stored;
+use crate::{Replica, log_version};
+use eventstore::{Actor, Cause, Intent};
+use raft::{ChangeError, MemberStanding, Standing};
+use seams::Peer;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Never returns.
+pub async fn run(replica: Replica) {
+    let mut unread = BTreeMap::new();
+    loop {
+        sleep(LOOK_EVERY).await;
+        // The records of one that is fenced are not the majority's, whom it may lead for a moment.
+        let standing = replica.node().standing();
+        let Some(standing) = standing.filter(|_| replica.fenced().is_none()) else {
+            continue;
+        };
+        let records = record::all(&replica.view());
+        let gone = |id| replica.node().is_gone(id);
+        let before = std::mem::replace(
+            &mut unread,
+            cannot_read(&replica, &records, &standing).await,
+        );
+        for (id, why) in unread
+            .iter()
+            .filter(|(id, why)| before.get(id) != Some(why))
+        {
+            tracing::warn!(id, why, "a server is to vote, and can't yet");
+        }
+        let step = decide(&records, &standing, gone, |id| !unread.contains_key(&id));
+        let Some(step) = step else {
+            // Two majorities would be needed until it is done.
+            match timeout(STEP_TIMEOUT, replica.node().finish_change()).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => tracing::debug!(%error, "a change of the members goes on"),
+                Err(_) => tracing::warn!("a change of the members takes long"),
+            }
+            continue;
+        };
+        // One that is not done by then is under way in Raft, and is looked at again.
+        match timeout(STEP_TIMEOUT, carry_out(&replica, &step)).await {
+            Ok(Ok(())) => tracing::info!(?step, "the members changed"),
+            Ok(Err(error)) => tracing::debug!(?step, error, "a change of the members goes on"),
+            Err(_) => tracing::warn!(?step, "a change of the members takes long"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Step {
+    Take(Peer),
+    Promote(u64),
+    Remove(u64),
+    /// The leader itself is to go: another has to lead first.
+    HandOver,
+    /// It was a member and is none: a recovery has left it out, and it can't come back.
+    Forget(u64),
+}
+
+/// Who could have the vote that it is to have, but for its program, which is not known to read the log; and why not.
+async fn cannot_read(
+    replica: &Replica,
+    records: &[Record],
+    standing: &Standing,
+) -> BTreeMap<u64, String> {
+    let waits = |record: &&Record| {
+        record.wanted == Wanted::Voter && standing.may_promote(record.id).is_ok()
+    };
+    let mut cannot = BTreeMap::new();
+    for record in records.iter().filter(waits) {
+        let peer = Peer {
+            id: record.id,
+            name: record.name.clone(),
+            address: record.address.clone(),
+        };
+        if let Err(why) = log_version::reads(replica, &peer).await {
+            cannot.insert(record.id, why);
+        }
+    }
+    cannot
+}
+
+/// The first thing that is to be done and may be.
+fn decide(
+    records: &[Record],
+    standing: &Standing,
+    gone: impl Fn(u64) -> bool,
+    reads: impl Fn(u64) -> bool,
+) -> Option<Step> {
+    records.iter().find_map(|record| {
+        let id = record.id;
+        match (record.wanted, standing.member(id)) {
+            (Wanted::Gone, Some(_)) if standing.may_remove(id).is_err() => None,
+            (Wanted::Gone, Some(_)) if standing.leader == id => Some(Step::HandOver),
+            (Wanted::Gone, Some(_)) => Some(Step::Remove(id)),
+            (Wanted::Gone, None) => None,
+            (_, None) if record.joined.is_none() => None,
+            (_, None) if gone(id) => Some(Step::Forget(id)),
+            (_, None) => Some(Step::Take(Peer {
+                id,
+                name: record.name.clone(),
+                address: record.address.clone(),
+            })),
+            (Wanted::Voter, Some(member)) if !member.voter => {
+                (standing.may_promote(id).is_ok() && reads(id)).then_some(Step::Promote(id))
+            }
+            (Wanted::Voter | Wanted::Learner, Some(_)) => None,
+        }
+    })
+}
+
+/// Whether a member may be sent away when those have gone that are to go already; why not. Of two that may go each while the other stays, both
+/// would be let go otherwise, and whoever is left would go as soon as another votes.
+pub fn may_remove(records: &[Record], standing: &Standing, id: u64) -> Result<(), String> {
+    let goes_before = |member: &MemberStanding| {
+        let mut records = records.iter();
+        let leaves = records.any(|record| record.id == member.id && !record.is_wanted());
+        leaves && member.id != id
+    };
+    let members = standing.members.iter().cloned();
+    let (gone, members): (Vec<_>, Vec<_>) = members.partition(goes_before);
+    let left = Standing {
+        members,
+        ..*standing
+    };
+    left.may_remove(id).map_err(|why| {
+        let gone: Vec<&str> = gone.iter().map(|member| member.name.as_str()).collect();
+        match gone.as_slice() {
+            [] => why,
+            gone => format!("with {} gone, {why}", gone.join(" and ")),
+        }
+    })
+}
+
+async fn carry_out(replica: &Replica, step: &Step) -> Result<(), String> {
+    let node = replica.node();
+    let said = |error: ChangeError| error.to_string();
+    match step {
+        Step::Take(peer) => node.add_learner(peer).await.map_err(said),
+        Step::Promote(id) => node.promote_member(*id).await.map_err(said),
+        Step::Remove(id) => node.remove_member(*id).await.map_err(said),
+        Step::HandOver => node
+            .transfer_leadership(None)
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string()),
+        Step::Forget(id) => forget(replica, *id).await,
+    }
+}
+
+async fn forget(replica: &Replica, id: u64) -> Result<(), String> {
+    let name = replica.name().into();
+    let mut request = replica.request(Actor::Server { name }, Cause::default());
+    let intent = Intent::Reconcile {
+        what: "forget a server that a recovery left out".into(),
+    };
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    let written = stored::write::<Infallible>(replica, &mut request, deadline, |view| {
+        let gone = record::get(view, id).map(|record| Record {
+            wanted: Wanted::Gone,
+            ..record
+        });
+        Ok(gone.map(|gone| record::draft(view, intent.clone(), &gone, &[])))
+    });
+    written.await.map(drop).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::Joined;
+    use super::*;
+
+    /// `4voter 5learner? 3gone`: id and what is wanted, `?` for one that has not joined.
+    fn records(text: &str) -> Vec<Record> {
+        let record = |word: &str| {
+            let id = word[..1].parse().unwrap();
+            Record {
+                id,
+                name: format!("server-{id}"),
+                address: format!("host-{id}:6443"),
+                wanted: match word[1..].trim_end_matches('?') {
+                    "voter" => Wanted::Voter,
+                    "learner" => Wanted::Learner,
+                    _ => Wanted::Gone,
+                },
+                invitation: None,
+                joined: (!word.ends_with('?')).then_some(Joined { key: None }),
+                lead: None,
+            }
+        };
+        text.split_whitespace().map(record).collect()
+    }
+
+    /// `1v 2v 3l`: voters and learners; 1 leads, `-` does not answer, `!` can't read the log.
+    fn standing(text: &str) -> Standing {
+        let member = |word: &str| {
+            let id = word[..1].parse().unwrap();
+            MemberStanding {
+                id,
+                name: format!("server-{id}"),
+                address: format!("host-{id}:6443"),
+                voter: word.contains('v'),
+                matched: Some(100),
+                answers: !word.contains('-'),
+            }
+        };
+        Standing {
+            leader: 1,
+            last_log: 100,
+            members: text.split_whitespace().map(member).collect(),
+        }
+    }
+
+    #[test]
+    fn the_membership_follows_the_records() {
+        let take = |id: u64| {
+            Some(Step::Take(Peer {
+                id,
+                name: format!("server-{id}"),
+                address: format!("host-{id}:6443"),
+            }))
+        };
+        // records, members, who left, step
+        let rows = [
+            ("", "1v 2v 3v", "", None),
+            ("4voter?", "1v", "", None),
+            ("4voter", "1v", "", take(4)),
+            ("4voter", "1v 4l", "", Some(Step::Promote(4))),
+            ("4voter", "1v 4l-", "", None),
+            ("4voter", "1v 4l!", "", None),
+            ("4voter 5voter", "1v 4l! 5l", "", Some(Step::Promote(5))),
+            ("4learner", "1v 4l", "", None),
+            ("4voter", "1v 4v", "", None),
+            ("4voter", "1v", "4", Some(Step::Forget(4))),
+            ("4gone", "1v", "", None),
+            ("4gone?", "1v", "", None),
+            ("2gone", "1v 2v", "", Some(Step::Remove(2))),
+            ("2gone", "1v 2v 3v-", "", None),
+            ("1gone", "1v", "", None),
+            ("1gone", "1v 2v", "", Some(Step::HandOver)),
+            ("2gone 4voter", "1v 2v 3v- 4l", "", Some(Step::Promote(4))),
+            (
+                "3gone 4voter 5voter",
+                "1v 2v 3v-",
+                "",
+                Some(Step::Remove(3)),
+            ),
+        ];
+        for (wanted, members, left, step) in rows {
+            let gone = |id: u64| left.contains(&id.to_string());
+            let reads = |id: u64| !members.contains(&format!("{id}l!"));
+            assert_eq!(
+                decide(&records(wanted), &standing(members), gone, reads),
+                step,
+                "{wanted}; {members}"
+            );
+        }
+    }
+
+    #[test]
+    fn who_is_to_go_already_counts_as_gone() {
+        // records, members, who is to go too, a part of why not; "" for yes
+        let rows = [
+            ("", "1v 2v", 2, ""),
+            ("2gone", "1v 2v", 2, ""),
+            (
+                "1gone",
+                "1v 2v",
+                2,
+                "with server-1 gone, server-2 is the only server that votes",
+            ),
+            ("1gone", "1v 2v 3v", 2, ""),
+            (
+                "1gone",
+                "1v 2v 3v-",
+                2,
+                "with server-1 gone, without server-2 0 of 1 voting servers would answer",
+            ),
+            ("3gone", "1v 2v 3v-", 2, ""),
+        ];
+        for (wanted, members, id, expected) in rows {
+            let said = may_remove(&records(wanted), &standing(members), id);
+            let said = said.err().unwrap_or_default();
+            let right = said.is_empty() == expected.is_empty() && said.contains(expected);
+            assert!(right, "{wanted}; {members}, server {id}: {said:?}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! What the log holds of a server besides Raft's own membership: who asked for it, by what token it may join, and what it is to be.
+//!
+//! A record is a hidden object, so every act on the members is an event that says who. Records stay when their servers go: an id is
+//! never given twice. The leader's `keep` makes the membership follow the records; the records never follow the membership.
+
+use super::stored;
+use crate::{Draft, keys};
+use eventstore::{Intent, Key, Time, View};
+use serde::{Deserialize, Serialize};
+use std::iter::once;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Record {
+    pub id: u64,
+    pub name: String,
+    /// `host:port`
+    pub address: String,
+    pub wanted: Wanted,
+    /// By what it may join; None for a first member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invitation: Option<Invitation>,
+    /// It came, by token or by certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub joined: Option<Joined>,
+    /// When it was last asked to lead, or to let another lead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lead: Option<Lead>,
+}
+
+/// What a server is to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Wanted {
+    Learner,
+    /// As soon as it has caught up.
+    Voter,
+    Gone,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Invitation {
+    /// Of the token's secret, which is nowhere kept.
+    pub digest: String,
+    /// By the log's clock.
+    pub expires_ms: i64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Joined {
+    /// Digest of the public key that was signed, which alone may come again with the token; None for a certificate of one's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lead {
+    /// It is to lead.
+    Take { at: String },
+    /// Another is to lead.
+    Leave { at: String },
+}
+
+impl Record {
+    pub fn is_wanted(&self) -> bool {
+        self.wanted != Wanted::Gone
+    }
+
+    pub fn expired(&self, now: Time) -> bool {
+        self.invitation
+            .as_ref()
+            .is_none_or(|invitation| invitation.expires_ms < now.ms())
+    }
+}
+
+/// Of a first member that nobody has acted on before.
+pub fn of_member(member: &raft::Member) -> Record {
+    Record {
+        id: member.peer.id,
+        name: member.peer.name.clone(),
+        address: member.peer.address.clone(),
+        wanted: if member.voter {
+            Wanted::Voter
+        } else {
+            Wanted::Learner
+        },
+        invitation: None,
+        joined: Some(Joined { key: None }),
+        lead: None,
+    }
+}
+
+/// All records in the order of their ids.
+pub fn all(view: &View) -> Vec<Record> {
+    let mut records: Vec<Record> = view
+        .list(keys::MEMBERS, None)
+        .filter_map(|object| stored::spec(object))
+        .collect();
+    records.sort_by_key(|record| record.id);
+    records
+}
+
+pub fn get(view: &View, id: u64) -> Option<Record> {
+    stored::spec(view.get(&key(id))?)
+}
+
+pub fn key(id: u64) -> Key {
+    Key::new(keys::MEMBERS, "", id.to_string())
+}
+
+/// Writes `record`, and expects it and the records of `others` to be as in `view`.
+pub fn draft(view: &View, intent: Intent, record: &Record, others: &[u64]) -> Draft {
+    let others = others.iter().copied().filter(|id| *id != record.id);
+    let expectations = once(record.id)
+        .chain(others)
+        .map(|id| stored::unchanged(view, key(id)))
+        .collect();
+    let change = stored::put(key(record.id), "Member", record);
+    Draft::objects(intent, expectations, vec![change])
+}

@@ -1,0 +1,607 @@
+//! The leader's queue: proposals from everywhere become entries.
+//!
+//! What waits while an entry is under way goes into the next one together, so entries grow with load and throughput with them.
+//! Bounded by count and by bytes; past that callers are told, at once.
+
+use crate::counts::{Begun, UnderWay};
+use crate::disk_space::Rooms;
+use crate::fence::Fence;
+use bytes::Bytes;
+use eventstore::{Act, Entry, Proposal, Time, encode};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use raft::{AppendError, Counted, Durations, Node, Position, Proposer};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
+
+/// Entries under way at once: more than one, so that disk and network overlap.
+const ENTRIES_IN_FLIGHT_MAX: usize = 2;
+/// What has to wait before another entry goes beside one that is under way.
+const GATHER_PROPOSALS: usize = 128;
+const GATHER_BYTES: usize = 256 << 10;
+/// Those whose proposals an entry carried are waited for again, if there were so many,
+const COME_AGAIN_MIN: usize = 4;
+/// and for half as long as the entry took, for where the disks are slow a follower's clients hear late of what it brought: those of the leader would
+/// write again and again before them, and where all write one object, in their place. But for no less and no more than this.
+const COME_AGAIN_WAIT_MIN: Duration = Duration::from_millis(5);
+const COME_AGAIN_WAIT_MAX: Duration = Duration::from_millis(100);
+/// Of so many or more the last quarter is not waited for: they are answered and come again while the others' entry is synced, when the
+/// processors have nothing else to do. Of fewer, the additional entries cost more than that gains.
+const STRAGGLERS_FROM: usize = 32;
+/// Entries that go at once when they did not come, at most.
+const COME_AGAIN_PAUSE_MAX: u32 = 31;
+
+/// Past either, callers are told to come again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QueueLimits {
+    /// Waiting, beside those of the entries under way and of the next one: `Entry::MOST_PROPOSALS` each at most.
+    pub proposals: usize,
+    /// Waiting or under way.
+    pub bytes: usize,
+}
+
+impl Default for QueueLimits {
+    fn default() -> Self {
+        Self {
+            proposals: 8_192,
+            bytes: 64 << 20,
+        }
+    }
+}
+
+#[derive(Clone)]
+pub struct Queue {
+    node: Node,
+    sender: mpsc::Sender<Waiting>,
+    bytes: Arc<Semaphore>,
+    limits: QueueLimits,
+    fence: Fence,
+    rooms: Rooms,
+    meters: Arc<Meters>,
+}
+
+/// What is measured of the queue.
+#[derive(Default)]
+struct Meters {
+    /// Proposals that wait or are under way.
+    under_way: UnderWay,
+    commits: Durations,
+}
+
+/// How the queue stands.
+pub struct Depth {
+    /// Waiting or under way, and their bytes.
+    pub proposals: u64,
+    pub bytes: u64,
+    /// How long proposals took from here until they were applied.
+    pub commits: Counted,
+}
+
+struct Waiting {
+    encoded: Bytes,
+    /// It changes nothing, and is there to come behind all that was taken before it: entries beside one another may change places.
+    is_last: bool,
+    /// An earlier attempt of its request was rejected: others write the same object.
+    is_contended: bool,
+    /// Where the log stood when its request was first sent.
+    first_sent: u64,
+    since: Instant,
+    /// None: nobody waits for it here.
+    reply: Option<oneshot::Sender<Result<(), SendError>>>,
+    /// The follower that forwarded it.
+    proposer: Option<Arc<Proposer>>,
+    _bytes: OwnedSemaphorePermit,
+    _counted: Begun,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SendError {
+    /// Not taken.
+    Full,
+    /// Not taken: the disks are too full for users' writes.
+    NoRoom(Arc<str>),
+    /// Not taken.
+    NotLeader,
+    /// Leadership was lost while it was under way.
+    Unknown,
+}
+
+impl Queue {
+    pub fn start(node: Node, limits: QueueLimits, fence: Fence, rooms: Rooms) -> Self {
+        let (sender, receiver) = mpsc::channel(limits.proposals);
+        let meters = Arc::<Meters>::default();
+        node.strand()
+            .spawn(gather(node.clone(), receiver, meters.clone()));
+        Self {
+            node,
+            sender,
+            bytes: Arc::new(Semaphore::new(limits.bytes)),
+            limits,
+            fence,
+            rooms,
+            meters,
+        }
+    }
+
+    pub fn depth(&self) -> Depth {
+        Depth {
+            proposals: self.meters.under_way.count(),
+            bytes: (self.limits.bytes - self.bytes.available_permits()) as u64,
+            commits: self.meters.commits.counted(),
+        }
+    }
+
+    /// Queues a proposal, whose bytes these are; returns when its entry is committed and applied here.
+    pub(crate) async fn submit(
+        &self,
+        proposal: &Proposal,
+        encoded: Bytes,
+    ) -> Result<(), SendError> {
+        let (reply, answer) = oneshot::channel();
+        self.push(proposal, encoded, Some(reply), None)?;
+        answer.await.unwrap_or(Err(SendError::Unknown))
+    }
+
+    /// Queues a proposal and returns at once. What comes of it is told to whoever asks for `reply`, and is in the log for all.
+    pub fn push(
+        &self,
+        proposal: &Proposal,
+        encoded: Bytes,
+        reply: Option<oneshot::Sender<Result<(), SendError>>>,
+        proposer: Option<Arc<Proposer>>,
+    ) -> Result<(), SendError> {
+        if self.fence.why().is_some() {
+            return Err(SendError::NotLeader);
+        }
+        if let Some(why) = self.rooms.refuses(proposal) {
+            return Err(SendError::NoRoom(why));
+        }
+        let permit = self
+            .bytes
+            .clone()
+            .try_acquire_many_owned(encoded.len() as u32)
+            .map_err(|_| SendError::Full)?;
+        self.sender
+            .try_send(Waiting {
+                encoded,
+                is_last: matches!(&proposal.act, Act::Objects(changes) if changes.is_empty()),
+                is_contended: proposal.id.attempt > 0,
+                first_sent: proposal.first_sent,
+                since: Instant::now(),
+                reply,
+                proposer,
+                _bytes: permit,
+                _counted: self.meters.under_way.begin(),
+            })
+            .map_err(|_| SendError::Full)
+    }
+
+    /// Appends the proposals of a round, in as many entries as the limits ask for, in order; only in `term`.
+    pub async fn append_all(&self, proposals: Vec<Proposal>, term: u64) -> Result<(), AppendError> {
+        if self.fence.why().is_some() {
+            return Err(AppendError::NotLeader { leader: None });
+        }
+        let started = Instant::now();
+        let under_way: Vec<_> = proposals
+            .iter()
+            .map(|_| self.meters.under_way.begin())
+            .collect();
+        let mut proposals = proposals.iter().map(encode).peekable();
+        while proposals.peek().is_some() {
+            let mut taken = Vec::new();
+            let mut bytes = 0;
+            while let Some(encoded) =
+                proposals.next_if(|encoded| fits(taken.len(), bytes, encoded.len()))
+            {
+                bytes += encoded.len();
+                taken.push(Bytes::from(encoded));
+            }
+            append_entry(&self.node, &taken, Some(term)).await?;
+            taken
+                .iter()
+                .for_each(|_| self.meters.commits.since(started));
+        }
+        drop(under_way);
+        Ok(())
+    }
+}
+
+fn fits(count: usize, bytes: usize, len: usize) -> bool {
+    // The entry's own framing is a few bytes; a single proposal always fits, for it is bounded below an entry.
+    count == 0 || (count < Entry::MOST_PROPOSALS && bytes + len + 64 <= Entry::MOST_BYTES)
+}
+
+/// Stamped by the log's clock and no other: all that lasts for some time would end by the hour by which a wall clock is wrong.
+async fn append_entry(
+    node: &Node,
+    proposals: &[Bytes],
+    term: Option<u64>,
+) -> Result<Position, AppendError> {
+    let Some(clock_ms) = node.stamp_ms().await else {
+        return Err(AppendError::NotLeader { leader: None });
+    };
+    let entry = Entry::join(Time::from_ms(clock_ms as i64), proposals);
+    node.append(entry.into(), term).await
+}
+
+/// Makes entries of what waits. With none under way one goes at once; while one is, those that come wait for it together, or until
+/// there are so many that another is worth what an entry costs: a message to each follower and a sync on each disk.
+///
+/// Clients that propose again as soon as they are answered would so fall into two groups, each of which waits for the other's entry: twice
+/// as many entries as there need be. So the next one waits a little for those whom the last one answered.
+async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<Meters>) {
+    let mut waiting = VecDeque::new();
+    let mut received = Vec::new();
+    let mut under_way = FuturesUnordered::new();
+    let mut again = ComeAgain::new();
+    loop {
+        let now = Instant::now();
+        if may_go(&waiting, under_way.len()) && !again.expected(waiting.len(), under_way.len(), now)
+        {
+            again.goes(waiting.len());
+            let group = take(&mut waiting);
+            if !group.is_empty() {
+                let appended = append(node.clone(), group, meters.clone());
+                under_way.push(node.strand().spawn(appended));
+            }
+            continue;
+        }
+        let room = Entry::MOST_PROPOSALS.saturating_sub(waiting.len());
+        tokio::select! {
+            biased;
+            Some(done) = under_way.next() => {
+                // One that panicked says nothing of itself.
+                again.answered(done.unwrap_or_default(), waiting.len(), Instant::now());
+            }
+            () = sleep_until(again.until), if again.until > now && !waiting.is_empty() => {}
+            count = receiver.recv_many(&mut received, room), if room > 0 => match count {
+                // Nobody asks any more; what is under way goes on.
+                0 => return,
+                _ => waiting.extend(received.drain(..)),
+            },
+        }
+    }
+}
+
+/// Whether those whom an entry answered propose again at once, as clients do that have nothing else to do.
+struct ComeAgain {
+    /// When the last entry was answered: how many waited, and how many will if all come that are waited for.
+    before: usize,
+    together: usize,
+    until: Instant,
+    /// Entries before it is tried again, and how many it was the last time: twice as many each time that they did not come.
+    pause: u32,
+    paused: u32,
+}
+
+impl ComeAgain {
+    fn new() -> Self {
+        Self {
+            before: 0,
+            together: 0,
+            until: Instant::now(),
+            pause: 0,
+            paused: 0,
+        }
+    }
+
+    /// An entry of `count` proposals was answered, while so many others waited.
+    fn answered(
+        &mut self,
+        Appended {
+            count,
+            contended,
+            took,
+        }: Appended,
+        waiting: usize,
+        now: Instant,
+    ) {
+        self.together = 0;
+        if self.pause > 0 {
+            self.pause -= 1;
+        } else if count >= COME_AGAIN_MIN {
+            let all = waiting + count;
+            // Where they race for an object, who is always an entry late would never win.
+            let stragglers = if all >= STRAGGLERS_FROM && !contended {
+                all / 4
+            } else {
+                0
+            };
+            self.before = waiting;
+            self.together = (all - stragglers).min(Entry::MOST_PROPOSALS).max(waiting);
+            self.until = now + (took / 2).clamp(COME_AGAIN_WAIT_MIN, COME_AGAIN_WAIT_MAX);
+        }
+    }
+
+    /// Whether to wait for more than wait already. While an entry is under way there is time anyway.
+    fn expected(&self, waiting: usize, under_way: usize, now: Instant) -> bool {
+        under_way == 0 && waiting < self.together && now < self.until
+    }
+
+    /// The next entry goes, with so many that waited.
+    fn goes(&mut self, waiting: usize) {
+        if self.together == 0 {
+            return;
+        }
+        let wanted = self.together - self.before;
+        let came = waiting.saturating_sub(self.before);
+        self.paused = if 4 * came >= 3 * wanted {
+            0
+        } else {
+            (2 * self.paused + 1).min(COME_AGAIN_PAUSE_MAX)
+        };
+        self.pause = self.paused;
+        self.together = 0;
+    }
+}
+
+fn may_go(waiting: &VecDeque<Waiting>, under_way: usize) -> bool {
+    let enough = || {
+        let bytes: usize = waiting.iter().map(|waiting| waiting.encoded.len()).sum();
+        waiting.len() >= GATHER_PROPOSALS || bytes >= GATHER_BYTES
+    };
+    match under_way {
+        0 => !waiting.is_empty(),
+        ENTRIES_IN_FLIGHT_MAX.. => false,
+        _ => enough() && !waiting.iter().any(|waiting| waiting.is_last),
+    }
+}
+
+/// As many as fit into one entry. A caller that went away before its proposal was taken need not be served.
+///
+/// Of those that write one object the first is accepted, and the others come again. So the oldest requests go first: else those through the
+/// leader, which know first what is new, could go on winning, and some others never would.
+fn take(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
+    let (mut group, mut bytes) = (Vec::new(), 0);
+    while let Some(next) = waiting.pop_front() {
+        if next.reply.as_ref().is_some_and(oneshot::Sender::is_closed) {
+            continue;
+        }
+        if !fits(group.len(), bytes, next.encoded.len()) {
+            waiting.push_front(next);
+            break;
+        }
+        bytes += next.encoded.len();
+        group.push(next);
+    }
+    group.sort_by_key(|waiting| (waiting.is_last, waiting.first_sent));
+    group
+}
+
+/// An entry that is answered: of how many proposals it was.
+#[derive(Default)]
+struct Appended {
+    count: usize,
+    /// Whether any of them had lost a race before.
+    contended: bool,
+    took: Duration,
+}
+
+async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appended {
+    let (count, began) = (group.len(), Instant::now());
+    let contended = group.iter().any(|waiting| waiting.is_contended);
+    let proposals: Vec<_> = group
+        .iter()
+        .map(|waiting| waiting.encoded.clone())
+        .collect();
+    let result = match append_entry(&node, &proposals, None).await {
+        Ok(position) => {
+            let proposers = group.iter().filter_map(|waiting| waiting.proposer.as_ref());
+            proposers.for_each(|proposer| proposer.committed(position.index));
+            Ok(())
+        }
+        Err(
+            AppendError::NotLeader { .. } | AppendError::TermMoved { .. } | AppendError::Stopped,
+        ) => Err(SendError::NotLeader),
+        // Each proposal is bounded below an entry: one that does not fit can't have come this far.
+        Err(AppendError::Full | AppendError::TooLarge { .. }) => Err(SendError::Full),
+        Err(AppendError::Unknown) => Err(SendError::Unknown),
+    };
+    for waiting in group {
+        if result.is_ok() {
+            meters.commits.since(waiting.since);
+        }
+        if let Some(reply) = waiting.reply {
+            // The one who asked may have gone; the proposal was appended all the same.
+            let _ = reply.send(result.clone());
+        }
+    }
+    Appended {
+        count,
+        contended,
+        took: began.elapsed(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// So many that wait, of so many bytes each.
+    async fn waiting(count: usize, bytes: usize) -> VecDeque<Waiting> {
+        let under_way = UnderWay::default();
+        let permits = Arc::new(Semaphore::new(count));
+        let mut waiting = VecDeque::new();
+        for _ in 0..count {
+            waiting.push_back(Waiting {
+                encoded: vec![0; bytes].into(),
+                is_last: false,
+                is_contended: false,
+                first_sent: 0,
+                since: Instant::now(),
+                reply: None,
+                proposer: None,
+                _bytes: permits.clone().acquire_owned().await.unwrap(),
+                _counted: under_way.begin(),
+            });
+        }
+        waiting
+    }
+
+    #[tokio::test]
+    async fn an_entry_goes_when_none_is_under_way_or_much_waits() {
+        // waiting, bytes each, entries under way, whether another goes
+        for (count, bytes, under_way, goes) in [
+            (0, 1, 0, false),
+            (1, 1, 0, true),
+            (GATHER_PROPOSALS, 1, 0, true),
+            (GATHER_PROPOSALS - 1, 1, 1, false),
+            (GATHER_PROPOSALS, 1, 1, true),
+            (1, GATHER_BYTES - 1, 1, false),
+            (1, GATHER_BYTES, 1, true),
+            (GATHER_PROPOSALS, 1, ENTRIES_IN_FLIGHT_MAX - 1, true),
+            (GATHER_PROPOSALS, 1, ENTRIES_IN_FLIGHT_MAX, false),
+        ] {
+            let waiting = waiting(count, bytes).await;
+            assert_eq!(
+                may_go(&waiting, under_way),
+                goes,
+                "{count} of {bytes}, {under_way} under way"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn what_comes_behind_all_goes_beside_no_other_entry() {
+        let mut waiting = waiting(GATHER_PROPOSALS, 1).await;
+        waiting[7].is_last = true;
+        assert!(!may_go(&waiting, 1));
+        assert!(may_go(&waiting, 0));
+    }
+
+    fn of(count: usize) -> Appended {
+        Appended {
+            count,
+            ..Appended::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn those_who_were_answered_are_waited_for_a_little() {
+        const FULL: usize = Entry::MOST_PROPOSALS;
+        let [least, most] =
+            [COME_AGAIN_WAIT_MIN, COME_AGAIN_WAIT_MAX].map(|wait| wait.as_millis() as u64);
+        // ms that the last entry took, and ms since it was answered; whether more are waited for
+        for (took, since, expected) in [
+            (1, least - 1, true),
+            (1, least, false),
+            (30, 14, true),
+            (30, 15, false),
+            (5_000, most - 1, true),
+            (5_000, most, false),
+        ] {
+            let (mut again, now) = (ComeAgain::new(), Instant::now());
+            let took = Duration::from_millis(took);
+            again.answered(Appended { took, ..of(10) }, 0, now);
+            let since = Duration::from_millis(since);
+            assert_eq!(
+                again.expected(9, 0, now + since),
+                expected,
+                "{took:?}, {since:?}"
+            );
+        }
+        // proposals of the last entry, others waiting then; waiting now, under way; whether more are waited for
+        for (count, others, waiting, under_way, expected) in [
+            // A lone writer waits for nobody.
+            (1, 0, 1, 0, false),
+            (COME_AGAIN_MIN - 1, 0, 1, 0, false),
+            (COME_AGAIN_MIN, 0, 1, 0, true),
+            (COME_AGAIN_MIN, 0, COME_AGAIN_MIN, 0, false),
+            (10, 20, 29, 0, true),
+            (10, 20, 30, 0, false),
+            (10, 20, 29, 1, false),
+            // No entry has room for more.
+            (FULL, 30, FULL, 0, false),
+        ] {
+            let (mut again, now) = (ComeAgain::new(), Instant::now());
+            again.answered(of(count), others, now);
+            assert_eq!(
+                again.expected(waiting, under_way, now),
+                expected,
+                "{count}, {others}; {waiting}, {under_way}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn stragglers_are_waited_for_only_where_writers_race() {
+        // proposals of the last entry, others waiting then, whether they race; with how many the next goes
+        for (count, others, contended, goes) in [
+            (STRAGGLERS_FROM - 1, 0, false, STRAGGLERS_FROM - 1),
+            (48, 16, false, 48),
+            (48, 16, true, 64),
+            (4, 60, false, 60),
+        ] {
+            let (mut again, now) = (ComeAgain::new(), Instant::now());
+            again.answered(
+                Appended {
+                    contended,
+                    ..of(count)
+                },
+                others,
+                now,
+            );
+            let first = (others..).find(|waiting| !again.expected(*waiting, 0, now));
+            assert_eq!(first, Some(goes), "{count}, {others}, {contended}");
+            again.goes(goes);
+            assert_eq!(again.pause, 0, "all came who were waited for");
+        }
+    }
+
+    #[tokio::test]
+    async fn those_who_do_not_come_again_are_waited_for_less_and_less() {
+        let (mut again, now) = (ComeAgain::new(), Instant::now());
+        // Which of so many entries of ten, behind which so many come again, were waited for.
+        let mut waits = |entries: usize, came: usize| -> Vec<usize> {
+            let mut waited = Vec::new();
+            for entry in 0..entries {
+                again.answered(of(10), 5, now);
+                if again.expected(6, 0, now) {
+                    waited.push(entry);
+                }
+                again.goes(5 + came);
+            }
+            waited
+        };
+        assert_eq!(waits(80, 2), [0, 2, 6, 14, 30, 62]);
+        // One more is tried within the longest pause, and as they come, each is.
+        let waited = waits(40, 8);
+        assert_eq!(waited, (waited[0]..40).collect::<Vec<_>>());
+        assert!(waited[0] <= COME_AGAIN_PAUSE_MAX as usize);
+    }
+
+    #[tokio::test]
+    async fn what_is_too_much_for_an_entry_waits_for_the_next() {
+        // waiting, bytes each, how many go
+        for (count, bytes, go) in [
+            (3, 10, 3),
+            (Entry::MOST_PROPOSALS + 1, 1, Entry::MOST_PROPOSALS),
+            (3, Entry::MOST_BYTES / 2 - 32, 2),
+            (2, Entry::MOST_BYTES, 1),
+        ] {
+            let mut waiting = waiting(count, bytes).await;
+            assert_eq!(take(&mut waiting).len(), go, "{count} of {bytes}");
+            assert_eq!(waiting.len(), count - go);
+        }
+        let mut left = waiting(2, 1).await;
+        let (reply, asks) = oneshot::channel();
+        left[0].reply = Some(reply);
+        drop(asks);
+        assert_eq!(take(&mut left).len(), 1, "one went away");
+        assert!(left.is_empty());
+    }
+
+    #[tokio::test]
+    async fn the_oldest_request_goes_first_and_what_comes_behind_all_last() {
+        let mut waiting = waiting(4, 1).await;
+        for (waiting, first_sent) in waiting.iter_mut().zip([7, 5, 3, 5]) {
+            waiting.first_sent = first_sent;
+        }
+        waiting[2].is_last = true;
+        let order = take(&mut waiting).into_iter().map(|taken| taken.first_sent);
+        assert_eq!(order.collect::<Vec<_>>(), [5, 5, 7, 3]);
+    }
+}

@@ -1,0 +1,291 @@
+//! `Replica` joins Raft and the event store. The API, the agents' hub, the controller loop and the simulation all propose and read through it.
+
+use crate::compaction::Pruning;
+use crate::config::DiskReserve;
+use crate::counts::Outcomes;
+use crate::disk_space::Rooms;
+use crate::fence::Fence;
+use crate::forward::Forward;
+use crate::hash_check::Comparisons;
+use crate::pins::Pins;
+use crate::queue::{Queue, QueueLimits};
+use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};
+
+use eventstore::{Actor, Cause, Entry, Position, Time, View};
+use eventstore_disk::Store;
+use raft::Node;
+use seams::Seams;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+use uuid::Uuid;
+
+/// How long a read that names a revision beyond this server's fold waits for it (Kubernetes: 3 s).
+const NOT_YET_WAIT: Duration = Duration::from_secs(3);
+
+/// One server without sockets. Cheap to clone.
+#[derive(Clone)]
+pub struct Replica(pub(crate) Arc<Inner>);
+
+pub(crate) struct Inner {
+    name: String,
+    started: Instant,
+    store: Store,
+    node: Node,
+    pub seams: Seams,
+    queue: Queue,
+    forward: Forward,
+    ids: IdGenerator,
+    most_level: u32,
+    snapshots_installed: Arc<AtomicU64>,
+    outcomes: Outcomes,
+    pub fence: Fence,
+    comparisons: Comparisons,
+    pruning: Pruning,
+    rooms: Rooms,
+    pins: Pins,
+    /// Unix time. Told by whoever listens with the certificate; in the simulation there is none.
+    pub(crate) certificate_ends_s: OnceLock<i64>,
+}
+
+/// How a server's inside is started.
+pub struct ReplicaConfig {
+    pub name: String,
+    pub raft: raft::NodeConfig,
+    pub store: eventstore_disk::StoreConfig,
+    pub queue: QueueLimits,
+    pub disk_reserve: DiskReserve,
+    /// None but in the simulation.
+    pub tamper: Option<Tamper>,
+}
+
+/// Changes what this server's apply is given, so that the simulation can show that a broken apply is caught.
+pub type Tamper = Arc<dyn Fn(Position, &mut Entry) + Send + Sync>;
+
+impl Replica {
+    /// Opens the store, starts raft on it, and the leader's queue. Must be called within a tokio runtime.
+    pub async fn start(mut config: ReplicaConfig, seams: Seams) -> Result<Self, StartError> {
+        let fence = Fence::read(&*seams.directory).map_err(eventstore_disk::StoreError::from)?;
+        config.raft.aside = fence.why().is_some();
+        let database = machine::current_database(&*seams.directory)?;
+        let most_level = config.store.most_level;
+        let store = Store::open(seams.directory.clone(), &database, config.store)?;
+        let directory = seams.directory.clone();
+        let machine = machine::StoreMachine::new(store.clone(), directory, database, config.tamper);
+        let snapshots_installed = machine.installed();
+        let machine = Box::new(machine);
+        let rooms = Rooms::new(&config.name, config.disk_reserve, seams.directory.clone());
+        config.raft.keep_free = rooms.floor();
+        let node = Node::start(config.raft, seams.clone(), machine).await;
+        // What is applied again on the way reads the state too.
+        let node = node.map_err(|error| match store.damages().first() {
+            Some(damage) => StartError::Damaged { damage, error },
+            None => error.into(),
+        })?;
+        let queue = Queue::start(node.clone(), config.queue, fence.clone(), rooms.clone());
+        let forward = Forward::new(node.clone(), config.queue, seams.entropy.next_u64());
+        let ids = IdGenerator::new(seams.entropy.clone());
+        Ok(Self(Arc::new(Inner {
+            name: config.name,
+            started: Instant::now(),
+            store,
+            node,
+            seams,
+            queue,
+            forward,
+            ids,
+            most_level,
+            snapshots_installed,
+            outcomes: Outcomes::default(),
+            fence,
+            comparisons: Comparisons::default(),
+            pruning: Pruning::default(),
+            rooms,
+            pins: Pins::default(),
+            certificate_ends_s: OnceLock::new(),
+        })))
+    }
+
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// The highest level of the log that this server reads.
+    pub fn most_level(&self) -> u32 {
+        self.0.most_level
+    }
+
+    /// How often this server's state was replaced by a snapshot that it received, since its start.
+    pub fn snapshots_installed(&self) -> u64 {
+        self.0.snapshots_installed.load(Ordering::Relaxed)
+    }
+
+    /// Events whose replaced versions this server has removed for lying before the horizons, since its start.
+    pub fn pruned_events(&self) -> u64 {
+        self.0.pruning.read().events
+    }
+
+    /// Watches, the past, history.
+    pub fn store(&self) -> &Store {
+        &self.0.store
+    }
+
+    pub fn node(&self) -> &Node {
+        &self.0.node
+    }
+
+    pub fn seams(&self) -> &Seams {
+        &self.0.seams
+    }
+
+    pub fn queue(&self) -> &Queue {
+        &self.0.queue
+    }
+
+    pub(crate) fn forward(&self) -> &Forward {
+        &self.0.forward
+    }
+
+    /// What came of the proposals that were made here for callers.
+    pub fn outcomes(&self) -> &Outcomes {
+        &self.0.outcomes
+    }
+
+    /// What comparing digests with the other servers came to.
+    pub fn comparisons(&self) -> &Comparisons {
+        &self.0.comparisons
+    }
+
+    /// How removing what lies before the horizons goes here.
+    pub fn pruning(&self) -> &Pruning {
+        &self.0.pruning
+    }
+
+    pub fn rooms(&self) -> &Rooms {
+        &self.0.rooms
+    }
+
+    /// What backups read of the history, as they told this server when it led.
+    pub fn pins(&self) -> &Pins {
+        &self.0.pins
+    }
+
+    /// Ids, salts and the ends of generated names.
+    pub fn ids(&self) -> &IdGenerator {
+        &self.0.ids
+    }
+
+    /// This server's fold as it stands.
+    pub fn view(&self) -> View {
+        self.0.store.view()
+    }
+
+    /// The log's clock as this server knows it: for times that a writer puts into bodies. Never earlier than the last entry's.
+    pub fn now(&self) -> Time {
+        Time::from_ms(self.0.node.clock_estimate_ms() as i64).max(self.0.store.view().clock)
+    }
+
+    /// What `resourceVersion=0` reads. Right after a start it is older than what this server served before; that is waited for, as long as
+    /// somebody can tell how far it was.
+    pub async fn local(&self, deadline: Instant) -> View {
+        let until = deadline.min(self.0.started + NOT_YET_WAIT);
+        let _ = timeout_at(until, self.0.node.recovered()).await;
+        self.0.store.view()
+    }
+
+    /// A view that holds everything acknowledged anywhere before this call (read index; one round serves all who wait, and this
+    /// server has applied up to it).
+    pub async fn linearizable(&self, deadline: Instant) -> Result<View, Unavailable> {
+        if let Some(why) = self.fenced() {
+            return Err(Unavailable(why.to_string()));
+        }
+        let confirmed = async {
+            self.0
+                .node
+                .read_index()
+                .await
+                .map_err(|error| Unavailable(error.to_string()))?;
+            Ok(self.0.store.view())
+        };
+        timeout_at(deadline, confirmed).await.unwrap_or_else(|_| {
+            Err(Unavailable(
+                "the read could not be confirmed with a majority of the servers in time; try again"
+                    .to_owned(),
+            ))
+        })
+    }
+
+    /// A view that holds `revision`: waits 3 s for it, or until the deadline.
+    pub async fn not_older_than(&self, revision: u64, deadline: Instant) -> Result<View, TooLarge> {
+        let deadline = deadline.min(Instant::now() + NOT_YET_WAIT);
+        match timeout_at(deadline, self.0.store.wait_revision(revision)).await {
+            Ok(Ok(view)) => Ok(view),
+            // Too many wait: to the caller the same as not yet.
+            Ok(Err(_)) | Err(_) => Err(TooLarge {
+                asked: revision,
+                current: self.0.store.view().revision,
+            }),
+        }
+    }
+
+    /// Opens a request: its id, and where the log stood when it came.
+    pub fn request(&self, actor: Actor, cause: Cause) -> Request {
+        let id = self.0.ids.uuid_at(self.0.node.clock_estimate_ms());
+        self.open(id, actor, cause)
+    }
+
+    /// Opens a caller's request, which it may have given a name.
+    pub fn request_called(&self, name: &str, actor: Actor) -> Request {
+        match name {
+            "" => self.request(actor, Cause::default()),
+            name => self.open(
+                audit_id::of_name(name, &self.0.ids),
+                actor,
+                Cause::default(),
+            ),
+        }
+    }
+
+    fn open(&self, audit_id: Uuid, actor: Actor, cause: Cause) -> Request {
+        Request {
+            audit_id,
+            actor,
+            cause,
+            attempt: 0,
+            is_new: true,
+            first_sent: self.0.store.position().index,
+        }
+    }
+
+    /// Stops: leadership is handed over first, what is folded is flushed, and what lives is left for the next start.
+    pub async fn stop(&self) -> std::io::Result<()> {
+        self.0.node.stop().await?;
+        if let Err(error) = seams::blocking(|| self.0.store.leave_living()) {
+            tracing::warn!(%error, "the next start reads what lives from history");
+        }
+        Ok(())
+    }
+
+    /// Resolves when this server can't go on, with the reason: its disk failed, or it could not apply an entry.
+    pub async fn failed(&self) -> String {
+        let mut status = self.0.node.watch();
+        match status.wait_for(|status| status.failed.is_some()).await {
+            Ok(status) => status.failed.clone().unwrap_or_default(),
+            Err(_) => "raft ended".to_owned(),
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error(transparent)]
+    Store(#[from] eventstore_disk::StoreError),
+    #[error(transparent)]
+    Raft(#[from] raft::StartError),
+    #[error("{error}; {damage}")]
+    Damaged {
+        damage: String,
+        error: raft::StartError,
+    },
+}

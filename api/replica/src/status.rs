@@ -1,0 +1,188 @@
+//! What a server says about itself: `reckon status` and the metrics read it.
+
+use crate::Replica;
+use crate::disk_space::HasRoom;
+use eventstore::Time;
+use raft::Role;
+use serde::Serialize;
+
+/// By how much a wall clock may be off before it is said: what a network's delays explain is not worth a word.
+const CLOCK_OFF_MS: u64 = 5_000;
+/// For so long before its end a certificate is spoken of.
+const CERTIFICATE_ENDS_S: i64 = 30 * 86_400;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Status {
+    pub name: String,
+    pub id: u64,
+    pub leader: Option<String>,
+    pub term: u64,
+    pub role: String,
+    pub revision: u64,
+    /// The last log index folded.
+    pub applied: u64,
+    pub digest: String,
+    /// The log's clock at the last entry, RFC 3339.
+    pub clock: String,
+    /// Why it does not serve, when it does not.
+    pub fault: Option<String>,
+    /// It serves nobody, for its history is not the others'.
+    pub fenced: bool,
+    /// What is wrong and does not keep it from serving.
+    pub warnings: Vec<String>,
+    pub members: Vec<MemberStatus>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct MemberStatus {
+    pub id: u64,
+    pub name: String,
+    pub address: String,
+    pub voter: bool,
+    /// Whether the leader has heard of it lately; None: this server does not lead.
+    pub answers: Option<bool>,
+}
+
+fn role(role: Role) -> &'static str {
+    match role {
+        Role::Learner => "learner",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+        Role::Stopped => "stopped",
+    }
+}
+
+/// What is said of a wall clock that is ahead of the log's by so much. It may be the right one: where the whole cluster was suspended, the log's clock
+/// is behind all.
+fn clock_off(name: &str, off_ms: i64) -> Option<String> {
+    let off = off_ms.unsigned_abs();
+    let way = if off_ms > 0 { "ahead of" } else { "behind" };
+    (off > CLOCK_OFF_MS).then(|| {
+        format!(
+            "{name}'s wall clock is {} s {way} the cluster's. If it is the only one of several servers that says so, set its clock right; if all do, the cluster's own clock is off and follows theirs, 1 s in 100 s",
+            off / 1_000
+        )
+    })
+}
+
+fn certificate_ends(name: &str, ends_s: i64, now_s: i64) -> Option<String> {
+    let ends = Time::from_s(ends_s);
+    (ends_s - now_s < CERTIFICATE_ENDS_S).then(|| {
+        format!(
+            "{name}'s certificate ends at {ends}: from then on neither clients nor the other servers connect to it. Start it again: 'reckon up' makes a new one, and a server that joined by a token gets one from those that --join names. One of your own (--cert) is for you to replace"
+        )
+    })
+}
+
+impl Replica {
+    /// How often this server's Raft log was synced since the server started.
+    pub fn log_syncs(&self) -> u64 {
+        self.node().log_statistics().wal_syncs
+    }
+
+    /// Takes in when the certificate ends that this server listens with.
+    pub fn hear_certificate_ends(&self, at_s: i64) {
+        // It is read once, at the start.
+        let _ = self.0.certificate_ends_s.set(at_s);
+    }
+
+    /// What is to be said of that certificate. By the wall clock, as its end is.
+    pub fn certificate_warning(&self) -> Option<String> {
+        let ends_s = *self.0.certificate_ends_s.get()?;
+        let now_s = self.seams().clock.wall_ms() as i64 / 1_000;
+        certificate_ends(self.name(), ends_s, now_s)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let room = self.rooms().own().filter(HasRoom::is_short);
+        let room = room.map(|room| {
+            format!("{room}: make room, or keep less history (--history-retention). While it leads, or with a majority of such servers, users' writes are refused")
+        });
+        let off_ms = self.node().measured().clock_off_ms;
+        let off = off_ms.and_then(|ms| clock_off(self.name(), ms));
+        let unpruned = self.pruning().failing();
+        let unpruned = unpruned.map(|(since_s, error)| {
+            format!("history before the horizon is not removed since {since_s} s, and its room not given back; it is tried again: {error}")
+        });
+        let lags = self.node().lags_for_room();
+        let lags = lags.map(|why| {
+            let name = self.name();
+            format!(
+                "{name} falls behind the others: {why}. It catches up by itself when there is room"
+            )
+        });
+        let worst = self.says_damaged().into_iter().chain(lags).chain(room);
+        let worst = worst.chain(self.diverges());
+        let warnings = worst.chain(self.certificate_warning()).chain(off);
+        warnings.chain(unpruned).collect()
+    }
+
+    pub fn status(&self) -> Status {
+        let raft = self.node().status();
+        let (view, fenced) = (self.view(), self.fenced());
+        let standing = self.node().standing();
+        let answers = |id| Some(standing.as_ref()?.member(id)?.answers);
+        Status {
+            name: self.name().to_owned(),
+            id: raft.id,
+            leader: raft.leader.map(|leader| leader.name),
+            term: raft.term,
+            role: role(raft.role).to_owned(),
+            revision: view.revision,
+            applied: view.position.index,
+            digest: view.digest.to_string(),
+            clock: view.clock.milli(),
+            fault: raft.failed.or(fenced.as_deref().map(str::to_owned)),
+            fenced: fenced.is_some(),
+            warnings: self.warnings(),
+            members: raft
+                .members
+                .into_iter()
+                .map(|member| MemberStatus {
+                    id: member.peer.id,
+                    answers: answers(member.peer.id),
+                    name: member.peer.name,
+                    address: member.peer.address,
+                    voter: member.voter,
+                })
+                .collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wall_clock_that_is_off_may_be_the_right_one() {
+        let then = "If it is the only one of several servers that says so, set its clock right; if all do, the cluster's own clock is off and follows theirs, 1 s in 100 s";
+        for (off_ms, said) in [
+            (5_000, None),
+            (-5_000, None),
+            (5_001, Some("5 s ahead of")),
+            (-3_600_000, Some("3600 s behind")),
+        ] {
+            let expected =
+                said.map(|said| format!("server-1's wall clock is {said} the cluster's. {then}"));
+            assert_eq!(clock_off("server-1", off_ms), expected, "{off_ms}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_is_spoken_of_before_it_ends_and_after() {
+        let ends_s = 1_800_000_000;
+        for (left_s, said) in [
+            (3_650 * 86_400, false),
+            (30 * 86_400, false),
+            (30 * 86_400 - 1, true),
+            (-1, true),
+        ] {
+            let warning = certificate_ends("server-1", ends_s, ends_s - left_s);
+            let begins = "server-1's certificate ends at 2027-01-15T08:00:00Z: ";
+            let right = warning.as_ref().map(|warning| warning.starts_with(begins));
+            assert_eq!(right, said.then_some(true), "{left_s}: {warning:?}");
+        }
+    }
+}

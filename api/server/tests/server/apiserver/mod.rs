@@ -1,0 +1,9 @@
+//! Tests of api/apiserver.
+
+mod at_once;
+mod bad_input;
+mod connect;
+mod depth;
+mod objects;
+mod serving;
+mod slow_watchers;

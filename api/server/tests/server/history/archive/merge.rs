@@ -1,0 +1,420 @@
+//! Archives whose small files become longer ones, while others write and read them, and wherever that is stopped.
+
+use super::stretches::{Scene, Was};
+use super::*;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use history::archive::opening::Opening;
+use history::archive::write::left;
+use history::archive::{Chains, OfStore, SegmentName, load, merge, verify};
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result as Stored,
+};
+use std::fmt;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// An object store whose caller is stopped before it changes more than so many files.
+#[derive(Debug)]
+struct Stopping {
+    of: Arc<InMemory>,
+    changes: Arc<AtomicUsize>,
+    /// Files that any list has named.
+    listed: Arc<AtomicUsize>,
+    /// What is there and can't be read.
+    cold: Option<Path>,
+    /// Reads that fail before one works again.
+    fails: Arc<AtomicUsize>,
+}
+
+/// Takes one of them; false: none is left.
+fn take(left: &AtomicUsize) -> bool {
+    let taken = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+        left.checked_sub(1)
+    });
+    taken.is_ok()
+}
+
+impl Stopping {
+    fn change(changes: &AtomicUsize) -> Stored<()> {
+        match take(changes) {
+            true => Ok(()),
+            false => Err(object_store::Error::NotImplemented {
+                operation: "anything more".to_owned(),
+                implementer: "a store whose caller was stopped".to_owned(),
+            }),
+        }
+    }
+
+    fn count(
+        &self,
+        files: BoxStream<'static, Stored<ObjectMeta>>,
+    ) -> BoxStream<'static, Stored<ObjectMeta>> {
+        let listed = self.listed.clone();
+        files
+            .inspect(move |_| {
+                listed.fetch_add(1, Ordering::Relaxed);
+            })
+            .boxed()
+    }
+}
+
+impl fmt::Display for Stopping {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("stopping")
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Stopping {
+    async fn put_opts(&self, at: &Path, file: PutPayload, how: PutOptions) -> Stored<PutResult> {
+        Self::change(&self.changes)?;
+        self.of.put_opts(at, file, how).await
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        at: &Path,
+        how: PutMultipartOptions,
+    ) -> Stored<Box<dyn MultipartUpload>> {
+        self.of.put_multipart_opts(at, how).await
+    }
+
+    async fn get_opts(&self, at: &Path, how: GetOptions) -> Stored<GetResult> {
+        if self.cold.as_ref() == Some(at) && !how.head {
+            return Err(object_store::Error::PermissionDenied {
+                path: at.to_string(),
+                source: "it is in cold storage".into(),
+            });
+        }
+        if !how.head && take(&self.fails) {
+            return Err(object_store::Error::Generic {
+                store: "stopping",
+                source: "it does not answer".into(),
+            });
+        }
+        self.of.get_opts(at, how).await
+    }
+
+    fn delete_stream(
+        &self,
+        files: BoxStream<'static, Stored<Path>>,
+    ) -> BoxStream<'static, Stored<Path>> {
+        let (of, changes) = (self.of.clone(), self.changes.clone());
+        files
+            .then(move |file| {
+                let (of, changes) = (of.clone(), changes.clone());
+                async move {
+                    Self::change(&changes)?;
+                    let mut one = of.delete_stream(stream::iter([file]).boxed());
+                    one.next().await.unwrap()
+                }
+            })
+            .boxed()
+    }
+
+    fn list(&self, under: Option<&Path>) -> BoxStream<'static, Stored<ObjectMeta>> {
+        self.count(self.of.list(under))
+    }
+
+    fn list_with_offset(
+        &self,
+        under: Option<&Path>,
+        behind: &Path,
+    ) -> BoxStream<'static, Stored<ObjectMeta>> {
+        self.count(self.of.list_with_offset(under, behind))
+    }
+
+    async fn list_with_delimiter(&self, under: Option<&Path>) -> Stored<ListResult> {
+        self.of.list_with_delimiter(under).await
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, how: CopyOptions) -> Stored<()> {
+        self.of.copy_opts(from, to, how).await
+    }
+}
+
+/// The same files, for one who is stopped after so many changes.
+fn stopping(of: &Arc<InMemory>, changes: usize) -> (Archive, Arc<AtomicUsize>) {
+    let listed = Arc::<AtomicUsize>::default();
+    let store = Stopping {
+        of: of.clone(),
+        changes: Arc::new(changes.into()),
+        listed: listed.clone(),
+        cold: None,
+        fails: Arc::default(),
+    };
+    let archive = Archive {
+        store: Arc::new(store),
+        ..Archive::in_memory()
+    };
+    (archive, listed)
+}
+
+/// The same files, one of which a bucket's rule has moved to where nobody can read it at once.
+pub fn with_cold(of: &Arc<InMemory>, file: Path) -> Archive {
+    let store = Stopping {
+        of: of.clone(),
+        changes: Arc::new(usize::MAX.into()),
+        listed: Arc::default(),
+        cold: Some(file),
+        fails: Arc::default(),
+    };
+    Archive {
+        store: Arc::new(store),
+        ..Archive::in_memory()
+    }
+}
+
+/// The same files, and how many reads of them are to fail.
+pub fn failing(of: &Arc<InMemory>) -> (Archive, Arc<AtomicUsize>) {
+    let fails = Arc::<AtomicUsize>::default();
+    let store = Stopping {
+        of: of.clone(),
+        changes: Arc::new(usize::MAX.into()),
+        listed: Arc::default(),
+        cold: None,
+        fails: fails.clone(),
+    };
+    let archive = Archive {
+        store: Arc::new(store),
+        ..Archive::in_memory()
+    };
+    (archive, fails)
+}
+
+/// Archived after each of so many writes, as the leader does.
+async fn many(scene: &mut Scene, files: usize) -> Vec<Was> {
+    let mut moments = Vec::new();
+    for number in 0..files {
+        moments.push(scene.write(&number.to_string()).await);
+        scene.archive().await;
+    }
+    moments
+}
+
+async fn names(archive: &Archive, cluster: Uuid) -> Vec<String> {
+    let contents = archive.contents(cluster).await.unwrap();
+    contents.segments.keys().map(ToString::to_string).collect()
+}
+
+/// One stretch of which nothing is wrong, and that ends there.
+pub async fn is_whole(scene: &Scene, archive: &Archive) {
+    let cluster = scene.server.replica().view().cluster;
+    let chains = Chains::of(archive, cluster).await.unwrap();
+    let [chain] = &chains.all[..] else {
+        panic!("{chains:?}");
+    };
+    assert_eq!(
+        (chain.first(), chain.last()),
+        (1, *scene.written.last().unwrap())
+    );
+    let place = tempfile::tempdir_in(scene.folder.path()).unwrap();
+    let report = verify(archive, &chains, place.path(), |_| {})
+        .await
+        .unwrap();
+    assert_eq!(report.wrong, Vec::<String>::new());
+    let sound = &report.sound[0];
+    assert_eq!(
+        (sound.digest.to_string(), sound.events),
+        (scene.digests.last().unwrap().clone(), chain.events())
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_small_files_become_few() {
+    let mut scene = Scene::begin().await;
+    let cluster = scene.server.replica().view().cluster;
+    let moments = many(&mut scene, 30).await;
+    let archive = scene.archive.clone();
+    let before = names(&archive, cluster).await;
+    assert!(before.len() >= 30, "{before:?}");
+    is_whole(&scene, &archive).await;
+    scene
+        .restores(Some(&moments[7].revision.to_string()), &moments[7], 29)
+        .await;
+
+    let mut from = 0;
+    merge(&archive, cluster, &mut from, || false).await.unwrap();
+    assert_eq!(
+        names(&archive, cluster).await,
+        before,
+        "it was told to stop"
+    );
+    merge(&archive, cluster, &mut from, || true).await.unwrap();
+    let after = names(&archive, cluster).await;
+    assert!(after.len() <= 8, "{after:?}");
+    assert_eq!(after.last(), before.last(), "the newest is as it was");
+    is_whole(&scene, &archive).await;
+    for was in [&moments[0], &moments[7], &moments[29]] {
+        scene
+            .restores(Some(&was.revision.to_string()), was, 29)
+            .await;
+    }
+
+    // Who writes on finds the end, and so does the next merge.
+    for _ in 0..3 {
+        many(&mut scene, 10).await;
+        merge(&archive, cluster, &mut from, || true).await.unwrap();
+        is_whole(&scene, &archive).await;
+    }
+    let after = names(&archive, cluster).await;
+    assert!(after.len() <= 12, "{after:?}");
+}
+
+/// As a server does that archives.
+#[tokio::test(flavor = "multi_thread")]
+async fn whoever_leads_makes_them_few() {
+    let mut scene = Scene::begin().await;
+    let cluster = scene.server.replica().view().cluster;
+    many(&mut scene, 20).await;
+    let (replica, archive) = (scene.server.replica().clone(), scene.archive.clone());
+    let keeping = tokio::spawn(async move {
+        let often = Duration::from_millis(20);
+        let opening = Opening::of(move || Ok(archive.clone()));
+        merge::keep_every(often, &replica, opening).await;
+    });
+    let few = async {
+        while names(&scene.archive, cluster).await.len() > 8 {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(Duration::from_secs(30), few).await.unwrap();
+    keeping.abort();
+    is_whole(&scene, &scene.archive).await;
+}
+
+/// After any change that it makes, and then by the next who does it.
+#[tokio::test(flavor = "multi_thread")]
+async fn wherever_it_is_stopped_nothing_is_lost() {
+    let mut scene = Scene::begin().await;
+    let cluster = scene.server.replica().view().cluster;
+    let small = Arc::new(InMemory::new());
+    (scene.archive, _) = stopping(&small, usize::MAX);
+    many(&mut scene, 12).await;
+    let (unbroken, _) = stopping(&Arc::new(small.fork()), usize::MAX);
+    merge(&unbroken, cluster, &mut 0, || true).await.unwrap();
+    let expected = names(&unbroken, cluster).await;
+    for changes in 0.. {
+        let store = Arc::new(small.fork());
+        let (archive, _) = stopping(&store, changes);
+        let stopped = merge(&archive, cluster, &mut 0, || true).await;
+        let (archive, _) = stopping(&store, usize::MAX);
+        is_whole(&scene, &archive).await;
+        merge(&archive, cluster, &mut 0, || true).await.unwrap();
+        assert_eq!(names(&archive, cluster).await, expected, "{changes}");
+        is_whole(&scene, &archive).await;
+        if stopped.is_ok() {
+            assert!(changes > 8, "a new file, and those that go");
+            break;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn several_may_do_it_while_others_read() {
+    let mut scene = Scene::begin().await;
+    let cluster = scene.server.replica().view().cluster;
+    scene.archive = Archive::in_memory();
+    many(&mut scene, 10).await;
+    let merging = [0, 1].map(|_| {
+        let archive = scene.archive.clone();
+        tokio::spawn(async move {
+            loop {
+                match merge(&archive, cluster, &mut 0, || true).await {
+                    Ok(()) => {}
+                    Err(error) => assert!(error.is_gone(), "{error}"),
+                }
+                tokio::task::yield_now().await;
+            }
+        })
+    });
+    for _ in 0..8 {
+        many(&mut scene, 8).await;
+        for _ in 0..20 {
+            let chains = scene.chains().await;
+            assert_eq!((chains.all.len(), chains.wrong.len()), (1, 0), "{chains:?}");
+        }
+        is_whole(&scene, &scene.archive).await;
+    }
+    for merging in merging {
+        merging.abort();
+        let ended = merging.await;
+        assert!(ended.is_err_and(|error| error.is_cancelled()));
+    }
+}
+
+/// What was listed before is loaded to where it ended, though its files are no more and others have more.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_began_to_read_before_reads_on() {
+    let mut scene = Scene::begin().await;
+    let cluster = scene.server.replica().view().cluster;
+    many(&mut scene, 10).await;
+    let before = scene.chains().await.all.remove(0);
+    many(&mut scene, 10).await;
+    merge(&scene.archive, cluster, &mut 0, || true)
+        .await
+        .unwrap();
+    let there = names(&scene.archive, cluster).await;
+    assert_eq!(there.len(), 2, "{there:?}");
+    let directory = FileDirectory::open(scene.folder.path().join("loaded")).unwrap();
+    let loaded = load(&scene.archive, &before, &directory, "state", |_| {});
+    let loaded = loaded.await.unwrap();
+    assert_eq!(
+        (loaded.view.revision, loaded.view.digest, loaded.events),
+        (before.last(), before.digest(), before.events())
+    );
+}
+
+/// Whoever merges takes them some thousands at a time, and would list all the rest each time.
+#[tokio::test]
+async fn the_first_files_are_found_without_listing_all() {
+    let folder = tempfile::tempdir().unwrap();
+    let (by_name, listed) = stopping(&Arc::new(InMemory::new()), usize::MAX);
+    for archive in [&by_name, &begun(&folder)] {
+        // A directory may list in the order in which they were made.
+        for first in (1..=22).map(|number| number * 7 % 23) {
+            let name = archive.segment_name(Uuid::nil(), SegmentName::of_first(first));
+            let empty = PutPayload::new();
+            assert!(archive.put_new(&name, empty).await.unwrap());
+        }
+        let found = archive.segments_from(Uuid::nil(), 11, 5).await.unwrap();
+        let firsts: Vec<u64> = found.keys().map(|name| name.first).collect();
+        assert_eq!(firsts, [11, 12, 13, 14, 15]);
+    }
+    assert_eq!(listed.load(Ordering::Relaxed), 5);
+}
+
+/// Whoever comes to lead lists what is near its end.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_is_found_without_listing_all() {
+    let mut scene = Scene::begin().await;
+    let store = Arc::new(InMemory::new());
+    let listed;
+    (scene.archive, listed) = stopping(&store, usize::MAX);
+    for number in 0..1_200 {
+        let patch = json!({"data": {"number": number.to_string()}});
+        let path = format!("{MAPS}/often");
+        assert_eq!(scene.server.json("PATCH", &path, patch).await.0, 200);
+    }
+    let one_each = OfStore {
+        segment_bytes: 1,
+        ..scene.source()
+    };
+    let first = write(&scene.archive, &one_each, None, |_| {})
+        .await
+        .unwrap();
+    assert!(first.files > 1_200);
+    listed.store(0, Ordering::Relaxed);
+    let left = async |newest| left(&scene.archive, first.cluster, newest).await.unwrap();
+    let found = left(first.revision).await;
+    let again = write(&scene.archive, &one_each, found.as_ref(), |_| {}).await;
+    let again = again.unwrap();
+    assert_eq!((again.revision, again.files), (first.revision, 0));
+    assert!(listed.load(Ordering::Relaxed) <= 1_025, "{listed:?}");
+    // However far back it is.
+    assert_eq!(left(1 << 40).await, Some(again));
+}

@@ -1,0 +1,188 @@
+//! Directories in which a restore was made or broke off, and the revisions that it passed over.
+
+use super::merge::{failing, with_cold};
+use super::*;
+use crate::harness::entry::entry;
+use apiserver::registry::read_at::Moment;
+use eventstore::{Act, Body, Change, Key, LEVEL, MOST_GAP, Position, What};
+use history::archive::restore::begin;
+use history::archive::{Chains, load};
+use object_store::memory::InMemory;
+use seams::{Peer, SystemEntropy};
+use std::cell::RefCell;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// What a cluster has whose log is at a level: two events.
+fn founded(folder: &Path, level: u32) -> Store {
+    let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(folder.join("old")).unwrap());
+    let store = Store::open(directory, "state", StoreConfig::default()).unwrap();
+    let cluster = Uuid::from_u128(7);
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "default"}});
+    let put = What::Put {
+        body: Body::cut(&map).unwrap(),
+        delete_grace_s: None,
+    };
+    let key = Key::new("configmaps", "default", "a");
+    let acts = [
+        Act::Found { cluster, level },
+        Act::Objects(vec![Change { key, what: put }]),
+    ];
+    for (index, act) in (1..).zip(acts) {
+        let position = Position { term: 1, index };
+        store
+            .apply(vec![(position, Some(entry(index, act)))], &[])
+            .unwrap();
+    }
+    store
+}
+
+/// The archive of such a cluster.
+async fn archived(folder: &Path, level: u32) -> Archive {
+    let url = format!("file://{}", folder.join("backups").display());
+    let archive = Archive::begin(&url).unwrap();
+    let source = OfStore {
+        store: founded(folder, level),
+        segment_bytes: SEGMENT_BYTES,
+    };
+    let written = write(&archive, &source, None, |_| {}).await.unwrap();
+    assert_eq!(written.revision, 2);
+    archive
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_begins_alone_on_what_is_whole() {
+    let folder = tempfile::tempdir().unwrap();
+    let place = |name: &str| folder.path().join(name);
+    let archive = archived(folder.path(), LEVEL).await;
+    let asked = Asked {
+        cluster: None,
+        at: None,
+        gap: 10,
+        user: "tester".to_owned(),
+    };
+    let marker = RefCell::new(Vec::new());
+    let told = |_, _| *marker.borrow_mut() = fs::read(place("whole/restored")).unwrap();
+    restore(&archive, &place("whole"), &asked, told)
+        .await
+        .unwrap();
+    restored(&archive, &place("unmarked"), None, 10)
+        .await
+        .unwrap();
+    fs::remove_file(place("unmarked/restored")).unwrap();
+    // Killed while it loads, with all of the state still in memory.
+    fs::create_dir(place("killed")).unwrap();
+    fs::write(place("killed/restored"), marker.take()).unwrap();
+
+    for (name, members, expected) in [
+        ("empty", 3, None),
+        ("killed", 1, Some("a restore that broke off is removed")),
+        ("killed", 3, Some("a restore that broke off is removed")),
+        ("unmarked", 1, Some("a restore that broke off is removed")),
+        ("whole", 2, Some("begins with one server")),
+        ("whole", 1, None),
+        // As it is started once others have joined.
+        ("whole", 3, None),
+    ] {
+        let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(place(name)).unwrap());
+        let members = (1..=members).map(|id| Peer {
+            id,
+            name: format!("server-{id}"),
+            address: format!("127.0.0.1:{id}"),
+        });
+        let members: Vec<_> = members.collect();
+        let begun = begin(&directory, "cluster", &members, &SystemEntropy);
+        let error = begun.err().map(|error| error.to_string());
+        let is_it = match (&error, expected) {
+            (Some(error), Some(part)) => error.contains(part),
+            (error, expected) => error.is_none() && expected.is_none(),
+        };
+        assert!(is_it, "{name}, {} members: {error:?}", members.len());
+    }
+    // Of what was killed so early nothing is in the way.
+    restored(&archive, &place("killed"), None, 10)
+        .await
+        .unwrap();
+}
+
+/// What is loaded by then would have to be loaded again.
+#[tokio::test(start_paused = true)]
+async fn a_store_that_fails_for_a_while_is_waited_for() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = Arc::new(InMemory::new());
+    let (archive, fails) = failing(&files);
+    let source = OfStore {
+        store: founded(folder.path(), LEVEL),
+        segment_bytes: 1,
+    };
+    let written = write(&archive, &source, None, |_| {}).await.unwrap();
+    let chains = Chains::of(&archive, written.cluster).await.unwrap();
+    let [chain] = &chains.all[..] else {
+        panic!("{chains:?}");
+    };
+    let [_, (last, _)] = &chain.segments[..] else {
+        panic!("{chain:?}");
+    };
+    let cold = with_cold(&files, last.name.clone());
+    // How many reads fail; whether all is loaded; whether that takes a while.
+    let rows = [
+        (&archive, 0, true, false),
+        (&archive, 10, true, true),
+        (&archive, usize::MAX, false, true),
+        (&cold, 0, false, false),
+    ];
+    for (row, (archive, fail, loads, waits)) in rows.into_iter().enumerate() {
+        fails.store(fail, Ordering::Relaxed);
+        let place = folder.path().join(row.to_string());
+        let directory = FileDirectory::open(place).unwrap();
+        let since = Instant::now();
+        let loaded = load(archive, chain, &directory, "state", |_| {}).await;
+        let reached = loaded.ok().map(|loaded| loaded.view.revision);
+        assert_eq!(reached, loads.then_some(written.revision), "{row}");
+        assert_eq!(since.elapsed() > Duration::ZERO, waits, "{row}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn too_wide_a_gap_is_refused_before_anything_is_made() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = archived(folder.path(), LEVEL).await;
+    let place = folder.path().join("new");
+    let error = restored(&archive, &place, None, MOST_GAP + 1).await.err();
+    let expected =
+        "1099511627777 revisions are more than can be passed over: 1099511627776 at most";
+    assert_eq!(error.as_deref(), Some(expected));
+    assert!(!place.exists());
+    restored(&archive, &place, None, MOST_GAP).await.unwrap();
+}
+
+/// Also where the log has to be raised first to the level that can say so.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_revision_that_may_have_been_given_out_is_taken_for_known() {
+    for level in 1..=LEVEL {
+        let folder = tempfile::tempdir().unwrap();
+        let archive = archived(folder.path(), level).await;
+        let made = restored(&archive, &folder.path().join("new"), None, 1_000).await;
+        let (made, store) = made.unwrap();
+        let ends = made.before_revision;
+        for (revision, is_lost) in [
+            (ends, false),
+            (ends + 1, true),
+            (ends + 2, true),
+            (made.revision - 1, true),
+            (made.revision, false),
+        ] {
+            match store.not_lost(revision) {
+                Ok(()) => assert!(!is_lost, "level {level}: {revision}"),
+                Err(ReadError::Lost { asked, ends: end }) => {
+                    assert_eq!((asked, end, is_lost), (revision, ends, true));
+                }
+                Err(error) => panic!("{error}"),
+            }
+            let read = Moment::at(&store, revision).err().map(|error| error.code);
+            assert_eq!(read, is_lost.then_some(410), "level {level}: {revision}");
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Tests of api/history.
+
+mod archive;
+mod timetravel;

@@ -1,0 +1,140 @@
+//! Forwarding of proposals to the leader, also to a leader of an earlier release.
+
+use crate::harness::cluster;
+use async_trait::async_trait;
+use bytes::Bytes;
+use eventstore::{Act, Actor, Cause, Intent};
+use eventstore::{Proposal, decode, encode};
+use replica::forward::{Became, FORWARD_TIMEOUT, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, Once};
+use replica::{Draft, Replica};
+use seams::{ByteStream, Handler, PeerIdentity};
+use seams::{NetworkError, Refusal, RefusalCode};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A server of an earlier release, as far as this method goes.
+struct Earlier;
+
+#[async_trait]
+impl Handler for Earlier {
+    async fn call(&self, _: &PeerIdentity, method: &str, _: Bytes) -> Result<Bytes, Refusal> {
+        Err(Refusal::new(RefusalCode::UnknownMethod, method))
+    }
+
+    async fn stream(
+        &self,
+        _: &PeerIdentity,
+        method: &str,
+        _: Bytes,
+    ) -> Result<ByteStream, Refusal> {
+        Err(Refusal::new(RefusalCode::UnknownMethod, method))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_of_an_earlier_release_is_asked_for_each_alone() {
+    let servers = cluster(3).await;
+    let (leaders, followers): (Vec<_>, Vec<_>) = servers
+        .iter()
+        .partition(|server| server.replica().node().status().leads());
+    let (leader, follower) = (leaders[0].replica(), followers[0].replica());
+    for (earlier, unknown) in [
+        (0, None),
+        (1, Some(METHOD_PROPOSE_ONCE)),
+        (2, Some(METHOD_PROPOSE_ALL)),
+    ] {
+        if let Some(method) = unknown {
+            leader.node().handle(method, Arc::new(Earlier));
+        }
+        let asked = (0..50).map(|number| async move {
+            let actor = Actor::Server {
+                name: "test".into(),
+            };
+            let act = Act::Hold {
+                name: format!("{earlier}-{number}").into(),
+                revision: 1,
+            };
+            let draft = Draft {
+                intent: Intent::Hold,
+                expectations: Vec::new(),
+                act,
+            };
+            let mut request = follower.request(actor, Cause::default());
+            let deadline = Instant::now() + Duration::from_secs(20);
+            follower.propose(&mut request, draft, deadline).await
+        });
+        for proposed in futures::future::join_all(asked).await {
+            let event = proposed.unwrap();
+            assert!(follower.view().revision >= event.revision());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_message_that_comes_again_is_not_read() {
+    let servers = cluster(3).await;
+    let (leaders, followers): (Vec<_>, Vec<_>) = servers
+        .iter()
+        .partition(|server| server.replica().node().status().leads());
+    let (leader, follower) = (leaders[0].replica(), followers[0].replica());
+    let (term, peer) = leader.node().led().unwrap();
+    let proposal = |name: &str| {
+        let proposal = Proposal {
+            id: eventstore::ProposalId {
+                uuid: leader.ids().uuid(),
+                attempt: 0,
+            },
+            actor: Actor::Server {
+                name: "test".into(),
+            },
+            cause: Cause::default(),
+            intent: Intent::Hold,
+            first_sent: leader.store().position().index,
+            salt: leader.ids().salt(),
+            expectations: Vec::new(),
+            act: Act::Hold {
+                name: name.into(),
+                revision: 1,
+            },
+        };
+        Bytes::from(encode(&proposal))
+    };
+    let send = async |term, number, proposal: Bytes| {
+        let once = Once {
+            term,
+            life: 7,
+            number,
+        };
+        let message = encode(&(once, vec![proposal])).into();
+        let answer = follower
+            .node()
+            .call(&peer, METHOD_PROPOSE_ONCE, message, FORWARD_TIMEOUT)
+            .await;
+        answer.map(|answer| decode::<Vec<Became>>(&answer).unwrap())
+    };
+    assert_eq!(send(term, 1, proposal("a")).await, Ok(vec![Became::Queued]));
+    // Whatever it says: another proposal here, so that nothing but the number tells.
+    for (term, number) in [(term, 1), (term - 1, 2), (term + 1, 2)] {
+        let refused = send(term, number, proposal("b")).await;
+        assert!(
+            matches!(refused, Err(NetworkError::Refused { .. })),
+            "{refused:?}"
+        );
+    }
+    assert_eq!(send(term, 2, proposal("c")).await, Ok(vec![Became::Queued]));
+    let holds = |replica: &Replica| -> Vec<String> {
+        let retention = replica.view().retention;
+        retention
+            .holds()
+            .map(|(name, _)| name.to_string())
+            .collect()
+    };
+    for _ in 0..1_000 {
+        if holds(leader).contains(&"c".to_owned()) {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(holds(leader), ["a", "c"]);
+}

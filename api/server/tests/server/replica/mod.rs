@@ -1,0 +1,6 @@
+//! Tests of api/replica.
+
+mod compaction;
+mod disk_space;
+mod forward;
+mod propose;

@@ -1,0 +1,8 @@
+//! Tests of api/server itself.
+
+mod agent_reports;
+mod join;
+mod join_tokens;
+mod key_value;
+mod listener;
+mod metrics;
