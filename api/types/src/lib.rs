@@ -14,6 +14,7 @@ pub mod quantity;
 pub mod resources;
 pub mod selector;
 pub mod toleration;
+pub mod write;
 
 pub use k8s_openapi;
 

@@ -1,0 +1,54 @@
+//! What a writer asks for one object. Clients, controllers, agents and restore all use these operations.
+
+use crate::deletion::DeleteOptions;
+use serde_json::Value;
+
+/// A hidden resource with one key per node. Whoever places a pod on a node without the scheduler rewrites that key, and the scheduler's
+/// binds expect it unchanged.
+pub const NODE_BINDS: &str = "~binds";
+
+/// Every variant that holds an object holds the whole object, as it should become.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Operation {
+    Create(Value),
+    /// Changes everything but the status.
+    Update(Value),
+    /// Changes the status and the metadata.
+    Status(Value),
+    /// An update that came through the `scale` subresource.
+    Scale(Value),
+    /// Assigns a pod to a node.
+    Bind(Value),
+    /// Changes a namespace's `spec.finalizers`.
+    Finalize(Value),
+    Delete(DeleteOptions),
+    /// Creates or updates an Event. It has no preconditions and is dropped if it is refused, so it never blocks the writes beside it.
+    Record(Value),
+}
+
+impl Operation {
+    /// The subresource that a client would use; `""` for the object itself.
+    pub const fn subresource(&self) -> &'static str {
+        match self {
+            Self::Create(_) | Self::Update(_) | Self::Delete(_) | Self::Record(_) => "",
+            Self::Status(_) => "status",
+            Self::Scale(_) => "scale",
+            Self::Bind(_) => "binding",
+            Self::Finalize(_) => "finalize",
+        }
+    }
+
+    /// None for a deletion.
+    pub fn object(&self) -> Option<&Value> {
+        match self {
+            Self::Create(object)
+            | Self::Update(object)
+            | Self::Status(object)
+            | Self::Scale(object)
+            | Self::Bind(object)
+            | Self::Finalize(object)
+            | Self::Record(object) => Some(object),
+            Self::Delete(_) => None,
+        }
+    }
+}
