@@ -76,7 +76,7 @@ pub fn all(config: &Config) -> Reconcilers {
         }),
         Box::new(Deployments),
         Box::new(ReplicaSets { admission }),
-        Box::new(Scheduler),
+        Box::new(Scheduler::default()),
         Box::new(EndpointSlices),
         Box::new(Namespaces),
         Box::new(ServiceAccounts {

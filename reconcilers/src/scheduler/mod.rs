@@ -1,38 +1,78 @@
-//! The scheduler: which node each pending pod goes to.
+//! The scheduler: binds each pending pod to a node. `profile` lists the `plugins`, and `framework` runs them for one round.
 //!
-//! `filter` rules nodes out, each with its reason; `score` prefers among the rest; `candidates` is the round's picture of all nodes,
-//! which counts what this round has placed. A bind is one proposal: `spec.nodeName` and the condition PodScheduled. A pod that fits
-//! nowhere says so in that condition, written only when it changes; it is looked at again when a node or a bound pod changes, not by a clock.
+//! A bind is one proposal that sets `spec.nodeName` and the PodScheduled condition. A pod that fits nowhere gets the reasons in that
+//! condition, and is retried when a node or a bound pod changes, not on a timer.
 //!
-//! What a bind expects, and why no node is overcommitted by it: capacity is taken by binds alone. The scheduler's own are decided over a
-//! world that holds all earlier ones (a round waits until the last one's proposals are folded, and apply rejects another term's), and those
-//! of this round are counted. Binds through the API write the node's `~binds` key, which is expected as the world has it. And the Node is
-//! expected at its revision, so that capacity, taints and labels are those that were weighed. The pod is expected at its revision.
+//! A bind cannot overcommit a node, because only binds take capacity. The scheduler's earlier binds are in the world (a round waits until
+//! the previous one is folded, and apply rejects other terms), and those of this round are reserved. Binds through the API write the node's
+//! `~binds` key. Each bind expects that key, the Node and the pod to be unchanged.
 
-mod candidates;
-mod filter;
+mod framework;
 mod indexes;
-mod neighbours;
-mod score;
+mod node_info;
+mod plugin;
+mod plugins;
+mod profile;
 
 use crate::runtime::change::{absent, expect, put, unchanged};
 use crate::runtime::conditions::{self, Condition};
 use crate::runtime::events::{Severity, Tale, record_event};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, Pod, TypedView, World, resource};
-use candidates::{Candidate, Candidates};
 use eventstore::{Expected, Intent, Key, Time};
+use framework::{Framework, Reasons};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub use filter::first_toleration;
+pub use node_info::{BASIC_RESOURCES, NodeInfo};
+pub use plugin::{Caching, Cycle, MAX_SCORE, Plugin, PreFilter, Unfit};
+pub(crate) use plugins::first_toleration;
+pub use profile::Profile;
 
 /// Pods that name another scheduler are not ours.
 pub const NAME: &str = "default-scheduler";
 
-#[derive(Debug)]
-pub struct Scheduler;
+#[derive(Debug, Default)]
+pub struct Scheduler {
+    profile: Profile,
+}
+
+impl Scheduler {
+    pub fn new(profile: Profile) -> Self {
+        Self { profile }
+    }
+
+    /// Rechecks a bind that was decided in an earlier round. If the pod is still pending and the node passes all filters, reserves the
+    /// node for the rest of this round and returns true.
+    pub fn try_reserve(
+        &self,
+        world: &World,
+        round: &mut RoundState,
+        pod: &Key,
+        node: &str,
+    ) -> bool {
+        let Some((cached, pod)) = world.pod(pod).filter(|(cached, _)| pending(cached)) else {
+            return false;
+        };
+        let cycle = Cycle { world, cached, pod };
+        let framework = self.framework(world, round);
+        let Ok(node) = framework
+            .nodes()
+            .binary_search_by(|info| info.name.as_str().cmp(node))
+        else {
+            return false;
+        };
+        let fits = framework.fits(&cycle, node);
+        if fits {
+            framework.reserve(&cycle, node);
+        }
+        fits
+    }
+
+    fn framework<'a>(&self, world: &World, round: &'a mut RoundState) -> &'a mut Framework {
+        round.get_or_insert_with(|| Framework::new(world, self.profile.instantiate()))
+    }
+}
 
 /// Stands for every pod that waits for a node.
 fn all_pending() -> Key {
@@ -95,21 +135,18 @@ impl Reconciler for Scheduler {
                 gates: pod.gates.iter().map(ToString::to_string).collect(),
             });
         }
-        let placed = round.get_or_insert_with(|| Candidates::read(world));
-        match placed.choose(world, cached, pod) {
-            Ok((index, fitting)) => {
-                let node = &placed.nodes[index];
-                let draft = bind(
-                    world,
-                    cached,
-                    node,
-                    node.why(pod, fitting, placed.nodes.len()),
-                    now,
-                );
-                placed.place(index, cached, pod);
+        let cycle = Cycle { world, cached, pod };
+        let framework = self.framework(world, round);
+        let nodes = framework.nodes().len();
+        match framework.choose(&cycle) {
+            Ok(choice) => {
+                let node = &framework.nodes()[choice.node];
+                let why = node.why(pod, choice.feasible, nodes);
+                let draft = bind(world, cached, node, why, now);
+                framework.reserve(&cycle, choice.node);
                 Decision::propose(draft)
             }
-            Err(reasons) => unschedulable(world, cached, pod, placed.nodes.len(), reasons, now),
+            Err(reasons) => unschedulable(world, cached, pod, nodes, reasons, now),
         }
     }
 }
@@ -174,7 +211,7 @@ fn placement(cached: Option<&Arc<CachedObject>>) -> Option<(&str, bool)> {
     Some((cached.pod()?.node.as_deref()?, cached.object.living()))
 }
 
-fn bind(world: &World, cached: &CachedObject, node: &Candidate, why: String, now: Time) -> Draft {
+fn bind(world: &World, cached: &CachedObject, node: &NodeInfo, why: String, now: Time) -> Draft {
     let mut object = cached.object.to_value();
     object["spec"]["nodeName"] = json!(&*node.name);
     let bound = Condition::new("PodScheduled", "True", "", "");
@@ -224,7 +261,7 @@ fn unschedulable(
     cached: &CachedObject,
     pod: &Pod,
     nodes: usize,
-    reasons: BTreeMap<String, usize>,
+    reasons: Reasons,
     now: Time,
 ) -> Decision {
     let mut listed: Vec<String> = reasons
@@ -238,7 +275,10 @@ fn unschedulable(
     };
     let waiting = Waiting::Unschedulable {
         nodes,
-        reasons: reasons.into_iter().collect(),
+        reasons: reasons
+            .into_iter()
+            .map(|(reason, count)| (reason.into_owned(), count))
+            .collect(),
     };
     let said = pod
         .scheduled
