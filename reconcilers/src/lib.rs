@@ -18,9 +18,9 @@ pub use runtime::{
     Triggers, Waiting, WorkQueue, run_round,
 };
 pub use world::{
-    CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Operator,
-    Owner, Pod, PodPhase, PodTerm, PortUse, PreferredTerm, Requirement, Resources, Selector,
-    Spread, Taint, Toleration, Topology, TypedView, World, WorldChange, resource,
+    CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Owner, Pod,
+    PodPhase, PodTerm, PortUse, PreferredTerm, Resources, Spread, Taint, Toleration, Topology,
+    TypedView, World, WorldChange, resource,
 };
 
 // Former names that api/server still uses.

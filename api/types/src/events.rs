@@ -45,8 +45,8 @@ pub struct InvolvedObject<'a> {
     pub name: &'a str,
     pub uid: &'a str,
     pub resource_version: Option<u64>,
-    /// `spec.containers{web}`. Agents always give one, which may be empty; it then takes part in the Event's name.
-    pub field_path: Option<&'a str>,
+    /// `spec.containers{web}`, or empty.
+    pub field_path: &'a str,
 }
 
 impl<'a> InvolvedObject<'a> {
@@ -70,28 +70,14 @@ impl<'a> InvolvedObject<'a> {
         if let Some(version) = self.resource_version {
             object["resourceVersion"] = json!(version.to_string());
         }
-        if let Some(path) = self.field_path.filter(|path| !path.is_empty()) {
-            object["fieldPath"] = json!(path);
+        if !self.field_path.is_empty() {
+            object["fieldPath"] = json!(self.field_path);
         }
         object
     }
 }
 
 impl EventSpec<'_> {
-    /// `<subject>.<16 hex digits>`. `digest` hashes a list of byte strings; callers pass the store's SHA-256.
-    pub fn name(
-        &self,
-        about: &InvolvedObject,
-        digest: impl FnOnce(&[&[u8]]) -> [u8; 32],
-    ) -> String {
-        let parts = [about.uid, self.reason, &self.message]
-            .into_iter()
-            .chain(about.field_path);
-        let [a, b, c, d, e, f, g, h, ..] = digest(&parts.map(str::as_bytes).collect::<Vec<_>>());
-        let number = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
-        format!("{}.{number:016x}", about.name)
-    }
-
     /// The Event of a first occurrence. `host` is the reporting node, if any; `now` is in RFC 3339.
     pub fn build(
         &self,
@@ -125,7 +111,14 @@ pub fn repeated(mut event: Value, now: &str) -> Value {
     event
 }
 
-/// The name of the involved object, given a name made by [`EventSpec::name`].
+/// `<subject>.<16 hex digits>`. `digest` is a hash of the fields that are equal in a repetition of the Event.
+pub fn event_name(subject: &str, digest: [u8; 32]) -> String {
+    let [a, b, c, d, e, f, g, h, ..] = digest;
+    let number = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
+    format!("{subject}.{number:016x}")
+}
+
+/// The name of the involved object, given a name made by [`event_name`].
 pub fn subject_name(event_name: &str) -> Option<&str> {
     Some(event_name.rsplit_once('.')?.0)
 }
@@ -134,13 +127,11 @@ pub fn subject_name(event_name: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    /// Shows the first letter of each part in the name.
-    fn initials(parts: &[&[u8]]) -> [u8; 32] {
-        std::array::from_fn(|index| {
-            parts
-                .get(index)
-                .map_or(0, |part| *part.first().unwrap_or(&0xff))
-        })
+    #[test]
+    fn a_name_has_the_subject_and_the_start_of_the_digest() {
+        let name = event_name("a.b", std::array::from_fn(|index| index as u8));
+        assert_eq!(name, "a.b.0001020304050607");
+        assert_eq!(subject_name(&name), Some("a.b"));
     }
 
     #[test]
@@ -163,43 +154,36 @@ mod tests {
             namespace: "ns",
             ..node
         };
-        for (about, host, name, namespace, involved, source) in [
+        for (about, host, namespace, involved, source) in [
             (
                 InvolvedObject {
                     resource_version: Some(7),
                     ..node
                 },
                 None,
-                "a.b.75726d0000000000",
                 "default",
                 json!({"kind": "Node", "name": "a.b", "uid": "u", "apiVersion": "v1", "resourceVersion": "7"}),
                 json!({"component": "c"}),
             ),
             (
-                InvolvedObject {
-                    field_path: Some(""),
-                    ..pod
-                },
+                pod,
                 Some("n1"),
-                "a.b.75726dff00000000",
                 "ns",
                 json!({"kind": "Pod", "namespace": "ns", "name": "a.b", "uid": "u", "apiVersion": "v1"}),
                 json!({"component": "c", "host": "n1"}),
             ),
             (
                 InvolvedObject {
-                    field_path: Some("spec"),
+                    field_path: "spec",
                     ..pod
                 },
                 Some("n1"),
-                "a.b.75726d7300000000",
                 "ns",
                 json!({"kind": "Pod", "namespace": "ns", "name": "a.b", "uid": "u", "apiVersion": "v1", "fieldPath": "spec"}),
                 json!({"component": "c", "host": "n1"}),
             ),
         ] {
-            assert_eq!(spec.name(&about, initials), name);
-            assert_eq!(subject_name(name), Some("a.b"));
+            let name = "a.b.0";
             let expected = json!({
                 "kind": "Event", "apiVersion": "v1", "metadata": {"name": name, "namespace": namespace},
                 "involvedObject": involved, "reason": "r", "message": "m", "source": source,

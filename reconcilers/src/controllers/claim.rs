@@ -4,12 +4,13 @@
 
 use super::selector_index;
 use crate::runtime::Draft;
-use crate::runtime::change::{controller_reference, expect, map_at, put, unchanged};
+use crate::runtime::change::{controller_reference, expect, put, unchanged};
 use crate::world::{CachedObject, Delta, Index, TypedView, World};
 use eventstore::{Expected, Intent, Key, Text};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::json::ensure_map;
 use types::selector::{LabelSelector, Operator};
 
 /// How many adoptions, and how many releases, one decision proposes.
@@ -134,7 +135,7 @@ fn match_labels_key(owner: &CachedObject) -> Option<Text> {
 
 fn adopt(controller: &CachedObject, cached: &CachedObject) -> Draft {
     let mut object = cached.object.to_value();
-    let metadata = map_at(&mut object, "metadata");
+    let metadata = ensure_map(&mut object["metadata"]);
     let owners = metadata
         .entry("ownerReferences")
         .or_insert_with(|| json!([]));

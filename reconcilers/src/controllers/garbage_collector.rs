@@ -11,6 +11,7 @@ use crate::world::{CachedObject, Delta, Owner, World, resource};
 use eventstore::{Change, Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::json::ensure_map;
 
 pub const NAME: &str = "generic-garbage-collector";
 
@@ -207,7 +208,7 @@ fn without_owners(cached: &CachedObject, lacking: &[&Owner]) -> Change {
 fn delete_in_foreground(cached: &CachedObject) -> Change {
     let mut object = cached.object.to_value();
     if !cached.meta.has_finalizer(FOREGROUND) {
-        let metadata = crate::runtime::change::map_at(&mut object, "metadata");
+        let metadata = ensure_map(&mut object["metadata"]);
         match metadata.get_mut("finalizers").and_then(Value::as_array_mut) {
             Some(finalizers) => finalizers.push(json!(FOREGROUND)),
             None => {

@@ -4,13 +4,13 @@
 //! remains. Follows Kubernetes' pkg/controller/namespace.
 
 use crate::runtime::change::{delete, put, remove, unchanged};
-use crate::runtime::conditions::{self, Condition};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use types::conditions::{self, Condition};
 use types::decode;
 use types::k8s_openapi::api::core::v1::Namespace;
 

@@ -7,13 +7,15 @@
 //! One writer: of a node's conditions only where the session is lost, of its taints those named `node.kubernetes.io/…` in `follows`.
 
 use crate::runtime::change::{put, unchanged};
-use crate::runtime::conditions::{self, Condition};
-use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::world::{CachedObject, Delta, Node, Taint, TypedView, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::conditions::{self, Condition};
+use types::events::{EventSpec, Severity};
+use types::json::ensure_map;
 
 pub const NAME: &str = "node-controller";
 
@@ -224,7 +226,7 @@ fn follow(object: &mut Value, unschedulable: bool, outage: bool, now: Time) {
     if taints == before {
         return;
     }
-    let spec = crate::runtime::change::map_at(object, "spec");
+    let spec = ensure_map(&mut object["spec"]);
     if taints.is_empty() {
         spec.shift_remove("taints");
     } else {
@@ -272,25 +274,25 @@ fn write(
             "Node {} status is now: NodeNotReady",
             cached.object.key.name
         );
-        let tale = Tale {
+        let event = EventSpec {
             component: NAME,
             severity: Severity::Normal,
             reason: "NodeNotReady",
             message,
         };
-        changes.extend(record_event(world, cached, &tale, now));
+        changes.extend(record_event(world, cached, &event, now));
     }
     let lost_no_execute = said
         .iter()
         .any(|taint| taint.starts_with('-') && taint.ends_with(NO_EXECUTE));
     if !is_ready && world.readiness().outage() && (was_ready || lost_no_execute) {
-        let tale = Tale {
+        let event = EventSpec {
             component: NAME,
             severity: Severity::Warning,
             reason: "EvictionsPaused",
             message: "Too many nodes are not ready. Pods are not evicted until enough nodes are back or the lost Nodes are deleted.".to_owned(),
         };
-        changes.extend(record_event(world, cached, &tale, now));
+        changes.extend(record_event(world, cached, &event, now));
     }
     let reason = if said.is_empty() {
         "the session is lost".to_owned()
@@ -323,13 +325,13 @@ fn mark_pods(world: &World, node: &Key, mut decision: Decision, now: Time) -> De
             now,
         );
         let mut changes = vec![put(&cached.object.key, &object)];
-        let tale = Tale {
+        let event = EventSpec {
             component: NAME,
             severity: Severity::Warning,
             reason: "NodeNotReady",
             message: "Node is not ready".to_owned(),
         };
-        changes.extend(record_event(world, cached, &tale, now));
+        changes.extend(record_event(world, cached, &event, now));
         decision.drafts.push(Draft {
             intent: Intent::Status,
             expectations: vec![unchanged(cached)],

@@ -5,12 +5,12 @@
 //! Source: Kubernetes' pod garbage collector (pkg/controller/podgc).
 
 use crate::runtime::change::{put, put_deleted, remove, unchanged};
-use crate::runtime::conditions::{self, Condition};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Pod, PodPhase, World, resource};
 use eventstore::{Intent, Key, LEVEL_LATE_GRACE, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::conditions::{self, Condition};
 
 pub const NAME: &str = "pod-garbage-collector";
 

@@ -5,14 +5,15 @@
 
 use crate::controllers::node_health::{NO_EXECUTE, NO_SCHEDULE, is_health_taint};
 use crate::runtime::change::{delete_with, unchanged};
-use crate::runtime::conditions::{self, Condition};
-use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::scheduler::first_toleration;
 use crate::world::{CachedObject, Node, Pod, Taint, Toleration, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::conditions::{self, Condition};
+use types::events::{EventSpec, Severity};
 
 pub const NAME: &str = "taint-eviction-controller";
 
@@ -168,13 +169,13 @@ fn evict(world: &World, cached: &Arc<CachedObject>, node: &CachedObject, now: Ti
     let mut changes: Vec<_> = delete_with(cached, object).into_iter().collect();
     let key = &cached.object.key;
     let told = format!("Marking for deletion Pod {}/{}", key.namespace, key.name);
-    let tale = Tale {
+    let event = EventSpec {
         component: NAME,
         severity: Severity::Normal,
         reason: "TaintManagerEviction",
         message: told,
     };
-    changes.extend(record_event(world, cached, &tale, now));
+    changes.extend(record_event(world, cached, &event, now));
     Decision::propose(Draft {
         intent: Intent::Evict {
             reason: message.into(),

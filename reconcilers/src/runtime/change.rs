@@ -5,7 +5,7 @@
 
 use crate::world::{CachedObject, TypedView, resource};
 use eventstore::{Body, Change, Deletion, Expectation, Expected, Key, What};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 /// No deletion is further ahead: 68 years. Beyond the year 9999 its time would have a digit more, and clients written in Go could read
 /// neither the object nor any list that it is in.
@@ -116,25 +116,6 @@ pub fn controller_reference(owner: &CachedObject) -> Value {
         "apiVersion": api_version, "kind": kind, "name": &*owner.object.key.name, "uid": owner.object.uid().to_string(),
         "controller": true, "blockOwnerDeletion": true,
     })
-}
-
-/// The map at `object[field]`, made if it is not there.
-pub fn map_at<'a>(object: &'a mut Value, field: &str) -> &'a mut Map<String, Value> {
-    if !object[field].is_object() {
-        object[field] = Value::Object(Map::new());
-    }
-    object[field]
-        .as_object_mut()
-        .expect("it was made a map just now")
-}
-
-/// Sets a number, or leaves the field out when it is 0, as Kubernetes' `omitempty` does.
-pub fn set_unless_zero(map: &mut Map<String, Value>, field: &str, number: i64) {
-    if number == 0 {
-        map.shift_remove(field);
-    } else {
-        map.insert(field.to_owned(), json!(number));
-    }
 }
 
 #[cfg(test)]

@@ -1,100 +1,60 @@
-//! Event objects (core/v1), as `kubectl describe` lists them.
+//! Records Events about objects in the world.
 //!
-//! One object for each (about whom, reason, message): its name derives from these, and a repetition counts it up. They ride in the
-//! proposal that they tell of, and expect nothing, so that they can never keep it from being accepted. `event_retention` takes them away.
+//! An Event is part of the proposal that it describes. It has no expectation, so it can never make that proposal fail.
 
 use crate::runtime::change::put;
 use crate::world::{CachedObject, TypedView, World, resource};
-use eventstore::{Change, Digest, Key, Text, Time};
-use serde_json::{Value, json};
+use eventstore::{Change, Digest, Key, Time};
+use types::events::{self, EventSpec, InvolvedObject};
 
-/// How many acts of one decision are told one by one; more are told together.
+/// A decision with more actions than this records one Event for all of them.
 pub const MAX_SINGLE_EVENTS: usize = 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Severity {
-    Normal,
-    Warning,
-}
-
-/// What is told: `component` is who tells it.
-#[derive(Clone, Debug)]
-pub struct Tale<'a> {
-    pub component: &'a str,
-    pub severity: Severity,
-    pub reason: &'a str,
-    pub message: String,
-}
-
-/// The change that tells it; None where no events may be made: its namespace is being deleted.
-pub fn record_event(world: &World, about: &CachedObject, tale: &Tale, now: Time) -> Option<Change> {
-    let subject = &about.object.key;
-    let namespace: Text = if subject.namespace.is_empty() {
-        "default".into()
-    } else {
-        subject.namespace.clone()
+/// The change that creates the Event or counts it up. `None` if its namespace is being deleted.
+pub fn record_event(
+    world: &World,
+    about: &CachedObject,
+    event: &EventSpec,
+    now: Time,
+) -> Option<Change> {
+    let (subject, uid) = (&about.object.key, about.object.uid());
+    let involved = InvolvedObject {
+        api_version: &about.meta.api_version,
+        kind: &about.meta.kind,
+        namespace: &subject.namespace,
+        name: &subject.name,
+        uid: &uid.to_string(),
+        resource_version: Some(about.object.revision()),
+        field_path: "",
     };
-    if !world.namespace_is_active(&namespace) {
+    let namespace = involved.event_namespace();
+    if !world.namespace_is_active(namespace) {
         return None;
     }
     let digest = Digest::of(&[
-        about.object.uid().as_bytes(),
-        tale.reason.as_bytes(),
-        tale.message.as_bytes(),
+        uid.as_bytes(),
+        event.reason.as_bytes(),
+        event.message.as_bytes(),
     ]);
-    let number = u64::from_be_bytes(digest.0[..8].try_into().expect("eight of 32 bytes"));
-    let name = format!("{}.{number:016x}", subject.name);
-    let key = Key::new(resource::EVENTS, namespace.clone(), name.clone());
-    let said = now.to_string();
+    let name = events::event_name(&subject.name, digest.0);
+    let key = Key::new(resource::EVENTS, namespace, name.as_str());
+    let now = now.to_string();
     let before = world
         .get(&key)
         .filter(|cached| !matches!(cached.view, TypedView::Unreadable(_)));
     let object = match before {
-        Some(before) => {
-            let mut object = before.object.to_value();
-            object["count"] = json!(object["count"].as_i64().unwrap_or(0) + 1);
-            object["lastTimestamp"] = json!(said);
-            object
-        }
-        None => json!({
-            "kind": "Event", "apiVersion": "v1",
-            "metadata": { "name": name, "namespace": &*namespace },
-            "involvedObject": involved(about),
-            "reason": tale.reason, "message": tale.message,
-            "source": { "component": tale.component },
-            "firstTimestamp": said, "lastTimestamp": said, "count": 1,
-            "type": match tale.severity { Severity::Normal => "Normal", Severity::Warning => "Warning" },
-            "eventTime": Value::Null,
-            "reportingComponent": tale.component, "reportingInstance": "",
-        }),
+        Some(before) => events::repeated(before.object.to_value(), &now),
+        None => event.build(&name, &involved, None, &now),
     };
     Some(put(&key, &object))
 }
 
-/// Like `record_event`, but None while the same Event exists: for a lasting state, which would otherwise be reported at every decision.
+/// Like `record_event`, but `None` while the same Event exists. For a lasting state, which every decision would report again.
 pub fn record_event_once(
     world: &World,
     about: &CachedObject,
-    tale: &Tale,
+    event: &EventSpec,
     now: Time,
 ) -> Option<Change> {
-    record_event(world, about, tale, now).filter(|event| world.get(&event.key).is_none())
-}
-
-/// The name of the object that an Event written by `record_event` is about.
-pub fn subject_name(event: &Key) -> Option<&str> {
-    Some(event.name.rsplit_once('.')?.0)
-}
-
-fn involved(about: &CachedObject) -> Value {
-    let key = &about.object.key;
-    let mut involved = json!({ "kind": &*about.meta.kind });
-    if !key.namespace.is_empty() {
-        involved["namespace"] = json!(&*key.namespace);
-    }
-    involved["name"] = json!(&*key.name);
-    involved["uid"] = json!(about.object.uid().to_string());
-    involved["apiVersion"] = json!(&*about.meta.api_version);
-    involved["resourceVersion"] = json!(about.object.revision().to_string());
-    involved
+    record_event(world, about, event, now).filter(|change| world.get(&change.key).is_none())
 }

@@ -3,7 +3,6 @@
 //! Nothing here imports a controller.
 
 pub mod change;
-pub mod conditions;
 pub mod events;
 mod reconciler;
 mod registry;

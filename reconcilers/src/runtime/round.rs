@@ -4,12 +4,13 @@
 //! would otherwise crash each leader in turn. A round reads nothing but its arguments, so that it can be replayed.
 
 use super::work_queue::WorkItem;
-use crate::runtime::events::{Severity, Tale, record_event_once};
+use crate::runtime::events::record_event_once;
 use crate::runtime::{Decision, Draft, Reconciler, Reconcilers, RoundState, Waiting, WorkQueue};
 use crate::world::{World, resource};
 use eventstore::{Intent, Key, Time, What};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use types::events::{EventSpec, Severity};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
 pub const LOGIC: u32 = 3;
@@ -169,13 +170,13 @@ fn warning(
         .filter(|_| &*key.resource != resource::EVENTS)?;
     let mut message = broken.to_string();
     message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
-    let tale = Tale {
+    let event = EventSpec {
         component,
         severity: Severity::Warning,
         reason: "FailedReconcile",
         message,
     };
-    let event = record_event_once(world, about, &tale, now)?;
+    let event = record_event_once(world, about, &event, now)?;
     Some(Draft {
         intent: Intent::Reconcile {
             what: "tell of a decision that is set aside".into(),

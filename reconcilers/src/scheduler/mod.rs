@@ -15,14 +15,15 @@ mod plugins;
 mod profile;
 
 use crate::runtime::change::{absent, expect, put, unchanged};
-use crate::runtime::conditions::{self, Condition};
-use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, Pod, TypedView, World, resource};
 use eventstore::{Expected, Intent, Key, Time};
 use framework::{Framework, Reasons};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::conditions::{self, Condition};
+use types::events::{EventSpec, Severity};
 
 pub use node_info::{BASIC_RESOURCES, NodeInfo};
 pub use plugin::{Caching, Cycle, MAX_SCORE, Plugin, PreFilter, Unfit};
@@ -231,14 +232,14 @@ fn bind(world: &World, cached: &CachedObject, node: &NodeInfo, why: String, now:
         "Successfully assigned {}/{} to {}",
         key.namespace, key.name, node.name
     );
-    let tale = Tale {
+    let event = EventSpec {
         component: NAME,
         severity: Severity::Normal,
         reason: "Scheduled",
         message,
     };
     let mut changes = vec![put(key, &object)];
-    changes.extend(record_event(world, cached, &tale, now));
+    changes.extend(record_event(world, cached, &event, now));
     Draft {
         intent: Intent::Bind {
             node: node.name.clone(),
@@ -294,14 +295,14 @@ fn unschedulable(
     }
     let condition = Condition::new("PodScheduled", "False", "Unschedulable", message.clone());
     conditions::set(&mut object["status"], &condition, &more, now);
-    let tale = Tale {
+    let event = EventSpec {
         component: NAME,
         severity: Severity::Warning,
         reason: "FailedScheduling",
         message,
     };
     let mut changes = vec![put(&cached.object.key, &object)];
-    changes.extend(record_event(world, cached, &tale, now));
+    changes.extend(record_event(world, cached, &event, now));
     Decision::propose(Draft {
         intent: Intent::Status,
         expectations: vec![unchanged(cached)],

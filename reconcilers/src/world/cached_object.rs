@@ -4,7 +4,6 @@
 
 use super::{Meta, Node, Pod};
 use eventstore::{Object, Text};
-use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -113,23 +112,11 @@ fn decode<T>(object: &Object, decoder: fn(&[u8]) -> serde_json::Result<T>) -> Re
 
 impl TypedView {
     fn read(object: &Object) -> Self {
-        match &*object.key.resource {
-            resource::PODS => Self::of(object, |pod| Self::Pod(Box::new(pod))),
-            resource::NODES => Self::of(object, |node| Self::Node(Box::new(node))),
-            _ => Self::Other,
-        }
+        let view = match &*object.key.resource {
+            resource::PODS => decode(object, Pod::decode).map(|pod| Self::Pod(Box::new(pod))),
+            resource::NODES => decode(object, Node::decode).map(|node| Self::Node(Box::new(node))),
+            _ => Ok(Self::Other),
+        };
+        view.unwrap_or_else(Self::Unreadable)
     }
-
-    fn of<T: Read>(object: &Object, wrap: impl FnOnce(T) -> Self) -> Self {
-        match decode(object, |json| serde_json::from_slice(json)) {
-            Ok(raw) => wrap(T::of(raw)),
-            Err(why) => Self::Unreadable(why),
-        }
-    }
-}
-
-/// How a kind's view comes from its JSON.
-pub(super) trait Read {
-    type Json: DeserializeOwned;
-    fn of(json: Self::Json) -> Self;
 }

@@ -1,14 +1,8 @@
-//! Reading JSON fields that may be null, and times.
+//! Reads times and conditions from JSON.
 
 use eventstore::Time;
 use serde::{Deserialize, Deserializer};
-
-/// null reads as the default: a client may write `null` for what it leaves out.
-pub(super) fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
-    from: D,
-) -> Result<T, D::Error> {
-    Ok(Option::deserialize(from)?.unwrap_or_default())
-}
+use types::json::or_default;
 
 /// An RFC 3339 time; what can't be read as one is none.
 pub(super) fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Time>, D::Error> {
@@ -31,8 +25,4 @@ pub(super) struct ConditionJson {
     pub status: String,
     #[serde(deserialize_with = "or_default")]
     pub reason: String,
-    #[serde(deserialize_with = "or_default")]
-    pub message: String,
-    #[serde(deserialize_with = "time")]
-    pub last_transition_time: Option<Time>,
 }

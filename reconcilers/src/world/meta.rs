@@ -1,9 +1,9 @@
 //! Metadata, as far as decisions need it, of any kind.
 
-use super::json::or_default;
 use eventstore::{Object, Text};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
+use types::json::or_default;
 use uuid::Uuid;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

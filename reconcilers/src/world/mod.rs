@@ -12,8 +12,6 @@ mod node;
 mod node_readiness;
 mod node_use;
 mod pod;
-mod quantity;
-mod selector;
 mod topology;
 
 pub use cached_object::{CachedObject, TypedView, resource};
@@ -24,10 +22,11 @@ pub use meta::{Meta, Owner};
 pub use node::{Node, Taint};
 pub use node_readiness::NodeReadiness;
 pub use node_use::{NodeUse, PortUse, weight_of};
-pub use pod::{HostPort, NodeTerm, Pod, PodPhase, PreferredTerm, Toleration};
-pub use quantity::Resources;
-pub use selector::{Operator, Requirement, Selector};
+pub use pod::{HostPort, Pod};
 pub use topology::{PodTerm, Spread, Topology};
+pub use types::pod::{NodeTerm, PodPhase, PreferredTerm};
+pub use types::resources::Resources;
+pub use types::toleration::Toleration;
 
 use eventstore::{Event, Happened, Key, Object, Session, Text, View};
 use imbl::{OrdMap, OrdSet};

@@ -1,12 +1,12 @@
 //! What decisions read of a Node.
 
 use super::Resources;
-use super::cached_object::Read;
-use super::json::{ConditionJson, or_default, time};
+use super::json::{ConditionJson, time};
 use eventstore::{Text, Time};
 use ipnet::IpNet;
 use serde::Deserialize;
 use std::net::IpAddr;
+use types::json::or_default;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
@@ -35,7 +35,7 @@ pub struct Taint {
 }
 
 #[derive(Deserialize)]
-pub(super) struct NodeJson {
+struct NodeJson {
     #[serde(default, deserialize_with = "or_default")]
     spec: SpecJson,
     #[serde(default, deserialize_with = "or_default")]
@@ -75,8 +75,10 @@ struct StatusJson {
     addresses: Vec<AddressJson>,
 }
 
-impl Read for Node {
-    type Json = NodeJson;
+impl Node {
+    pub(super) fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
+        serde_json::from_slice(json).map(Self::of)
+    }
 
     fn of(json: NodeJson) -> Self {
         let ready = json

@@ -1,9 +1,10 @@
 //! A pod's hard constraints on where other pods are: required pod affinity and anti-affinity, and `DoNotSchedule` topology spread.
 
-use super::json::or_default;
-use super::{CachedObject, Selector, World};
+use super::{CachedObject, World};
 use eventstore::{Key, Text};
-use serde::Deserialize;
+use std::ops::Deref;
+use types::pod::{PodAffinity, PodAffinityTerm, TopologySpreadConstraint};
+use types::selector::LabelSelector;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topology {
@@ -12,63 +13,42 @@ pub struct Topology {
     pub spread: Vec<Spread>,
 }
 
-/// A `PodAffinityTerm`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct PodTerm {
-    #[serde(deserialize_with = "or_default")]
-    pub topology_key: Text,
-    /// None selects no pod.
-    label_selector: Option<Selector>,
-    #[serde(deserialize_with = "or_default")]
-    namespaces: Vec<Text>,
-    namespace_selector: Option<Selector>,
-    #[serde(deserialize_with = "or_default")]
-    match_label_keys: Vec<Text>,
-    #[serde(deserialize_with = "or_default")]
-    mismatch_label_keys: Vec<Text>,
+/// A pod affinity term that can be evaluated against the world.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodTerm(PodAffinityTerm);
+
+/// A topology spread constraint that can be evaluated against the world.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Spread(TopologySpreadConstraint);
+
+impl Deref for PodTerm {
+    type Target = PodAffinityTerm;
+
+    fn deref(&self) -> &PodAffinityTerm {
+        &self.0
+    }
 }
 
-/// A `TopologySpreadConstraint`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Spread {
-    #[serde(deserialize_with = "or_default")]
-    pub topology_key: Text,
-    #[serde(deserialize_with = "or_default")]
-    pub max_skew: i64,
-    #[serde(deserialize_with = "or_default")]
-    pub min_domains: usize,
-    pub node_affinity_policy: Option<Text>,
-    pub node_taints_policy: Option<Text>,
-    when_unsatisfiable: Option<Text>,
-    label_selector: Option<Selector>,
-    #[serde(deserialize_with = "or_default")]
-    match_label_keys: Vec<Text>,
-}
+impl Deref for Spread {
+    type Target = TopologySpreadConstraint;
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct PodAffinityJson {
-    #[serde(
-        rename = "requiredDuringSchedulingIgnoredDuringExecution",
-        deserialize_with = "or_default"
-    )]
-    required: Vec<PodTerm>,
+    fn deref(&self) -> &TopologySpreadConstraint {
+        &self.0
+    }
 }
 
 impl Topology {
     /// None for a pod without hard constraints, which is the usual case.
     pub(super) fn of(
-        affinity: PodAffinityJson,
-        anti_affinity: PodAffinityJson,
-        mut spread: Vec<Spread>,
+        affinity: PodAffinity,
+        anti_affinity: PodAffinity,
+        mut spread: Vec<TopologySpreadConstraint>,
     ) -> Option<Box<Self>> {
         spread.retain(|spread| spread.when_unsatisfiable.as_deref() != Some("ScheduleAnyway"));
         let topology = Self {
-            affinity: affinity.required,
-            anti_affinity: anti_affinity.required,
-            spread,
+            affinity: affinity.required.into_iter().map(PodTerm).collect(),
+            anti_affinity: anti_affinity.required.into_iter().map(PodTerm).collect(),
+            spread: spread.into_iter().map(Spread).collect(),
         };
         (topology != Self::default()).then(|| Box::new(topology))
     }
@@ -118,7 +98,7 @@ impl Spread {
 }
 
 fn labels_match(
-    selector: Option<&Selector>,
+    selector: Option<&LabelSelector>,
     same_keys: &[Text],
     own: &CachedObject,
     other: &CachedObject,

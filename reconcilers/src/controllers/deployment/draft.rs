@@ -2,9 +2,10 @@
 
 use super::{NAME, Rollout, status, version};
 use crate::runtime::change::{delete, put, unchanged};
-use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft};
 use eventstore::{Change, Expectation, Intent};
+use types::events::{EventSpec, Severity};
 
 impl Rollout<'_> {
     pub(super) fn into_decision(self) -> Decision {
@@ -32,13 +33,13 @@ impl Rollout<'_> {
                     "Scaled {up} replica set {} from {from} to {}",
                     version.key.name, version.size
                 );
-                let tale = Tale {
+                let event = EventSpec {
                     component: NAME,
                     severity: Severity::Normal,
                     reason: "ScalingReplicaSet",
                     message,
                 };
-                changes.extend(record_event(self.world, self.cached, &tale, self.now));
+                changes.extend(record_event(self.world, self.cached, &event, self.now));
             }
         }
         for doomed in &self.doomed {

@@ -19,6 +19,7 @@ use sizes::{Budget, Counts};
 use std::sync::Arc;
 use template::Fingerprint;
 use types::decode;
+use types::json::ensure_map;
 use types::k8s_openapi::api::apps::v1::DeploymentSpec;
 use types::selector::LabelSelector;
 use version::Version;
@@ -325,7 +326,7 @@ fn annotate(object: &mut Value, name: &str, value: &str) -> bool {
     if object["metadata"]["annotations"][name] == value {
         return false;
     }
-    let metadata = crate::runtime::change::map_at(object, "metadata");
+    let metadata = ensure_map(&mut object["metadata"]);
     if !metadata.get("annotations").is_some_and(Value::is_object) {
         metadata.insert("annotations".into(), json!({}));
     }

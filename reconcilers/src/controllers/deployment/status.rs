@@ -3,12 +3,13 @@
 
 use super::Rollout;
 use super::version::Version;
-use crate::runtime::change::{map_at, put, set_unless_zero, unchanged};
-use crate::runtime::conditions::{self, Condition};
+use crate::runtime::change::{put, unchanged};
 use crate::runtime::{Decision, Draft, Waiting};
 use crate::world::{CachedObject, rfc3339};
 use eventstore::{Intent, Time};
 use serde_json::{Value, json};
+use types::conditions::{self, Condition};
+use types::json::{ensure_map, set_unless_zero};
 
 const TIMED_OUT: &str = "ProgressDeadlineExceeded";
 const COMPLETE: &str = "NewReplicaSetAvailable";
@@ -20,7 +21,7 @@ pub fn observe_only(cached: &CachedObject) -> Decision {
     if object["status"]["observedGeneration"].as_i64().unwrap_or(0) >= cached.meta.generation {
         return Decision::nothing();
     }
-    map_at(&mut object, "status")
+    ensure_map(&mut object["status"])
         .insert("observedGeneration".into(), json!(cached.meta.generation));
     let change = put(&cached.object.key, &object);
     Decision::propose(Draft {
@@ -97,7 +98,7 @@ pub fn count(rollout: &mut Rollout) {
     let terminating = sum(|version| version.status.terminating_replicas.unwrap_or(0).into());
     let updated = rollout.new.as_ref().map_or(0, Version::status_replicas);
     let generation = rollout.cached.meta.generation;
-    let status = map_at(&mut rollout.object, "status");
+    let status = ensure_map(&mut rollout.object["status"]);
     set_unless_zero(status, "observedGeneration", generation);
     set_unless_zero(status, "replicas", replicas);
     set_unless_zero(status, "updatedReplicas", updated);
@@ -269,7 +270,7 @@ fn progressing(object: &Value) -> Option<&Value> {
 
 /// Sets a condition unless it has this status and reason already; its message and times then stay, as in Kubernetes.
 fn set(rollout: &mut Rollout, condition: &Condition) {
-    map_at(&mut rollout.object, "status");
+    ensure_map(&mut rollout.object["status"]);
     let status = &mut rollout.object["status"];
     let before = conditions::find(status, condition.name);
     if before.is_some_and(|before| {

@@ -4,12 +4,13 @@ use super::template::{Fingerprint, HASH_LABEL};
 use super::written::Written;
 use super::{Rollout, annotate, status};
 use crate::controllers::deployment::sizes::{Budget, Counts, Sized};
-use crate::runtime::change::{controller_reference, map_at};
+use crate::runtime::change::controller_reference;
 use crate::world::{CachedObject, TypedView, World, resource};
 use eventstore::{Change, Key, Time};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::json::ensure_map;
 use types::json::or_default;
 use types::k8s_openapi::api::apps::v1::ReplicaSetStatus;
 
@@ -208,7 +209,8 @@ pub fn find_or_make(rollout: &mut Rollout) {
     if rollout.world.get(&key).is_some() {
         // The name is taken by something that is not this template's: count the collision, and the hash comes out another.
         let collisions = collisions.unwrap_or(0) + 1;
-        map_at(&mut rollout.object, "status").insert("collisionCount".into(), json!(collisions));
+        ensure_map(&mut rollout.object["status"])
+            .insert("collisionCount".into(), json!(collisions));
         return;
     }
     let mut version = Version {
@@ -234,10 +236,9 @@ pub fn find_or_make(rollout: &mut Rollout) {
 fn object(rollout: &Rollout, key: &Key, hash: &str) -> Value {
     let (owner, written) = (rollout.cached, &rollout.before);
     let mut template = written["spec"]["template"].clone();
-    map_at(map_at_value(&mut template, "metadata"), "labels")
-        .insert(HASH_LABEL.into(), json!(hash));
+    ensure_map(&mut template["metadata"]["labels"]).insert(HASH_LABEL.into(), json!(hash));
     let mut selector = written["spec"]["selector"].clone();
-    map_at(&mut selector, "matchLabels").insert(HASH_LABEL.into(), json!(hash));
+    ensure_map(&mut selector["matchLabels"]).insert(HASH_LABEL.into(), json!(hash));
     let mut spec = json!({ "replicas": 0, "selector": selector, "template": template });
     set_min_ready_in(&mut spec, rollout.min_ready_s());
     json!({
@@ -252,18 +253,13 @@ fn object(rollout: &Rollout, key: &Key, hash: &str) -> Value {
     })
 }
 
-fn map_at_value<'a>(object: &'a mut Value, field: &str) -> &'a mut Value {
-    map_at(object, field);
-    &mut object[field]
-}
-
 fn set_min_ready(object: &mut Value, seconds: i64) {
     set_min_ready_in(&mut object["spec"], seconds);
 }
 
 fn set_min_ready_in(spec: &mut Value, seconds: i64) {
     if let Some(spec) = spec.as_object_mut() {
-        crate::runtime::change::set_unless_zero(spec, "minReadySeconds", seconds);
+        types::json::set_unless_zero(spec, "minReadySeconds", seconds);
     }
 }
 

@@ -8,7 +8,7 @@ mod layout;
 use super::selector_index;
 use crate::controllers::generated_name::suffix;
 use crate::runtime::change::{
-    absent, active_namespace, bump_generation, controller_reference, delete, map_at, put, unchanged,
+    absent, active_namespace, bump_generation, controller_reference, delete, put, unchanged,
 };
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, World, resource};
@@ -18,6 +18,7 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::decode;
+use types::json::ensure_map;
 use types::k8s_openapi::api::core::v1::ServiceSpec;
 
 pub use endpoints::protocol;
@@ -191,7 +192,7 @@ fn fill(object: &mut Value, slice: &Slice, service: &CachedObject, spec: &Servic
     }
     labels.insert(MANAGED_LABEL.into(), json!(MANAGER));
     labels.insert(SERVICE_LABEL.into(), json!(&*service.object.key.name));
-    map_at(object, "metadata").insert("labels".into(), Value::Object(labels));
+    ensure_map(&mut object["metadata"]).insert("labels".into(), Value::Object(labels));
     object["endpoints"] = if slice.endpoints.is_empty() {
         Value::Null
     } else {

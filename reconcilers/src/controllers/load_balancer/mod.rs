@@ -7,9 +7,8 @@ mod ports;
 mod services;
 
 use crate::controllers::endpoint_slice::{api_service, protocol, service_of};
-use crate::runtime::change::{map_at, put, unchanged};
-use crate::runtime::conditions::{self, Condition};
-use crate::runtime::events::{Severity, Tale, record_event};
+use crate::runtime::change::{put, unchanged};
+use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Intent, Key, Time};
@@ -18,7 +17,10 @@ use services::{PORTS_ERROR, is_ours, keeps_traffic_local, needs_reconciling};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use types::conditions::{self, Condition};
 use types::decode;
+use types::events::{EventSpec, Severity};
+use types::json::ensure_map;
 
 use nodes::IngressNodes;
 use ports::PortConflicts;
@@ -156,7 +158,7 @@ fn write_status(
     let listed = status["loadBalancer"]["ingress"].as_array();
     let moved = listed.map_or(&[][..], Vec::as_slice) != ingress.as_slice();
     if moved {
-        let balancer = map_at(status, "loadBalancer");
+        let balancer = ensure_map(&mut status["loadBalancer"]);
         match ingress.is_empty() {
             true => balancer.shift_remove("ingress"),
             false => balancer.insert("ingress".into(), json!(ingress)),
@@ -168,13 +170,13 @@ fn write_status(
         Some(why) => {
             let condition = Condition::new(PORTS_ERROR, "True", PORT_CONFLICT, why);
             let changed = conditions::set(status, &condition, &json!({}), now);
-            let tale = Tale {
+            let spec = EventSpec {
                 component: NAME,
                 severity: Severity::Warning,
                 reason: PORT_CONFLICT,
                 message: format!("The load balancer stays pending: {why}"),
             };
-            event = record_event(world, cached, &tale, now).filter(|_| changed);
+            event = record_event(world, cached, &spec, now).filter(|_| changed);
             changed
         }
     };

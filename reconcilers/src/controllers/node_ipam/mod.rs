@@ -6,14 +6,16 @@
 mod free;
 mod overlap;
 
-use crate::runtime::change::{map_at, put, unchanged};
-use crate::runtime::events::{Severity, Tale, record_event_once, subject_name};
+use crate::runtime::change::{put, unchanged};
+use crate::runtime::events::record_event_once;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Intent, Key, Time};
 use ipnet::Ipv4Net;
 use overlap::{CidrHolder, overlapping};
 use serde_json::json;
+use types::events::{EventSpec, Severity, subject_name};
+use types::json::ensure_map;
 
 use free::FreeCidrs;
 
@@ -49,7 +51,7 @@ impl Reconciler for NodeIpam {
             .when(|delta, _| addresses_changed(delta))
             // A warning that still applies is recorded again when its Event expires.
             .watches(resource::EVENTS, |delta, world| {
-                let node = subject_name(&delta.key).and_then(|name| world.node(name));
+                let node = subject_name(&delta.key.name).and_then(|name| world.node(name));
                 Vec::from_iter(node.map(|(cached, _)| cached.object.key.clone()))
             })
             .when(|delta, _| delta.after.is_none())
@@ -125,7 +127,7 @@ fn competing_nodes(delta: &Delta, world: &World) -> Vec<Key> {
 
 fn assign(cached: &CachedObject, cidr: Ipv4Net) -> Draft {
     let mut object = cached.object.to_value();
-    let spec = map_at(&mut object, "spec");
+    let spec = ensure_map(&mut object["spec"]);
     spec.insert("podCIDR".into(), json!(cidr.to_string()));
     spec.insert("podCIDRs".into(), json!([cidr.to_string()]));
     Draft {
@@ -164,13 +166,13 @@ fn warn(
     message: String,
     now: Time,
 ) -> Decision {
-    let tale = Tale {
+    let event = EventSpec {
         component: NAME,
         severity: Severity::Warning,
         reason,
         message,
     };
-    record_event_once(world, cached, &tale, now).map_or_else(Decision::nothing, |event| {
+    record_event_once(world, cached, &event, now).map_or_else(Decision::nothing, |event| {
         Decision::propose(Draft {
             intent: Intent::Reconcile {
                 what: format!("report {reason}").into(),

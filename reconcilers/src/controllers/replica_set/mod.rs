@@ -10,12 +10,13 @@ mod status;
 use crate::controllers::claim::Ownership;
 use crate::controllers::generated_name::suffix;
 use crate::runtime::change::{absent, active_namespace, delete, put, unchanged};
-use crate::runtime::events::{MAX_SINGLE_EVENTS, Severity, Tale, record_event};
+use crate::runtime::events::{MAX_SINGLE_EVENTS, record_event};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Index, Pod, TypedView, World, resource};
 use eventstore::{Intent, Key, Time};
 use std::sync::Arc;
 use types::decode;
+use types::events::{EventSpec, Severity};
 use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
 use types::selector::LabelSelector;
 
@@ -223,7 +224,7 @@ fn record_pod_events(
     drafts: &mut [Draft],
     now: Time,
 ) {
-    let tale = |message: String| Tale {
+    let event = |message: String| EventSpec {
         component: NAME,
         severity: Severity::Normal,
         reason,
@@ -234,7 +235,7 @@ fn record_pod_events(
             draft.changes.extend(record_event(
                 world,
                 set,
-                &tale(format!("{what}: {name}")),
+                &event(format!("{what}: {name}")),
                 now,
             ));
         }
@@ -246,7 +247,7 @@ fn record_pod_events(
         );
         draft
             .changes
-            .extend(record_event(world, set, &tale(message), now));
+            .extend(record_event(world, set, &event(message), now));
     }
 }
 

@@ -5,10 +5,12 @@
 //! another admission finds nothing to add.
 
 use crate::controllers::generated_name::suffix;
-use crate::runtime::change::{controller_reference, map_at};
-use crate::world::{CachedObject, Resources, World};
+use crate::runtime::change::controller_reference;
+use crate::world::{CachedObject, World};
 use eventstore::Key;
 use serde_json::{Map, Value, json};
+use types::json::ensure_map;
+use types::pod::QosClass;
 
 /// What pods get that the template leaves out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +50,7 @@ pub fn from_template(
     service_account(world, &key.namespace, name, &mut spec);
     tolerations(&mut spec, admission);
     priority(world, &mut spec);
-    let quality = quality_of_service(&spec);
+    let quality = QosClass::of_spec(&spec).as_str();
     json!({
         "kind": "Pod", "apiVersion": "v1", "metadata": metadata, "spec": spec,
         "status": { "phase": "Pending", "qosClass": quality },
@@ -58,7 +60,7 @@ pub fn from_template(
 /// What the API fills into a pod, though not into a template.
 fn default(spec: &mut Value) {
     let host_network = spec["hostNetwork"] == true;
-    let map = map_at_self(spec);
+    let map = ensure_map(spec);
     map.entry("enableServiceLinks").or_insert(json!(true));
     for list in ["containers", "initContainers"] {
         for container in spec
@@ -90,18 +92,10 @@ fn requests_from_limits(container: &mut Value) {
     else {
         return;
     };
-    let requests = map_at(&mut container["resources"], "requests");
+    let requests = ensure_map(&mut container["resources"]["requests"]);
     for (name, amount) in limits {
         requests.entry(name).or_insert(amount);
     }
-}
-
-/// `spec` as a map; a template without one is unreadable anyway, and becomes an empty one here.
-fn map_at_self(spec: &mut Value) -> &mut Map<String, Value> {
-    if !spec.is_object() {
-        *spec = json!({});
-    }
-    spec.as_object_mut().expect("it was made a map just now")
 }
 
 fn service_account(world: &World, namespace: &str, name: &str, spec: &mut Value) {
@@ -227,65 +221,7 @@ fn priority(world: &World, spec: &mut Value) {
         .and_then(|class| class["preemptionPolicy"].as_str())
         .unwrap_or("PreemptLowerPriority")
         .to_owned();
-    let map = map_at_self(spec);
+    let map = ensure_map(spec);
     map.entry("priority").or_insert(json!(value));
     map.entry("preemptionPolicy").or_insert(json!(policy));
-}
-
-/// Guaranteed: every container's limits of cpu and memory are its requests. BestEffort: nobody asks for either. Else Burstable.
-fn quality_of_service(spec: &Value) -> &'static str {
-    let mut asked = false;
-    let mut guaranteed = true;
-    for container in ["containers", "initContainers"]
-        .iter()
-        .flat_map(|list| spec[*list].as_array().into_iter().flatten())
-    {
-        let amounts = |field: &str| {
-            serde_json::from_value::<Resources>(container["resources"][field].clone())
-                .unwrap_or_default()
-        };
-        let (requests, limits) = (amounts("requests"), amounts("limits"));
-        for name in ["cpu", "memory"] {
-            asked |= requests.get(name) > 0 || limits.get(name) > 0;
-            guaranteed &= limits.get(name) > 0 && requests.get(name) == limits.get(name);
-        }
-    }
-    match (asked, guaranteed) {
-        (false, _) => "BestEffort",
-        (true, true) => "Guaranteed",
-        (true, false) => "Burstable",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn says_quality_of_service() {
-        let container = |requests: Value, limits: Value| json!({ "resources": { "requests": requests, "limits": limits } });
-        let both = json!({ "cpu": "1", "memory": "1Gi" });
-        for (containers, quality) in [
-            (json!([{}]), "BestEffort"),
-            (
-                json!([container(json!({ "cpu": "1" }), json!({}))]),
-                "Burstable",
-            ),
-            (json!([container(both.clone(), both.clone())]), "Guaranteed"),
-            (
-                json!([container(
-                    both.clone(),
-                    json!({ "cpu": "1000m", "memory": "1024Mi" })
-                )]),
-                "Guaranteed",
-            ),
-            (json!([container(both.clone(), both), {}]), "Burstable"),
-        ] {
-            assert_eq!(
-                quality_of_service(&json!({ "containers": containers })),
-                quality,
-                "{containers}"
-            );
-        }
-    }
 }

@@ -2,10 +2,11 @@
 
 use super::Held;
 use crate::runtime::Draft;
-use crate::runtime::change::{put, set_unless_zero, unchanged};
+use crate::runtime::change::{put, unchanged};
 use crate::world::CachedObject;
 use eventstore::{Intent, Time};
 use serde_json::{Map, Value, json};
+use types::json::set_unless_zero;
 use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -83,7 +84,7 @@ pub(super) fn write(cached: &CachedObject, counted: &Counted) -> Option<Draft> {
     set_unless_zero(&mut status, "observedGeneration", cached.meta.generation);
     // Making a pod doesn't fail here, so a ReplicaFailure that somebody left is over; other conditions are somebody else's.
     let mut kept = json!({ "conditions": before["conditions"].clone() });
-    crate::runtime::conditions::remove(&mut kept, "ReplicaFailure");
+    types::conditions::remove(&mut kept, "ReplicaFailure");
     if let Some(conditions) = kept
         .get("conditions")
         .filter(|conditions| conditions.as_array().is_some_and(|list| !list.is_empty()))

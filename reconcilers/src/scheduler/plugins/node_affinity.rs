@@ -4,6 +4,7 @@ use super::normalize;
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::plugin::{Caching, Cycle, Plugin, Unfit};
 use crate::world::{CachedObject, NodeTerm, Pod};
+use types::selector::Labels;
 
 #[derive(Clone, Debug)]
 pub struct NodeAffinity;
@@ -63,9 +64,9 @@ fn term_holds(term: &NodeTerm, node: &CachedObject) -> bool {
     }
     term.match_expressions
         .iter()
-        .all(|requirement| requirement.holds(node.meta.labels.get(&requirement.key)))
+        .all(|requirement| requirement.matches(node.meta.labels.label(&requirement.key)))
         && term.match_fields.iter().all(|requirement| {
             let field = (&*requirement.key == "metadata.name").then_some(&node.object.key.name);
-            requirement.holds(field)
+            requirement.matches(field.map(|name| name.as_str()))
         })
 }

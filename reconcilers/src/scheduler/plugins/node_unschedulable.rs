@@ -1,9 +1,7 @@
 //! NodeUnschedulable: a cordoned node takes only pods that tolerate the `unschedulable` taint.
 
-use super::taint_toleration::tolerates;
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::plugin::{Caching, Cycle, Plugin, Unfit};
-use crate::world::Taint;
 
 const TAINT: &str = "node.kubernetes.io/unschedulable";
 
@@ -23,13 +21,8 @@ impl Plugin for NodeUnschedulable {
         if !node.node().unschedulable {
             return Ok(());
         }
-        let taint = Taint {
-            key: TAINT.into(),
-            effect: "NoSchedule".into(),
-            ..Taint::default()
-        };
         let mut tolerations = cycle.pod.tolerations.iter();
-        if tolerations.any(|toleration| tolerates(toleration, &taint)) {
+        if tolerations.any(|toleration| toleration.tolerates(TAINT, "", "NoSchedule")) {
             return Ok(());
         }
         Err(Unfit::because("node(s) were unschedulable"))

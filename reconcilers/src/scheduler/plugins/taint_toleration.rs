@@ -58,51 +58,5 @@ pub fn untolerated_taint<'a>(node: &'a Node, pod: &Pod) -> Option<&'a Taint> {
 pub fn first_toleration<'a>(pod: &'a Pod, taint: &Taint) -> Option<&'a Toleration> {
     pod.tolerations
         .iter()
-        .find(|toleration| tolerates(toleration, taint))
-}
-
-/// An empty key tolerates every key, an empty effect every effect.
-pub fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let effect = toleration.effect.is_empty() || toleration.effect == taint.effect;
-    let key = toleration.key.is_empty() || toleration.key == taint.key;
-    let value = match &*toleration.operator {
-        "Exists" => true,
-        "" | "Equal" => toleration.value == taint.value && !toleration.key.is_empty(),
-        _ => false,
-    };
-    effect && key && value
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tolerates_taints() {
-        for (key, operator, value, effect, expected) in [
-            ("k", "Equal", "v", "NoSchedule", true),
-            ("k", "", "v", "", true),
-            ("k", "Equal", "other", "NoSchedule", false),
-            ("k", "Exists", "", "NoExecute", false),
-            ("k", "Exists", "", "", true),
-            ("", "Exists", "", "", true),
-            ("", "Equal", "v", "", false),
-            ("other", "Exists", "", "", false),
-        ] {
-            let toleration = Toleration {
-                key: key.into(),
-                operator: operator.into(),
-                value: value.into(),
-                effect: effect.into(),
-                toleration_seconds: None,
-            };
-            let taint = Taint {
-                key: "k".into(),
-                value: "v".into(),
-                effect: "NoSchedule".into(),
-                time_added: None,
-            };
-            assert_eq!(tolerates(&toleration, &taint), expected, "{toleration:?}");
-        }
-    }
+        .find(|toleration| toleration.tolerates(&taint.key, &taint.value, &taint.effect))
 }
