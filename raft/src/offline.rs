@@ -16,13 +16,13 @@ use bytes::Bytes;
 use seams::{Batch, Directory, Disk, DiskOptions, Entropy, Synced};
 
 use crate::codec::{self, FlatVote, decode_membership};
-use crate::identity::{Identity, RECOVERED, base, refused};
 use crate::log_store::stored::{
     AFTER_ENTRIES, PURGED_KEY, VOTE_KEY, entry_key, entry_value, gone_key,
 };
 use crate::log_store::{self, stored};
-use crate::machine::{Applied, Committed, committed};
+use crate::membership::identity::{Identity, RECOVERED, base, refused};
 use crate::node::LOG;
+use crate::state_machine::{Applied, Committed, committed};
 use crate::types::{
     Address, Entry, EntryPayload, LogId, Member, Membership, NodeId, Payload, Position, Vote,
 };

@@ -2,14 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a test, helpers included")]
 
-mod aside;
-mod broken_off;
 mod cluster;
-mod handed_over;
-mod held;
-mod members;
-mod recovered;
-mod snapshots;
+mod interrupted_snapshot;
+mod leadership_transfer;
+mod log_retention;
+mod membership;
+mod recovery;
+mod snapshot;
+mod step_down;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ use cluster::screened::{Screen, screened};
 use cluster::{Cluster, POINTER, calm, counted, eventually, peer};
 use raft::{AppendError, ENTRY_BYTES_MAX, NodeConfig, Position, Role, TransferError};
 use seams::{Network, NetworkError, Peer, RefusalCode};
-use snapshots::tapped;
+use snapshot::tapped;
 use tokio::time::sleep;
 
 fn payload(number: usize) -> Bytes {

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use super::stored::entry_value;
 use super::*;
-use crate::machine::Applier;
+use crate::state_machine::Applier;
 use crate::types::{EntryPayload, Payload, Seeded};
 
 #[path = "../../tests/cluster/machine.rs"]

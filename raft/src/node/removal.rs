@@ -15,8 +15,8 @@ use seams::{NetworkError, Peer};
 use tokio::time::sleep;
 
 use crate::codec;
-use crate::identity::is_removal;
-use crate::incoming::Raft;
+use crate::membership::identity::is_removal;
+use crate::node::rpc_handler::Raft;
 use crate::transport::{AskVote, Message, PRE_VOTE, Wires};
 use crate::types::{NodeId, Vote};
 

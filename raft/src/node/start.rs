@@ -14,24 +14,24 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::{Inner, LOG, Node, removal};
-use crate::append::Limits;
-use crate::aside::Aside;
-use crate::callers::Callers;
-use crate::check_quorum;
-use crate::doubt::Doubt;
+use crate::clock::timekeeper::Timekeeper;
+use crate::election::cluster_id_mismatch::Doubt;
+use crate::election::step_down::Aside;
 use crate::election::{TieBreak, stand_at_start};
-use crate::floor::Floor;
-use crate::held::Held;
-use crate::identity::{Acquaintances, Identity, NODE_FILE, refused};
-use crate::incoming::{Door, Handlers, Incoming, Raft};
+use crate::log_store::log_retention::Held;
 use crate::log_store::{Keep, LogStore, stored};
-use crate::machine::{self, Applier, Machine};
-use crate::publisher::Publisher;
-use crate::read::ReadIndex;
-use crate::rebuild::how_to_rebuild;
-use crate::slow_disk;
+use crate::membership::callers::Callers;
+use crate::membership::identity::{Acquaintances, Identity, NODE_FILE, refused};
+use crate::membership::rebuild::how_to_rebuild;
+use crate::min_free_space::Floor;
+use crate::node::append::Limits;
+use crate::node::check_quorum;
+use crate::node::publisher::Publisher;
+use crate::node::rpc_handler::{Door, Handlers, Incoming, Raft};
+use crate::node::slow_disk;
+use crate::read_index::ReadIndex;
+use crate::state_machine::{self, Applier, Machine};
 use crate::status::Status;
-use crate::timekeeper::Timekeeper;
 use crate::transport::{Links, Wires};
 use crate::types::{Address, NodeId, Seeded};
 
@@ -287,7 +287,7 @@ fn wires(
     seams: &Seams,
     identity: Identity,
     log: &LogStore,
-    machine: &Arc<machine::Shared>,
+    machine: &Arc<state_machine::Shared>,
 ) -> Result<Arc<Wires>, StartError> {
     Ok(Arc::new(Wires {
         network: seams.network.clone(),

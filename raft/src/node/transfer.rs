@@ -16,7 +16,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::{Inner, Node};
-use crate::incoming::Raft;
+use crate::node::rpc_handler::Raft;
 use crate::status::Status;
 use crate::transport::MAY_LEAD;
 use crate::types::{LogId, NodeId, Types, Vote};

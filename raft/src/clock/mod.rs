@@ -9,6 +9,8 @@
 //!
 //! Pure: monotonic and wall time arrive as arguments.
 
+pub(crate) mod timekeeper;
+
 use std::collections::BTreeMap;
 
 use crate::types::NodeId;

@@ -10,19 +10,24 @@ use seams::{ByteStream, Damages, Handler, Network, NetworkError, Peer, Statistic
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::append::Limits;
-use crate::callers::Callers;
-use crate::commits::Proposer;
 use crate::durations::Counted;
-use crate::incoming::{Door, Handlers, Raft};
 use crate::log_store::{Keep, LogStore};
-use crate::machine;
-use crate::read::{ReadError, ReadIndex};
+use crate::membership::callers::Callers;
+use crate::node::append::Limits;
+use crate::node::rpc_handler::{Door, Handlers, Raft};
+use crate::read_index::{ReadError, ReadIndex};
+use crate::state_machine;
 use crate::status::Status;
 use crate::transport::Wires;
+use crate::transport::commit_pacing::Proposer;
 use crate::types::{NodeId, Position};
 
+pub(crate) mod append;
+pub(crate) mod check_quorum;
+pub(crate) mod publisher;
 mod removal;
+pub(crate) mod rpc_handler;
+pub(crate) mod slow_disk;
 mod start;
 mod transfer;
 
@@ -56,7 +61,7 @@ pub(crate) struct Inner {
     id: NodeId,
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
-    machine: Arc<machine::Shared>,
+    machine: Arc<state_machine::Shared>,
     keep_stopped: Keep,
     pub(crate) wires: Arc<Wires>,
     reads: ReadIndex,

@@ -9,10 +9,10 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::incoming::Raft;
+use crate::clock::timekeeper::Metrics;
 use crate::log_store::{Keep, LogStore};
+use crate::node::rpc_handler::Raft;
 use crate::status::Status;
-use crate::timekeeper::Metrics;
 use crate::transport::Wires;
 use crate::types::{NodeId, Position, StoredMembership};
 
@@ -184,8 +184,8 @@ impl Publisher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::{Applied, Committed, Flusher, Machine, MachineError};
     use crate::node::{Node, NodeConfig};
+    use crate::state_machine::{Applied, Committed, Flusher, Machine, MachineError};
     use crate::types::{LogId, Types};
     use openraft::async_runtime::watch::WatchSender;
     use openraft::errors::Fatal;

@@ -6,6 +6,9 @@
 //! after the other. It is a pre-vote that each begins with: where somebody leads after all, those that hear of it refuse, and nothing has
 //! happened. What does not come about so is left to openraft.
 
+pub(crate) mod cluster_id_mismatch;
+pub(crate) mod step_down;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -13,7 +16,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep_until};
 
-use crate::incoming::Raft;
+use crate::node::rpc_handler::Raft;
 use crate::types::NodeId;
 
 /// By how much the turns of two servers are apart: an election takes two questions to a peer and a sync there, which takes longer at a

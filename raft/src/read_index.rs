@@ -22,8 +22,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::codec::FlatVote;
-use crate::incoming::Raft;
 use crate::log_store::LogStore;
+use crate::node::rpc_handler::Raft;
 use crate::transport::{READ, READ_BY, Wires};
 use crate::types::{LogId, NodeId, Position, Types, Vote};
 

@@ -32,6 +32,7 @@ use stored::{
 #[cfg(test)]
 mod damaged_files;
 mod entries;
+pub(crate) mod log_retention;
 mod storage;
 pub(crate) mod stored;
 #[cfg(test)]

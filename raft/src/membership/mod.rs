@@ -4,6 +4,10 @@
 //! be done is decided from [`Standing`], what the leader knows of all, by pure functions that say why not. The decisions keep the
 //! cluster able to write; that nothing is lost is Raft's own affair, whatever is decided here.
 
+pub(crate) mod callers;
+pub(crate) mod identity;
+pub(crate) mod rebuild;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

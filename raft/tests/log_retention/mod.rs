@@ -4,7 +4,7 @@ use raft::NodeConfig;
 
 use crate::cluster::{Cluster, calm, eventually};
 use crate::payload;
-use crate::snapshots::{tapped, times};
+use crate::snapshot::{tapped, times};
 
 /// Appends so many entries of 10,000 bytes, and waits until this server has cut off its log behind a snapshot of them: where the log ends.
 async fn cut_off_behind(cluster: &Cluster, entries: u64, server: u64) -> u64 {

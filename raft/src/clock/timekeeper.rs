@@ -8,7 +8,7 @@ use seams::Clock;
 use tokio::time::Instant;
 
 use crate::clock::{LogClock, Monotonic};
-use crate::machine;
+use crate::state_machine;
 use crate::types::{NodeId, Types};
 
 pub(crate) type Metrics =
@@ -18,13 +18,13 @@ pub(crate) struct Timekeeper {
     clock: Mutex<LogClock>,
     wall: Arc<dyn Clock>,
     origin: Instant,
-    machine: Arc<machine::Shared>,
+    machine: Arc<state_machine::Shared>,
     /// Only what openraft publishes, not openraft itself, which would keep it alive.
     metrics: OnceLock<Metrics>,
 }
 
 impl Timekeeper {
-    pub(crate) fn new(wall: Arc<dyn Clock>, machine: Arc<machine::Shared>) -> Self {
+    pub(crate) fn new(wall: Arc<dyn Clock>, machine: Arc<state_machine::Shared>) -> Self {
         Self {
             clock: Mutex::default(),
             wall,

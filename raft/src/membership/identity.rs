@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::log_store::LogStore;
-use crate::rebuild::how_to_rebuild;
+use crate::membership::rebuild::how_to_rebuild;
 use crate::types::NodeId;
 
 /// Holds what [`Identity`] is made of.

@@ -5,7 +5,8 @@
 //! after another to a follower, each with all that has come meanwhile, bounded in bytes by the log store. Who has no room for them
 //! is asked again seldom, and for one only until it takes it.
 
-pub(crate) mod snapshot;
+pub(crate) mod commit_pacing;
+pub(crate) mod send_snapshot;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -29,16 +30,16 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::aside::Aside;
+use crate::clock::timekeeper::Timekeeper;
 use crate::codec::{self, FlatVote};
-use crate::commits::{Awaited, paced, questions};
-use crate::doubt::Doubt;
+use crate::election::cluster_id_mismatch::Doubt;
+use crate::election::step_down::Aside;
 use crate::election::{TieBreak, Voting};
-use crate::floor::{ENTRIES_EVERY, Floor};
-use crate::held::Held;
-use crate::identity::{Acquaintances, Identity, is_of_another_cluster};
+use crate::log_store::log_retention::Held;
+use crate::membership::identity::{Acquaintances, Identity, is_of_another_cluster};
+use crate::min_free_space::{ENTRIES_EVERY, Floor};
 use crate::snapshot::{Snapshot, Snapshots};
-use crate::timekeeper::Timekeeper;
+use crate::transport::commit_pacing::{Awaited, paced, questions};
 use crate::types::{Address, LogId, NodeId, Position, Types, Vote};
 
 pub(crate) const APPEND: &str = "raft.append";

@@ -10,7 +10,7 @@ use seams::{NetworkError, Peer};
 
 use crate::cluster::screened::{Screen, screened};
 use crate::cluster::{Cluster, POINTER, eventually};
-use crate::snapshots::{one_behind_the_log_between, tapped, times};
+use crate::snapshot::{one_behind_the_log_between, tapped, times};
 
 /// What a server has received, or is receiving.
 fn received(cluster: &Cluster, id: u64) -> Vec<PathBuf> {

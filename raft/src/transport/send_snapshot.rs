@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Link;
 use crate::codec::{self, FlatVote};
-use crate::floor::SNAPSHOT_EVERY;
+use crate::min_free_space::SNAPSHOT_EVERY;
 use crate::snapshot::{Chunk, FlatMeta, Snapshot, digest};
 use crate::types::{Types, Vote};
 

@@ -16,13 +16,13 @@ use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode, Worker};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::callers::Callers;
 use crate::codec::{self, FlatVote};
-use crate::identity::removed;
-use crate::machine::Applier;
-use crate::read::ReadIndex;
+use crate::membership::callers::Callers;
+use crate::membership::identity::removed;
+use crate::read_index::ReadIndex;
 use crate::snapshot::{Chunk, Snapshot};
-use crate::transport::snapshot::{
+use crate::state_machine::Applier;
+use crate::transport::send_snapshot::{
     SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd,
 };
 use crate::transport::{

@@ -13,7 +13,7 @@ use openraft::{Instant as _, ServerState};
 use seams::{PeerIdentity, Refusal, RefusalCode};
 use tokio::time::Instant;
 
-use crate::incoming::Raft;
+use crate::node::rpc_handler::Raft;
 
 /// Longer than an election takes.
 const LEADERLESS: Duration = Duration::from_secs(5);
