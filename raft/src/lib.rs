@@ -1,12 +1,32 @@
-//! Consensus as a service: openraft behind a facade.
+//! Raft consensus for one server, on top of openraft.
 //!
-//! A [`Node`] is one server's part in a replicated log. It carries bytes and knows nothing of what they mean: committed
-//! entries go to a [`Machine`] that the layer above brings along, and everything outside (disk, network, clock, threads,
-//! randomness) comes through [`seams::Seams`]. Nothing of openraft appears in the public interface, so that the layer
-//! above depends on these words alone.
+//! A [`Node`] is one member of a Raft cluster. The leader appends opaque entries to its log and replicates them. An entry is committed
+//! once a majority of the voters has synced it to disk, and every member applies committed entries, in log order, to the state machine
+//! ([`Machine`]) that the caller supplies. Followers elect a new leader, after a pre-vote, when heartbeats stop. Reads are linearizable
+//! by read index. Snapshots bound the log and bring lagging followers up to date. Members join as learners and change by joint consensus.
 //!
-//! What is acknowledged is on the synced disks of a majority. Nothing here may acknowledge sooner, apply what is not
-//! committed, or read a wall clock for anything but to steer the log's clock.
+//! ```text
+//! Node::append ──▶ leader's log ──AppendEntries──▶ followers' logs
+//!                       │ synced on a majority: committed
+//!                       ▼
+//!                 state machine ──checkpoint──▶ snapshot ──InstallSnapshot──▶ a follower behind the purged log
+//! ```
+//!
+//! | module | job |
+//! |---|---|
+//! | `node` | the public API, start-up, background tasks, and the handler of incoming RPCs |
+//! | `read_index` | linearizable reads |
+//! | `transport` | RPC messages and their sending side |
+//! | `election` | when this server may campaign |
+//! | `membership` | identities, the authorization of peers, and which membership changes are safe |
+//! | `clock` | the log's clock, which the leader stamps on entries |
+//! | `state_machine` | the [`Machine`] trait, and applying committed entries to it |
+//! | `snapshot` | keeping, reading and receiving snapshots |
+//! | `log_store` | the durable log and vote |
+//! | `offline` | reading a stopped server's log, and recovery after a lost quorum |
+//!
+//! Imports point down the table, except that `offline` stands on top. Disk, network, wall clock, threads and randomness come from
+//! [`seams::Seams`], so the simulation runs this code unchanged. No openraft type appears in the public API.
 
 // The tests' machine is written for users of this crate, and serves the unit tests too.
 #[cfg(test)]
@@ -30,14 +50,14 @@ mod transport;
 mod types;
 
 pub use durations::{Counted, Durations};
-pub use membership::identity::is_removal;
-pub use membership::rebuild::how_to_rebuild;
-pub use membership::{ChangeError, LAG_MAX, MemberStanding, Standing};
-pub use node::append::{APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ENTRY_BYTES_MAX};
-pub use node::{Measured, Node, NodeConfig, StartError, Timings, TransferError};
+pub use membership::{LAG_MAX, MemberStanding, Standing, how_to_rebuild, is_removal};
+pub use node::{
+    APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Measured, Node,
+    NodeConfig, StartError, Timings, TransferError,
+};
 pub use offline::{Offline, WhoseDisk, begin_alone};
 pub use read_index::ReadError;
 pub use state_machine::{Applied, Committed, Flusher, Machine, MachineError};
 pub use status::{Role, Status};
-pub use transport::commit_pacing::Proposer;
+pub use transport::Proposer;
 pub use types::{Member, NodeId, Position};

@@ -1,9 +1,8 @@
-//! What consensus leaves free of this server's disk.
+//! The minimum free disk space below which a follower refuses entries and snapshots.
 //!
-//! A log that can't be written ends its server, and RocksDB may stay failed after a full disk. So there is a floor: with less free a server
-//! takes no more entries of its leader, and no snapshot that would not leave so much. It votes and answers, lags, and catches up by itself
-//! once there is room. A server without which there is no majority goes on below it ([`crate::Node::is_needed`]), for what makes room has
-//! to be committed too. A leader writes its own log whatever is free: who leads is for the layer above.
+//! A failed log write stops the server, and RocksDB may stay failed after a full disk. So a follower below the minimum lags, still votes,
+//! and catches up when space is free again. One that the quorum needs keeps accepting entries ([`crate::Node::is_needed`]), because
+//! freeing space takes commits too. A leader always writes its own log; the layer above moves leadership.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,7 +26,7 @@ pub(crate) const SNAPSHOT_EVERY: Duration = Duration::from_secs(10);
 /// What is not asked for again within so many times as long is no longer refused.
 const TRIES: u32 = 3;
 
-pub(crate) struct Floor {
+pub(crate) struct MinFreeSpace {
     directory: Arc<dyn Directory>,
     /// In bytes; zero for none.
     keep_free: Arc<AtomicU64>,
@@ -43,7 +42,7 @@ struct State {
     refused: Option<(String, Instant)>,
 }
 
-impl Floor {
+impl MinFreeSpace {
     pub(crate) fn new(directory: Arc<dyn Directory>, keep_free: Arc<AtomicU64>) -> Self {
         Self {
             directory,
@@ -164,7 +163,7 @@ mod tests {
         let free = directory.room().unwrap().free;
         let spare = |keep_free: u64| {
             let keep_free = Arc::new(AtomicU64::new(keep_free));
-            Floor::new(directory.clone(), keep_free).spare()
+            MinFreeSpace::new(directory.clone(), keep_free).spare()
         };
         // Far from a quarter, for others write to this disk too.
         assert!(spare(free / 8) > 0);

@@ -1,11 +1,7 @@
-//! A server's log, read while the server does not run; and the one way out when a majority is lost for good.
+//! Reads a stopped server's log, and recovers a cluster from it after the quorum is lost for good.
 //!
-//! A recovery appends one entry behind all that the log has: from here on this server alone is the cluster. What it starts as then
-//! applies everything before that entry, also what no majority is known to have had: it may have been acknowledged, and can't be
-//! told from what was not. The cluster gets another name, under which none of the other old servers is let in, whatever
-//! they still hold. What else must be known before anybody asks it follows in the same write.
-//!
-//! It must never change anything but by [`Offline::recover`].
+//! Recovery appends a membership with this server as the only voter. That commits every entry before it, because any of them may have been
+//! acknowledged. The cluster gets a new id, so that no other old member can join it. Only [`Offline::recover`] and [`begin_alone`] write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,11 +13,10 @@ use seams::{Batch, Directory, Disk, DiskOptions, Entropy, Synced};
 
 use crate::codec::{self, FlatVote, decode_membership};
 use crate::log_store::stored::{
-    AFTER_ENTRIES, PURGED_KEY, VOTE_KEY, entry_key, entry_value, gone_key,
+    self, AFTER_ENTRIES, PURGED_KEY, VOTE_KEY, entry_key, entry_value, gone_key,
 };
-use crate::log_store::{self, stored};
-use crate::membership::identity::{Identity, RECOVERED, base, refused};
-use crate::node::LOG;
+use crate::log_store::{self, LOG};
+use crate::membership::{Identity, RECOVERED, base, refused};
 use crate::state_machine::{Applied, Committed, committed};
 use crate::types::{
     Address, Entry, EntryPayload, LogId, Member, Membership, NodeId, Payload, Position, Vote,

@@ -1,14 +1,8 @@
-//! Linearizable reads by read index, one round for all that wait.
+//! Linearizable reads by read index. Reads that arrive during one confirmation round share the next.
 //!
-//! A round asks a majority whether the leader still leads; its answer is good for every read that began before the round
-//! did. So while one round is under way, those that come wait for the next, and share it. On a follower a round is one
-//! question to the leader, which carries the follower's own vote: where the two are a majority, as of three servers they are,
-//! the leader asks nobody else. If they are not, it does, in rounds of its own that are shared again. A reader gets an index up
-//! to which this server has applied.
-//!
-//! Why the vote will do: a vote is durable here before anyone is told of it, and it is read after the reads of its round began.
-//! So a later leader, which may have acknowledged more, could at that moment not have been elected by the follower; nor by
-//! this leader, whose vote is looked at later still.
+//! A follower's request carries its own vote. If leader and follower are a majority, as with three servers, the leader asks no other
+//! member. This is safe because a vote is durable before it is announced, and is read after the round's reads began: at that moment
+//! neither of the two had voted for a later leader.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,8 +17,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::codec::FlatVote;
 use crate::log_store::LogStore;
-use crate::node::rpc_handler::Raft;
-use crate::transport::{READ, READ_BY, Wires};
+use crate::state_machine::Raft;
+use crate::transport::TransportShared;
+use crate::transport::messages::{READ, READ_BY};
 use crate::types::{LogId, NodeId, Position, Types, Vote};
 
 /// How long a read waits in all, for the round and for this server to apply.
@@ -57,7 +52,7 @@ pub(crate) struct ReadIndex {
     id: NodeId,
     raft: Raft,
     log: LogStore,
-    wires: Arc<Wires>,
+    transport: Arc<TransportShared>,
     applied: watch::Receiver<Option<Position>>,
     /// Rounds as any server makes them, and rounds as the leader, which followers ask for.
     any: Arc<Mutex<Waiting>>,
@@ -75,14 +70,14 @@ impl ReadIndex {
         id: NodeId,
         raft: Raft,
         log: LogStore,
-        wires: Arc<Wires>,
+        transport: Arc<TransportShared>,
         applied: watch::Receiver<Option<Position>>,
     ) -> Self {
         Self {
             id,
             raft,
             log,
-            wires,
+            transport,
             applied,
             any: Arc::default(),
             leader: Arc::default(),
@@ -199,15 +194,19 @@ impl ReadIndex {
     async fn ask(&self, leader: &Peer) -> Result<u64, ReadError> {
         let vote = self.log.vote().as_ref().map(FlatVote::from);
         let asked = match vote {
-            Some(vote) => self.wires.ask(leader, READ_BY, vote, ROUND_DEADLINE).await,
-            None => self.wires.ask(leader, READ, (), ROUND_DEADLINE).await,
+            Some(vote) => {
+                self.transport
+                    .ask(leader, READ_BY, vote, ROUND_DEADLINE)
+                    .await
+            }
+            None => self.transport.ask(leader, READ, (), ROUND_DEADLINE).await,
         };
         let asked = match asked {
             // A leader of an earlier release.
             Err(NetworkError::Refused {
                 code: RefusalCode::UnknownMethod,
                 ..
-            }) => self.wires.ask(leader, READ, (), ROUND_DEADLINE).await,
+            }) => self.transport.ask(leader, READ, (), ROUND_DEADLINE).await,
             asked => asked,
         };
         asked.map_err(|error| ReadError::NoLeader(error.to_string()))

@@ -1,5 +1,4 @@
-//! tokio as openraft is given it: its tasks are of the server's [`Strand`](seams::Strand), and how long an answer is waited for is the
-//! transport's to say.
+//! openraft's async runtime: tokio, with tasks spawned in the server's [`seams::Strand`] and RPC timeouts left to the transport.
 
 use std::future::Future;
 use std::time::Duration;
@@ -15,9 +14,9 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(10);
 
 /// All but how tasks are begun and calls given up is as openraft has it for tokio.
 #[derive(Debug)]
-pub struct Stranded(TokioRuntime);
+pub struct TaskGroupRuntime(TokioRuntime);
 
-impl AsyncRuntime for Stranded {
+impl AsyncRuntime for TaskGroupRuntime {
     type JoinError = TaskError;
     type JoinHandle<T: OptionalSend + 'static> = Joined<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;

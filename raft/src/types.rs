@@ -12,7 +12,7 @@ use openraft::type_config::alias::CommittedLeaderIdOf;
 use seams::Peer;
 use serde::{Deserialize, Serialize};
 
-use crate::runtime::Stranded;
+use crate::runtime::TaskGroupRuntime;
 
 /// A server's id. Never used again for another disk, not even after its removal.
 pub type NodeId = u64;
@@ -88,7 +88,7 @@ openraft::declare_raft_types!(
 );
 
 /// The runtime, with randomness from a seed that is set where the node starts.
-pub(crate) type Seeded = DeterministicRng<Stranded>;
+pub(crate) type Seeded = DeterministicRng<TaskGroupRuntime>;
 
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Types>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Types>;
@@ -97,6 +97,8 @@ pub(crate) type EntryPayload = openraft::type_config::alias::PayloadOf<Types>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
 pub(crate) type Membership = openraft::Membership<NodeId, Address>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
+pub(crate) type Metrics =
+    openraft::type_config::alias::WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
 
 impl From<LogId> for Position {
     fn from(id: LogId) -> Self {

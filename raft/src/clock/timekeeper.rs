@@ -1,4 +1,4 @@
-//! The log's clock on a running node: real time, the machine's last stamp and openraft's state brought to [`LogClock`].
+//! Feeds [`LogClock`] on a running node with real time, the last applied stamp and openraft's state.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -7,24 +7,21 @@ use openraft::async_runtime::watch::WatchReceiver;
 use seams::Clock;
 use tokio::time::Instant;
 
-use crate::clock::{LogClock, Monotonic};
-use crate::state_machine;
-use crate::types::{NodeId, Types};
-
-pub(crate) type Metrics =
-    openraft::type_config::alias::WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
+use super::log_clock::{LogClock, Monotonic};
+use crate::state_machine::MachineHandle;
+use crate::types::{Metrics, NodeId};
 
 pub(crate) struct Timekeeper {
     clock: Mutex<LogClock>,
     wall: Arc<dyn Clock>,
     origin: Instant,
-    machine: Arc<state_machine::Shared>,
+    machine: Arc<MachineHandle>,
     /// Only what openraft publishes, not openraft itself, which would keep it alive.
     metrics: OnceLock<Metrics>,
 }
 
 impl Timekeeper {
-    pub(crate) fn new(wall: Arc<dyn Clock>, machine: Arc<state_machine::Shared>) -> Self {
+    pub(crate) fn new(wall: Arc<dyn Clock>, machine: Arc<MachineHandle>) -> Self {
         Self {
             clock: Mutex::default(),
             wall,

@@ -1,9 +1,7 @@
-//! Whether this server's cluster lives, when one that was a member says that it is another's.
+//! Decides what to do when a former member refuses this server because it has another cluster id, as after a recovery from one disk.
 //!
-//! A server that was recovered from its disk alone refuses those that it was with before. Where they had lost their majority they end over
-//! it: two that come back would go on beside the recovered one. Where their majority lives, and the recovery was a mistake, none may end.
-//! A leader tells the one from the other, for a majority elected it. Who has heard one since its start, or leads, passes such a refusal
-//! over. Who has not counts no votes from then on, so that it can only be led, and ends if nobody comes who leads.
+//! A node that has seen a leader since it started still has a quorum, and ignores the refusal. A node that has not can no longer win an
+//! election, and exits if no leader contacts it within 5 s. So two old members cannot form a second cluster beside the recovered one.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,14 +13,14 @@ use tokio::time::Instant;
 const LEADER_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-pub(crate) struct Doubt {
+pub(crate) struct ClusterIdMismatch {
     /// There has been a leader since this server was started.
     led: AtomicBool,
     /// When another cluster refused this server first.
     refused: OnceLock<Instant>,
 }
 
-impl Doubt {
+impl ClusterIdMismatch {
     /// A leader of this cluster has called, or is this server.
     pub(crate) fn heard_leader(&self) {
         self.led.store(true, Ordering::Relaxed);
@@ -34,11 +32,11 @@ impl Doubt {
             tracing::warn!(why, "a member has become another cluster's");
             Instant::now()
         });
-        first.elapsed() >= LEADER_WAIT && self.stands()
+        first.elapsed() >= LEADER_WAIT && self.blocks_election()
     }
 
     /// Whether no vote may make this server the leader.
-    pub(crate) fn stands(&self) -> bool {
+    pub(crate) fn blocks_election(&self) -> bool {
         self.refused.get().is_some() && !self.led.load(Ordering::Relaxed)
     }
 }
@@ -57,19 +55,19 @@ mod tests {
             (Some(0), 0, true, false),
             (Some(4_999), 60_000, true, false),
         ] {
-            let doubt = Doubt::default();
-            assert!(!doubt.stands());
-            assert!(!doubt.refused("this is another"));
+            let id_mismatch = ClusterIdMismatch::default();
+            assert!(!id_mismatch.blocks_election());
+            assert!(!id_mismatch.refused("this is another"));
             let mut waited = 0;
             if let Some(after_ms) = leader_after_ms {
                 tokio::time::advance(Duration::from_millis(after_ms)).await;
                 waited = after_ms;
-                doubt.heard_leader();
+                id_mismatch.heard_leader();
             }
             tokio::time::advance(Duration::from_millis(at_ms - waited)).await;
             let row = (leader_after_ms, at_ms);
-            assert_eq!(doubt.refused("this is another"), ends, "{row:?}");
-            assert_eq!(!doubt.stands(), counts, "{row:?}");
+            assert_eq!(id_mismatch.refused("this is another"), ends, "{row:?}");
+            assert_eq!(!id_mismatch.blocks_election(), counts, "{row:?}");
         }
     }
 }

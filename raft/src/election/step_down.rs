@@ -1,8 +1,7 @@
-//! A server that leads no more: it is stopping, or its state is not what the others' is.
+//! Keeps a stopping or fenced server out of leadership. It still votes and stores the log.
 //!
-//! It goes on voting and storing the log. So there may be entries, committed ones among them, that only it and a leader have. Should that leader
-//! die, it votes for none of the others, whose logs are shorter, and nobody would lead until the dead one is back. Where that is so for a while
-//! it does stand for election: the others get the log from it then, and whoever had it stand aside has it hand leadership over.
+//! After the leader dies, such a server may be the only one with all committed entries, and then no other can win its vote. If that
+//! lasts, it campaigns after all and replicates its log, and the layer above transfers leadership away again.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -14,37 +13,37 @@ use tokio::time::Instant;
 const STANDS_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
-pub(crate) struct Aside {
-    stands: AtomicBool,
+pub(crate) struct StepDown {
+    is_active: AtomicBool,
     /// When it first refused its vote to one whose log is shorter, with no leader heard since.
     refused: Mutex<Option<Instant>>,
 }
 
-impl Aside {
-    pub(crate) fn new(stands: bool) -> Self {
+impl StepDown {
+    pub(crate) fn new(is_active: bool) -> Self {
         Self {
-            stands: stands.into(),
+            is_active: is_active.into(),
             refused: Mutex::default(),
         }
     }
 
-    pub(crate) fn stand(&self) {
-        self.stands.store(true, Ordering::Release);
+    pub(crate) fn activate(&self) {
+        self.is_active.store(true, Ordering::Release);
     }
 
-    pub(crate) fn stands(&self) -> bool {
-        self.stands.load(Ordering::Acquire)
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_active.load(Ordering::Acquire)
     }
 
     pub(crate) fn heard_leader(&self) {
-        if self.stands() {
+        if self.is_active() {
             *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = None;
         }
     }
 
     /// This server has refused its vote to one whose log is shorter. True: it is to stand for election itself, or nobody will lead.
     pub(crate) fn refused_shorter(&self) -> bool {
-        if !self.stands() {
+        if !self.is_active() {
             return false;
         }
         let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
@@ -59,17 +58,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn it_stands_only_where_nobody_has_led_for_a_while() {
-        let aside = Aside::default();
-        assert!(!aside.refused_shorter());
+        let step_down = StepDown::default();
+        assert!(!step_down.refused_shorter());
         advance(STANDS_AFTER).await;
-        assert!(!aside.refused_shorter(), "it is one like the others");
-        aside.stand();
-        assert!(!aside.refused_shorter());
+        assert!(!step_down.refused_shorter(), "it is one like the others");
+        step_down.activate();
+        assert!(!step_down.refused_shorter());
         advance(STANDS_AFTER / 2).await;
-        aside.heard_leader();
+        step_down.heard_leader();
         advance(STANDS_AFTER / 2).await;
-        assert!(!aside.refused_shorter(), "there was a leader meanwhile");
+        assert!(!step_down.refused_shorter(), "there was a leader meanwhile");
         advance(STANDS_AFTER).await;
-        assert!(aside.refused_shorter());
+        assert!(step_down.refused_shorter());
     }
 }

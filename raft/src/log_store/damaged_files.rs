@@ -129,7 +129,7 @@ async fn an_entry_that_is_lost_later_is_never_read() {
         .await
         .unwrap();
     receiver.await.unwrap().unwrap();
-    log.shared.kept.lock().cache.clear();
+    log.shared.inner.lock().cache.clear();
 
     let mut content = fs::read(segment(folder.path())).unwrap();
     let is_lost = |window: &[u8]| window.iter().all(|byte| *byte == LOST as u8 + 1);

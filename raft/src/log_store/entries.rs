@@ -23,12 +23,12 @@ impl LogStore {
     ) -> io::Result<Vec<Entry>> {
         let (from, to) = (lower(&range), upper(&range));
         loop {
-            let cuts = self.shared.kept.lock().cuts;
+            let cuts = self.shared.inner.lock().cuts;
             match self.read_once(from, to, bytes_max).await {
                 Err(error) if DiskError::makes_corrupt(&error) => {
                     // What was cut off meanwhile is missing, and not lost: once more without it.
-                    if self.shared.kept.lock().cuts == cuts {
-                        self.shared.kept.damages.note(&error);
+                    if self.shared.inner.lock().cuts == cuts {
+                        self.shared.inner.damages.note(&error);
                         return Err(error);
                     }
                 }
@@ -39,7 +39,7 @@ impl LogStore {
 
     async fn read_once(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let (from, to, mut cached) = {
-            let log = self.shared.kept.lock();
+            let log = self.shared.inner.lock();
             let end = log.last.map_or(0, |id| id.index + 1);
             let (from, to) = (from.max(log.first), to.min(end));
             if from >= to {
@@ -55,7 +55,7 @@ impl LogStore {
         let cached_from = cached.first().map_or(to, |entry| entry.log_id.index);
         let mut entries = Vec::new();
         if from < cached_from {
-            let disk = self.shared.kept.disk.clone();
+            let disk = self.shared.inner.disk.clone();
             let read = move || read_disk(&*disk, from, cached_from, bytes_max);
             entries = seams::run(&*self.shared.reader, read)
                 .await

@@ -1,16 +1,13 @@
-//! The log that stays for followers that lack it.
+//! Delays purging the log while a follower still needs it.
 //!
-//! What is written while a snapshot travels is what its receiver needs next. With the log cut off as ever, a large snapshot would be of no
-//! use by the time it is there, and another would have to follow, again and again for as long as the load lasts. And who was away for some
-//! minutes goes on from the log, where it would else be sent all of the state. openraft puts a cut off for entries on their way to a follower,
-//! and for neither of these. What is kept is bounded: one that has died must not fill the disk. Beyond the bound the log is cut off, and from
-//! then on who lacks what is gone keeps nothing, until it is sent a snapshot.
+//! A follower that is receiving a snapshot needs the entries written meanwhile, or it would need one snapshot after another. A follower
+//! that was down briefly should catch up from the log. Retention is bounded in bytes, so that a dead follower cannot fill the disk.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::log_store::Keep;
+use super::Keep;
 use crate::types::NodeId;
 
 /// What may stay behind a snapshot that is being sent, in bytes of log: a part of its size, for a large one travels long, within these bounds.
@@ -19,7 +16,7 @@ const SENT_PART: u64 = 10;
 const SENT_BYTES_MIN: u64 = 1 << 30;
 const SENT_BYTES_MAX: u64 = 4 << 30;
 
-pub(crate) struct Held {
+pub(crate) struct LogRetention {
     /// What may stay for one that lags or is away, in bytes of log behind what it has.
     away_bytes: u64,
     needs: Mutex<BTreeMap<NodeId, Need>>,
@@ -33,7 +30,7 @@ struct Need {
     bytes_max: u64,
 }
 
-impl Held {
+impl LogRetention {
     pub(crate) fn new(away_bytes: u64) -> Self {
         Self {
             away_bytes,
@@ -63,7 +60,7 @@ impl Held {
     /// Up to where the log can go now. None: somebody needs it. `what`: from where it was cut off last, up to where it is to be. `followers`: up
     /// to where each has it, once it has told this leader; nobody where another leads. `free`: what may be kept, in bytes. `after`: what of the
     /// log lies behind an index. Who was sent a snapshot and has as good as all of it needs no more than anybody.
-    pub(crate) fn lets_go(
+    pub(crate) fn purge_limit(
         &self,
         what: Range<u64>,
         keep: Keep,
@@ -126,7 +123,7 @@ mod tests {
 
     /// A log of entries of 1 MiB, of which one follower lacks some.
     struct Log {
-        held: Held,
+        retention: LogRetention,
         /// Up to where it was cut off.
         gone: u64,
         free: u64,
@@ -135,7 +132,7 @@ mod tests {
     impl Log {
         fn new(away_bytes: u64) -> Self {
             Self {
-                held: Held::new(away_bytes),
+                retention: LogRetention::new(away_bytes),
                 gone: 0,
                 free: u64::MAX,
             }
@@ -149,8 +146,8 @@ mod tests {
                 bytes: MIB * (last - index.max(gone)),
             };
             let followers = BTreeMap::from([(FOLLOWER, matched)]);
-            let held = &self.held;
-            let found = held.lets_go(gone..upto, KEEP, || free, &followers, after);
+            let retention = &self.retention;
+            let found = retention.purge_limit(gone..upto, KEEP, || free, &followers, after);
             assert_eq!(found, cut, "{matched:?} {upto} {last}");
             self.gone = found.unwrap_or(gone);
         }
@@ -160,7 +157,7 @@ mod tests {
     fn the_log_stays_until_the_receiver_of_a_snapshot_has_it() {
         let mut log = Log::new(0);
         log.check(Some(0), 100, 110, Some(100));
-        log.held.send(FOLLOWER, 110);
+        log.retention.send(FOLLOWER, 110);
         // It travels.
         log.check(Some(3), 150, 160, None);
         log.check(Some(3), 500, 510, None);
@@ -186,19 +183,19 @@ mod tests {
         ];
         for (gib, most) in rows {
             let mut log = Log::new(0);
-            log.held.send(FOLLOWER, 0);
+            log.retention.send(FOLLOWER, 0);
             if let Some(gib) = gib {
-                log.held.sized(FOLLOWER, gib << 30);
+                log.retention.sized(FOLLOWER, gib << 30);
             }
             log.check(None, most - 10, most, None);
             // The same is sent once more, after a try that failed.
-            log.held.send(FOLLOWER, 0);
+            log.retention.send(FOLLOWER, 0);
             log.check(None, most - 10, most, None);
             log.check(None, most, most + 1, Some(most));
         }
         let mut log = Log::new(0);
         log.free = 500 * MIB;
-        log.held.send(FOLLOWER, 0);
+        log.retention.send(FOLLOWER, 0);
         log.check(None, 490, 500, None);
         log.check(None, 490, 501, Some(490));
     }
@@ -210,7 +207,7 @@ mod tests {
         log.check(Some(50), 500, 563, Some(500));
         // For good: the log is short again, and of no use to it.
         log.check(Some(50), 600, 610, Some(600));
-        log.held.send(FOLLOWER, 610);
+        log.retention.send(FOLLOWER, 610);
         log.check(Some(50), 650, 660, None);
         log.check(Some(655), 650, 660, Some(650));
         // It lags again, and gets on.
@@ -229,7 +226,9 @@ mod tests {
         log.check(Some(720), 750, 760, None);
         // Another leads.
         let nobody = BTreeMap::new();
-        let cut = log.held.lets_go(700..750, KEEP, || 0, &nobody, |_| KEEP);
+        let cut = log
+            .retention
+            .purge_limit(700..750, KEEP, || 0, &nobody, |_| KEEP);
         assert_eq!(cut, Some(750));
     }
 }

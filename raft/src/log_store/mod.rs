@@ -1,13 +1,8 @@
-//! The Raft log, vote and purge point on a disk with a write-ahead log.
+//! Durable storage of the Raft log, the vote and the purge point.
 //!
-//! Everything that is written goes through one queue to one thread, which takes all that waits, writes it as one batch
-//! and syncs once: appends that come while a sync runs share the next one. That is also what keeps vote and log in the
-//! order in which openraft asked for them. An append is readable at once, from memory, and is reported flushed when the
-//! sync that covers it has returned; never before. After the first failed write nothing is written any more, for what is
-//! on the disk is not known.
-//!
-//! An entry lies under `e` + index with a checksum over key and bytes. All are verified at the start, so that a damaged
-//! log is found before this server answers with it.
+//! All writes go in order through one queue to one thread, which commits whatever is waiting with one write and one sync. An appended
+//! entry is readable from memory at once, and is reported as flushed only after its sync. After a failed write nothing more is written,
+//! because the disk's content is unknown. Every entry's checksum is verified at start-up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -22,7 +17,6 @@ use tokio::time::Instant;
 
 use crate::codec::{self, FlatVote, entry_bytes};
 use crate::durations::Durations;
-use crate::election::Voting;
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 use stored::{
     AFTER_ENTRIES, COMMITTED_KEY, KNOWN_PREFIX, PURGED_KEY, VOTE_KEY, checked_entry, corrupt,
@@ -32,13 +26,19 @@ use stored::{
 #[cfg(test)]
 mod damaged_files;
 mod entries;
-pub(crate) mod log_retention;
+mod log_retention;
 mod storage;
 pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
+mod vote_grace;
 mod writing;
 
+pub(crate) use log_retention::LogRetention;
+pub(crate) use vote_grace::VoteGrace;
+
+/// The name of the log's database in the data directory.
+pub(crate) const LOG: &str = "log";
 /// Entries kept in memory behind the last, for replication and apply to read without touching the disk.
 const CACHE_BYTES_MAX: usize = 8 << 20;
 /// How far the log is committed is written alone when nothing has taken it along for so long. Each write costs the disk a sync, and entries
@@ -58,16 +58,16 @@ pub(crate) struct LogStore {
 }
 
 struct Shared {
-    kept: Arc<Kept>,
+    inner: Arc<LogInner>,
     /// Writes, in order.
     writer: Box<dyn Worker>,
     /// Reads of what is no longer in memory.
     reader: Box<dyn Worker>,
-    voting: Arc<Voting>,
+    vote_grace: Arc<VoteGrace>,
 }
 
 /// What the threads' jobs hold: not the threads, so that whoever drops the log waits for them, and never one of them for itself.
-struct Kept {
+struct LogInner {
     disk: Arc<dyn Disk>,
     log: Mutex<Log>,
     /// How long each write took that was synced.
@@ -125,7 +125,7 @@ impl LogStore {
         let thread = |name| runtime.worker(name).map_err(io::Error::other);
         let log = load(&*disk)?;
         let (writer, reader) = (thread("log-write")?, thread("log-read")?);
-        let kept = Kept {
+        let kept = LogInner {
             disk,
             log: Mutex::new(log),
             syncs: Durations::default(),
@@ -133,10 +133,10 @@ impl LogStore {
             damages: Arc::default(),
         };
         let shared = Shared {
-            kept: Arc::new(kept),
+            inner: Arc::new(kept),
             writer,
             reader,
-            voting: Arc::default(),
+            vote_grace: Arc::default(),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -145,53 +145,53 @@ impl LogStore {
 
     /// Whether it has ever held a vote or an entry.
     pub(crate) fn is_used(&self) -> bool {
-        let log = self.shared.kept.lock();
+        let log = self.shared.inner.lock();
         log.vote.is_some() || log.last.is_some()
     }
 
     /// What was last voted, durable before anyone was told.
     pub(crate) fn vote(&self) -> Option<Vote> {
-        self.shared.kept.lock().vote
+        self.shared.inner.lock().vote
     }
 
     /// Whether the last vote has had its time.
-    pub(crate) fn voting(&self) -> &Arc<Voting> {
-        &self.shared.voting
+    pub(crate) fn vote_grace(&self) -> &Arc<VoteGrace> {
+        &self.shared.vote_grace
     }
 
     /// The disk's own counters.
     pub(crate) fn statistics(&self) -> seams::Statistics {
-        self.shared.kept.disk.statistics()
+        self.shared.inner.disk.statistics()
     }
 
     /// Why nothing can be written any more, once something could not.
     pub(crate) fn failed(&self) -> watch::Receiver<Option<String>> {
-        self.shared.kept.failed.subscribe()
+        self.shared.inner.failed.subscribe()
     }
 
     /// What was found damaged since it was opened.
     pub(crate) fn damages(&self) -> &Arc<Damages> {
-        &self.shared.kept.damages
+        &self.shared.inner.damages
     }
 
     /// How long synced writes took.
     pub(crate) fn syncs(&self) -> &Durations {
-        &self.shared.kept.syncs
+        &self.shared.inner.syncs
     }
 
     /// Up to where the log has been cut off below.
     pub(crate) fn purged(&self) -> Option<LogId> {
-        self.shared.kept.lock().purged
+        self.shared.inner.lock().purged
     }
 
     /// The oldest entry that is not known to be on the disk. None: all are.
     pub(crate) fn unsynced_from(&self) -> Option<u64> {
-        self.shared.kept.lock().unsynced_from()
+        self.shared.inner.lock().unsynced_from()
     }
 
     /// Bytes of the entries behind this index.
     pub(crate) fn bytes_after(&self, index: Option<u64>) -> u64 {
-        let log = self.shared.kept.lock();
+        let log = self.shared.inner.lock();
         let total = log.bytes_up_to.back().copied().unwrap_or(log.bytes_purged);
         let upto = match index {
             Some(index) if index >= log.first => log
@@ -206,7 +206,7 @@ impl LogStore {
 
     /// The last entry that may go when there is a snapshot up to this index. None: nothing has to.
     pub(crate) fn purgeable(&self, snapshot: u64, keep: Keep) -> Option<u64> {
-        self.shared.kept.lock().purgeable(snapshot, keep)
+        self.shared.inner.lock().purgeable(snapshot, keep)
     }
 
     /// Cuts it off as far as a snapshot up to this index allows.
@@ -223,17 +223,17 @@ impl LogStore {
 
     /// Which disk each server was first seen with.
     pub(crate) fn known_disks(&self) -> io::Result<BTreeMap<NodeId, u64>> {
-        stored::read_known(&*self.shared.kept.disk)
+        stored::read_known(&*self.shared.inner.disk)
     }
 
     /// Whether it was a member, and has left or was left behind.
     pub(crate) fn is_gone(&self, id: NodeId) -> bool {
-        self.shared.kept.lock().gone.contains(&id)
+        self.shared.inner.lock().gone.contains(&id)
     }
 
     /// Remembers that a member has left.
     pub(crate) fn remember_gone(&self, id: NodeId) {
-        if !self.shared.kept.lock().gone.insert(id) {
+        if !self.shared.inner.lock().gone.insert(id) {
             return;
         }
         let mut batch = Batch::new();
@@ -264,7 +264,7 @@ impl LogStore {
     /// Writes up to where the log is known to be committed, if nothing else has for a while. Until when to wait, if that may still be.
     pub(crate) fn write_committed(&self) -> Option<Instant> {
         {
-            let log = self.shared.kept.lock();
+            let log = self.shared.inner.lock();
             let (moved, now) = (log.committed_moved?, Instant::now());
             let since = if log.writing { now } else { moved };
             let due = since + COMMITTED_ALONE_AFTER;
@@ -287,7 +287,7 @@ impl LogStore {
     }
 }
 
-impl Kept {
+impl LogInner {
     fn lock(&self) -> MutexGuard<'_, Log> {
         // A panic under the lock leaves at worst a count wrong in a server that is going down.
         self.log.lock().unwrap_or_else(PoisonError::into_inner)

@@ -69,7 +69,7 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.shared.kept.lock().vote)
+        Ok(self.shared.inner.lock().vote)
     }
 }
 
@@ -77,7 +77,7 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        let log = self.shared.kept.lock();
+        let log = self.shared.inner.lock();
         Ok(LogState {
             last_purged_log_id: log.purged,
             last_log_id: log.last,
@@ -93,22 +93,22 @@ impl RaftLogStorage<Types> for LogStore {
         batch.put(VOTE_KEY, codec::encode(&FlatVote::from(vote)));
         let cast = Instant::now();
         self.shared.written(batch, Synced::Yes).await?;
-        self.shared.voting.synced(cast.elapsed());
-        self.shared.kept.lock().vote = Some(*vote);
+        self.shared.vote_grace.synced(cast.elapsed());
+        self.shared.inner.lock().vote = Some(*vote);
         Ok(())
     }
 
     /// Goes to the disk with what is written next, for a write of its own would double their number. A crash may take it back, which is
     /// why nothing is served before the node has recovered.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        let mut log = self.shared.kept.lock();
+        let mut log = self.shared.inner.lock();
         log.committed = committed;
         log.committed_moved = Some(Instant::now());
         Ok(())
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        Ok(self.shared.kept.lock().committed)
+        Ok(self.shared.inner.lock().committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
@@ -135,7 +135,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        self.shared.kept.lock().truncate(last_log_id);
+        self.shared.inner.lock().truncate(last_log_id);
         let mut batch = Batch::new();
         batch.delete_range(
             entry_key(last_log_id.map_or(0, |id| id.index + 1)),
@@ -146,7 +146,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     /// Not awaited: lost in a crash, the entries are merely still there.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        self.shared.kept.lock().purge(log_id);
+        self.shared.inner.lock().purge(log_id);
         let mut batch = Batch::new();
         batch.put(PURGED_KEY, codec::encode(&Position::from(log_id)));
         batch.delete_range(entry_key(0), entry_key(log_id.index + 1));

@@ -80,7 +80,7 @@ async fn damage_is_named_when_the_log_is_opened() {
             .await
             .unwrap()
             .unwrap();
-        let disk = log.shared.kept.disk.clone();
+        let disk = log.shared.inner.disk.clone();
         let mut batch = Batch::new();
         damage(&mut batch);
         disk.write(batch, Synced::Yes).unwrap();
@@ -132,7 +132,7 @@ async fn it_comes_back_as_it_was() {
         log.bytes_after(None) / 5 * 3,
         "three of five entries of the same size"
     );
-    let disk = log.shared.kept.disk.clone();
+    let disk = log.shared.inner.disk.clone();
     drop(log);
 
     let mut again = LogStore::open(disk, &ThreadRuntime).unwrap();
@@ -204,7 +204,7 @@ async fn what_is_no_longer_in_memory_is_read_from_the_disk() {
         .unwrap()
         .unwrap();
     let forget_below = |log: &LogStore, index: u64| {
-        let mut inner = log.shared.kept.lock();
+        let mut inner = log.shared.inner.lock();
         inner.cache = inner.cache.split_off(&index);
     };
     let all: Vec<Entry> = (0..100).map(entry).collect();
@@ -243,8 +243,8 @@ async fn an_entry_that_is_nowhere_is_an_error_and_not_the_end() {
             .unwrap();
         let mut batch = Batch::new();
         batch.delete_range(entry_key(lost.start), entry_key(lost.end));
-        log.shared.kept.disk.write(batch, Synced::Yes).unwrap();
-        log.shared.kept.lock().cache.clear();
+        log.shared.inner.disk.write(batch, Synced::Yes).unwrap();
+        log.shared.inner.lock().cache.clear();
         let read = log.try_get_log_entries(asked.clone()).await;
         let stream = log.entries_stream(asked.clone()).await;
         let mut streamed: Vec<io::Result<Entry>> = stream.collect().await;
@@ -265,7 +265,7 @@ async fn an_entry_waits_for_the_disk_as_soon_as_it_is_in_memory() {
     let folder = tempfile::tempdir().unwrap();
     let mut log = LogStore::open(rocks(&folder), &ThreadRuntime).unwrap();
     let done = Arc::new(AtomicBool::new(false));
-    let (kept, all_written) = (log.shared.kept.clone(), done.clone());
+    let (kept, all_written) = (log.shared.inner.clone(), done.clone());
     let forgotten = move || -> Option<u64> {
         let log = kept.lock();
         let last = log.last?.index;
@@ -294,7 +294,7 @@ async fn an_entry_waits_for_the_disk_as_soon_as_it_is_in_memory() {
 }
 
 /// A disk that waits before each write until it is told to go on, and fails when it is told to.
-struct Held {
+struct LogRetention {
     rocks: Arc<dyn Disk>,
     control: StdMutex<Control>,
     changed: Condvar,
@@ -309,14 +309,14 @@ struct Control {
     thread: Option<String>,
 }
 
-impl Held {
+impl LogRetention {
     fn set(&self, change: impl FnOnce(&mut Control)) {
         change(&mut self.control.lock().unwrap());
         self.changed.notify_all();
     }
 }
 
-impl Reader for Held {
+impl Reader for LogRetention {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         self.rocks.get(key)
     }
@@ -328,7 +328,7 @@ impl Reader for Held {
     }
 }
 
-impl Disk for Held {
+impl Disk for LogRetention {
     fn view(&self) -> Result<Box<dyn Reader>, DiskError> {
         self.rocks.view()
     }
@@ -366,8 +366,8 @@ impl Disk for Held {
     }
 }
 
-fn held(folder: &TempDir) -> Arc<Held> {
-    Arc::new(Held {
+fn held(folder: &TempDir) -> Arc<LogRetention> {
+    Arc::new(LogRetention {
         rocks: rocks(folder),
         control: StdMutex::default(),
         changed: Condvar::new(),

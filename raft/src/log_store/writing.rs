@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::stored::COMMITTED_KEY;
-use super::{Done, Kept, Log, Shared, Write};
+use super::{Done, Log, LogInner, Shared, Write};
 use crate::codec;
 use crate::types::Position;
 
@@ -24,7 +24,7 @@ impl Shared {
     /// forgotten.
     pub(super) fn enqueue_with(self: &Arc<Self>, write: impl FnOnce(&mut Log) -> Write) {
         let start = {
-            let mut log = self.kept.lock();
+            let mut log = self.inner.lock();
             let write = write(&mut log);
             log.queue.push_back(write);
             !std::mem::replace(&mut log.writing, true)
@@ -36,10 +36,10 @@ impl Shared {
 
     /// Has the log's thread write all that waits.
     fn hand_over(&self) {
-        let kept = self.kept.clone();
+        let kept = self.inner.clone();
         let drain = move || while kept.write_group() {};
         if let Err(error) = self.writer.submit(Box::new(drain)) {
-            self.kept.fail(&error.to_string());
+            self.inner.fail(&error.to_string());
         }
     }
 
@@ -57,7 +57,7 @@ impl Shared {
     }
 }
 
-impl Kept {
+impl LogInner {
     /// Writes as much of what waits as one group may have. False: nothing waited, and whoever comes next begins to write.
     fn write_group(&self) -> bool {
         let Some((group, failed)) = self.take_group() else {

@@ -1,7 +1,7 @@
 //! Authorization of other servers' calls. A certificate outlives its server's membership, so its name must be a member's.
 //!
 //! A server that missed a membership change must still be able to follow a leader that it has never heard of. So Raft's own
-//! messages are taken from any server certificate once there has been no leader for [`LEADERLESS`], and by a server that
+//! messages are accepted from any server certificate once there has been no leader for [`LEADERLESS`], and by a server that
 //! has not joined yet. The methods of the layers above never are.
 
 use std::collections::BTreeSet;
@@ -13,12 +13,12 @@ use openraft::{Instant as _, ServerState};
 use seams::{PeerIdentity, Refusal, RefusalCode};
 use tokio::time::Instant;
 
-use crate::node::rpc_handler::Raft;
+use crate::state_machine::Raft;
 
 /// Longer than an election takes.
 const LEADERLESS: Duration = Duration::from_secs(5);
 
-pub(crate) struct Callers {
+pub(crate) struct CallerAuthorizer {
     raft: Raft,
     /// The sender of the last accepted append, and its time. Initially nobody, at the start of this server.
     last_leader: Mutex<(Option<String>, Instant)>,
@@ -36,7 +36,7 @@ enum Caller {
     NonMember,
 }
 
-impl Callers {
+impl CallerAuthorizer {
     pub(crate) fn new(raft: Raft) -> Self {
         Self {
             raft,

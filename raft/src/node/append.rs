@@ -1,4 +1,4 @@
-//! Appending to the log, on the leader.
+//! Appends entries on the leader, with bounds on their size and on how many are in flight.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use seams::Peer;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::node::Node;
+use super::Node;
 use crate::types::{Payload, Position, Types};
 
 /// The largest entry.

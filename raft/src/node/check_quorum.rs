@@ -1,25 +1,24 @@
-//! A leader that reaches some voters, and no majority, leaves leading to one of them (CheckQuorum; Ongaro's dissertation, section 6.2).
+//! CheckQuorum (Ongaro's dissertation, section 6.2): a leader that reaches only a minority of the voters transfers leadership.
 //!
-//! It commits nothing, yet those who hear it vote for no other, and without them the rest may be no majority either. One that reaches nobody
-//! is in nobody's way, and stays as it is. openraft's `quorum_loss_probe_interval` is not used: it silences a leader as soon as its lease is
-//! over, which one slow sync on two followers brings about.
+//! Such a leader commits nothing, yet its followers vote for no other candidate. A leader that reaches no voter blocks no election, and
+//! stays. openraft's `quorum_loss_probe_interval` is not used, because one slow sync on two followers would trigger it.
 
 use std::sync::Weak;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::{Inner, Node};
 use crate::membership::Standing;
-use crate::node::{Inner, Node};
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks in a row that find only a minority: a server that is started again is back before.
 const LOOKS_MAX: u32 = 3;
 
 pub(crate) async fn watch(node: Weak<Inner>) {
     let mut looks = 0;
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         let Some(node) = node.upgrade().map(Node::from) else {
             return;
         };

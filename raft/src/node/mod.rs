@@ -1,4 +1,16 @@
-//! The facade: one server's part in the replicated log.
+//! [`Node`], the public handle on one member of the Raft cluster.
+
+mod append;
+mod check_quorum;
+mod config;
+mod handler_slot;
+mod members;
+mod publisher;
+mod removal;
+mod rpc_handler;
+mod slow_disk;
+mod start;
+mod transfer;
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,30 +24,21 @@ use tokio::task::JoinHandle;
 
 use crate::durations::Counted;
 use crate::log_store::{Keep, LogStore};
-use crate::membership::callers::Callers;
-use crate::node::append::Limits;
-use crate::node::rpc_handler::{Door, Handlers, Raft};
+use crate::membership::CallerAuthorizer;
 use crate::read_index::{ReadError, ReadIndex};
-use crate::state_machine;
+use crate::state_machine::{MachineHandle, Raft};
 use crate::status::Status;
-use crate::transport::Wires;
-use crate::transport::commit_pacing::Proposer;
+use crate::transport::{Proposer, TransportShared};
 use crate::types::{NodeId, Position};
+use append::Limits;
+use handler_slot::HandlerSlot;
+use rpc_handler::Handlers;
 
-pub(crate) mod append;
-pub(crate) mod check_quorum;
-pub(crate) mod publisher;
-mod removal;
-pub(crate) mod rpc_handler;
-pub(crate) mod slow_disk;
-mod start;
-mod transfer;
-
-pub use start::{NodeConfig, StartError, Timings};
+pub use append::{APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ENTRY_BYTES_MAX};
+pub use config::{NodeConfig, Timings};
+pub use members::ChangeError;
+pub use start::StartError;
 pub use transfer::TransferError;
-
-/// The log's database in the server's directory.
-pub(crate) const LOG: &str = "log";
 
 /// What a node has measured since it was started: for people to look at, never to decide by.
 #[derive(Debug, Clone, PartialEq)]
@@ -61,15 +64,15 @@ pub(crate) struct Inner {
     id: NodeId,
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
-    machine: Arc<state_machine::Shared>,
+    machine: Arc<MachineHandle>,
     keep_stopped: Keep,
-    pub(crate) wires: Arc<Wires>,
+    pub(crate) transport: Arc<TransportShared>,
     reads: ReadIndex,
     handlers: Handlers,
-    callers: Arc<Callers>,
+    callers: Arc<CallerAuthorizer>,
     network: Arc<dyn Network>,
     strand: Strand,
-    door: Arc<Door>,
+    handler_slot: Arc<HandlerSlot>,
     status: watch::Receiver<Status>,
     pub(crate) appends: Limits,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -82,23 +85,23 @@ impl Node {
 
     /// The cluster's id, with its end if it was recovered from one disk: what a server that joins has to be started with.
     pub fn cluster(&self) -> &str {
-        &self.inner.wires.acquaintances.me().cluster
+        &self.inner.transport.known_peers.me().cluster
     }
 
     /// The greatest id under which a server has ever been seen; 0 for none.
     pub fn last_known_id(&self) -> NodeId {
-        self.inner.wires.acquaintances.last_known()
+        self.inner.transport.known_peers.last_known()
     }
 
     /// Whether this was a member, as was committed, and is none any more: its id is used up. One that came and
     /// went between two snapshots, a server that was rebuilt from them does not know of.
     pub fn is_gone(&self, id: NodeId) -> bool {
-        self.inner.wires.acquaintances.is_gone(id)
+        self.inner.transport.known_peers.is_gone(id)
     }
 
     /// Whether a server has ever been seen under this id, here or by a leader that this server followed.
     pub fn knows_disk(&self, id: NodeId) -> bool {
-        self.inner.wires.acquaintances.knows(id)
+        self.inner.transport.known_peers.knows(id)
     }
 
     /// Where its tasks run, for those that hand it work or take it from there.
@@ -157,7 +160,7 @@ impl Node {
 
     /// The log's clock, on a leader that has applied an entry of its term; it never goes back. None on any other server.
     pub fn clock_ms(&self) -> Option<u64> {
-        self.inner.wires.time.leader_ms()
+        self.inner.transport.time.leader_ms()
     }
 
     /// The same for an entry that is to be appended: a leader that has yet to apply an entry of its term does so first. None where this
@@ -176,10 +179,10 @@ impl Node {
     /// About what the log's clock is now, on any server: for times inside an object's body.
     pub fn clock_estimate_ms(&self) -> u64 {
         self.inner
-            .wires
+            .transport
             .time
             .leader_ms()
-            .unwrap_or_else(|| self.inner.wires.time.estimate_ms())
+            .unwrap_or_else(|| self.inner.transport.time.estimate_ms())
     }
 
     /// Stops cleanly: hands leadership over, stops taking part, flushes machine and log, and leaves of the log what is short to read.
@@ -231,7 +234,12 @@ impl Node {
 
     /// This other server forwards proposals, and is to learn of their commit at once. None: it has never followed this one.
     pub fn forwarded_by(&self, server: &str) -> Option<Proposer> {
-        Some(self.inner.wires.awaited_on(server)?.by_proposer())
+        Some(
+            self.inner
+                .transport
+                .commit_waiters_on(server)?
+                .by_proposer(),
+        )
     }
 
     /// Answers calls of this method by other servers. Methods of raft's own begin with `raft.`. The node keeps the handler: one that
@@ -285,7 +293,7 @@ impl Node {
     /// How many bytes are on the disk only because the newest snapshot has them: the next gives them back. Zero where there is no room for
     /// the next.
     pub fn kept_by_snapshot(&self) -> io::Result<u64> {
-        if !self.inner.wires.floor.takes_snapshot() {
+        if !self.inner.transport.min_free_space.takes_snapshot() {
             return Ok(0);
         }
         self.inner.machine.snapshots().kept()
@@ -296,7 +304,7 @@ impl Node {
         let Inner {
             log,
             machine,
-            wires,
+            transport,
             ..
         } = &*self.inner;
         let snapshot = self.inner.status.borrow().snapshot;
@@ -305,7 +313,7 @@ impl Node {
             applies: machine.applies().counted(),
             snapshots_taken: machine.snapshots_taken(),
             log_bytes: log.bytes_after(snapshot.map(|position| position.index)),
-            clock_off_ms: wires.time.off_ms(),
+            clock_off_ms: transport.time.off_ms(),
         }
     }
 
@@ -313,19 +321,19 @@ impl Node {
     /// It goes on voting and storing the log, which is as good as anybody's; so it does come to lead where nobody else can, for
     /// lack of what only it has. One that leads has to hand it over besides.
     pub fn stand_aside(&self) {
-        self.inner.wires.aside.stand();
+        self.inner.transport.step_down.activate();
         self.inner.raft.runtime_config().elect(false);
     }
 
     /// Why this server falls behind the others, if it does because its disk is full ([`NodeConfig::keep_free`]).
     pub fn lags_for_room(&self) -> Option<String> {
-        self.inner.wires.floor.refusal()
+        self.inner.transport.min_free_space.refusal()
     }
 
     /// Says whether there is no majority without this server: it takes the log then as long as there is anything free. To be said again
     /// every few seconds, by who leads.
     pub fn is_needed(&self, needed: bool) {
-        self.inner.wires.floor.is_needed(needed);
+        self.inner.transport.min_free_space.is_needed(needed);
     }
 
     /// What was found damaged of the log since the start, and of the snapshots that were to be sent.
@@ -360,7 +368,7 @@ impl From<Arc<Inner>> for Node {
 
 impl Inner {
     fn end(&self) {
-        self.door.close();
+        self.handler_slot.close();
         self.tasks().drain(..).for_each(|task| task.abort());
     }
 

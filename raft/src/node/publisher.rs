@@ -1,4 +1,4 @@
-//! Follows what openraft tells of itself.
+//! The task that publishes [`Status`] from openraft's metrics, and triggers snapshots and log purges by size.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,12 +9,11 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::clock::timekeeper::Metrics;
 use crate::log_store::{Keep, LogStore};
-use crate::node::rpc_handler::Raft;
+use crate::state_machine::Raft;
 use crate::status::Status;
-use crate::transport::Wires;
-use crate::types::{NodeId, Position, StoredMembership};
+use crate::transport::TransportShared;
+use crate::types::{Metrics, NodeId, Position, StoredMembership};
 
 /// A snapshot that was asked for and did not come is asked for again after this.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(60);
@@ -24,7 +23,7 @@ const PIECE_BYTES: u64 = 16 << 20;
 const PIECE_WAIT: Duration = Duration::from_secs(1);
 
 /// What moves with every entry is published this often at most: hardly anybody waits for it, and each that looks is woken.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Publishes the status, asks for a snapshot when the log has grown enough, and then for the log to be cut off below.
 pub(crate) struct Publisher {
@@ -35,7 +34,7 @@ pub(crate) struct Publisher {
     pub(crate) unwritten: watch::Receiver<Option<String>>,
     pub(crate) refused: watch::Receiver<Option<String>>,
     pub(crate) log: LogStore,
-    pub(crate) wires: Arc<Wires>,
+    pub(crate) transport: Arc<TransportShared>,
     pub(crate) publish: watch::Sender<Status>,
     pub(crate) snapshot_log_bytes: u64,
     /// The snapshot that was the newest when another was asked for, and when that was.
@@ -62,7 +61,7 @@ impl Publisher {
                 break;
             }
             let committed_due = self.log.write_committed();
-            let next = Instant::now() + LOOK_EVERY;
+            let next = Instant::now() + POLL_INTERVAL;
             let moved = async {
                 sleep_until(next).await;
                 self.metrics.changed().await
@@ -126,7 +125,7 @@ impl Publisher {
         {
             return false;
         }
-        if !self.wires.floor.takes_snapshot() {
+        if !self.transport.min_free_space.takes_snapshot() {
             return false;
         }
         self.asked = Some((snapshot, Instant::now()));
@@ -163,12 +162,22 @@ impl Publisher {
     }
 
     fn let_go(&self, what: Range<u64>, last: u64) -> Option<u64> {
-        let Wires { held, floor, .. } = &*self.wires;
+        let TransportShared {
+            retention,
+            min_free_space,
+            ..
+        } = &*self.transport;
         let after = |index| Keep {
             entries: last.saturating_sub(index),
             bytes: self.log.bytes_after(Some(index)),
         };
-        held.lets_go(what, self.keep, || floor.spare(), &self.matched(), after)
+        retention.purge_limit(
+            what,
+            self.keep,
+            || min_free_space.spare(),
+            &self.matched(),
+            after,
+        )
     }
 
     /// Up to where each follower has the log. Where another leads, nobody follows this server.
@@ -285,7 +294,7 @@ mod tests {
             unwritten: never.clone(),
             refused: never,
             log: inner.log.clone(),
-            wires: inner.wires.clone(),
+            transport: inner.transport.clone(),
             publish,
             snapshot_log_bytes: 0,
             asked: None,

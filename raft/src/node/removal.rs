@@ -1,8 +1,7 @@
-//! How a server that doesn't vote finds out that it was removed.
+//! Lets a learner find out that it was removed.
 //!
-//! One that votes is told when it stands for election. A learner never stands, and a leader has nothing more to say to one that is no
-//! member: it would serve for ever what it knew last. So it asks now and then, as if it stood. It does so though it hears a leader, for that
-//! may take it for another: the one that was added since under its name and address.
+//! A removed voter is told when it campaigns, but a learner never campaigns and would serve stale data for ever. So it sends a pre-vote
+//! periodically, even while it hears a leader, which may mistake it for a replacement with the same name and address.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +14,10 @@ use seams::{NetworkError, Peer};
 use tokio::time::sleep;
 
 use crate::codec;
-use crate::membership::identity::is_removal;
-use crate::node::rpc_handler::Raft;
-use crate::transport::{AskVote, Message, PRE_VOTE, Wires};
+use crate::membership::is_removal;
+use crate::state_machine::Raft;
+use crate::transport::TransportShared;
+use crate::transport::messages::{AskVote, Message, PRE_VOTE};
 use crate::types::{NodeId, Vote};
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
@@ -26,36 +26,38 @@ const ASK_DEADLINE: Duration = Duration::from_secs(1);
 const PARTING: Duration = Duration::from_secs(1);
 
 /// Goes on until this server was removed, and says so.
-pub(super) async fn notice(id: NodeId, raft: Raft, wires: Arc<Wires>) {
+pub(super) async fn notice(id: NodeId, raft: Raft, transport: Arc<TransportShared>) {
     let why = loop {
         sleep(ASK_EVERY).await;
-        if let Some(why) = ask(id, &raft, &wires).await {
+        if let Some(why) = ask(id, &raft, &transport).await {
             break why;
         }
     };
     sleep(PARTING).await;
-    wires.is_refused(why);
+    transport.is_refused(why);
 }
 
 /// Asks all others, for who leads may have changed unheard. Only a leader says that this server was removed.
-async fn ask(id: NodeId, raft: &Raft, wires: &Wires) -> Option<String> {
-    let (body, others) = question(id, raft, wires)?;
-    let from = wires.acquaintances.me().clone();
+async fn ask(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<String> {
+    let (body, others) = question(id, raft, transport)?;
+    let from = transport.known_peers.me().clone();
     let message = codec::encode(&Message { from, body });
     let asked = others.iter().map(|other| {
         let message = message.clone();
-        wires.network.call(other, PRE_VOTE, message, ASK_DEADLINE)
+        transport
+            .network
+            .call(other, PRE_VOTE, message, ASK_DEADLINE)
     });
     join_all(asked).await.into_iter().find_map(removal)
 }
 
 /// None: it votes; or it was never a member, as was committed. That one may be on its way in: a leader whose word did not last had taken it
 /// in, and the next one will.
-fn question(id: NodeId, raft: &Raft, wires: &Wires) -> Option<(AskVote, Vec<Peer>)> {
+fn question(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<(AskVote, Vec<Peer>)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let committed = &metrics.committed_membership_config;
-    let was_member = committed.get_node(&id).is_some() || wires.acquaintances.is_gone(id);
+    let was_member = committed.get_node(&id).is_some() || transport.known_peers.is_gone(id);
     if metrics.state != ServerState::Learner || !was_member {
         return None;
     }

@@ -1,4 +1,4 @@
-//! What other servers ask of this one: the receiving side, for raft's own messages and for those of the layers above.
+//! Handles incoming RPCs: Raft's own, and the methods that the layers above have registered.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -17,85 +17,33 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, FlatVote};
-use crate::membership::callers::Callers;
-use crate::membership::identity::removed;
+use crate::membership::{CallerAuthorizer, removed};
 use crate::read_index::ReadIndex;
 use crate::snapshot::{Chunk, Snapshot};
-use crate::state_machine::Applier;
-use crate::transport::send_snapshot::{
-    SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd,
-};
-use crate::transport::{
+use crate::state_machine::Raft;
+use crate::transport::TransportShared;
+use crate::transport::messages::{
     APPEND, Append, AppendOutcome, Appended, AskVote, MAY_LEAD, Message, PRE_VOTE, READ, READ_BY,
-    TRANSFER, Transfer, Transferred, VOTE, Voted, Wires,
+    SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd, TRANSFER, Transfer,
+    Transferred, VOTE, Voted,
 };
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
-
-pub(crate) type Raft = openraft::Raft<Types, Applier>;
 
 /// Methods of upper layers, by name.
 pub(crate) type Handlers = Arc<RwLock<BTreeMap<String, Arc<dyn Handler>>>>;
 
-pub(crate) struct Incoming {
+pub(crate) struct RpcHandler {
     pub(crate) raft: Raft,
-    pub(crate) wires: Arc<Wires>,
+    pub(crate) transport: Arc<TransportShared>,
     pub(crate) reads: ReadIndex,
     pub(crate) handlers: Handlers,
-    pub(crate) callers: Arc<Callers>,
+    pub(crate) callers: Arc<CallerAuthorizer>,
     /// Writes of snapshot files.
     pub(crate) files: Box<dyn Worker>,
 }
 
-/// What the network is given: the way to [`Incoming`] until the node ends, and then nowhere. It is never taken back from the
-/// network, for there the next node under this name may have put its own already.
-pub(crate) struct Door(RwLock<Option<Arc<Incoming>>>);
-
-impl Door {
-    pub(crate) fn to(incoming: Incoming) -> Arc<Self> {
-        Arc::new(Self(RwLock::new(Some(Arc::new(incoming)))))
-    }
-
-    pub(crate) fn close(&self) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = None;
-    }
-
-    fn open(&self) -> Result<Arc<Incoming>, Refusal> {
-        let incoming = self
-            .0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
-        incoming.ok_or_else(|| Refusal::new(RefusalCode::Unavailable, "this server has stopped"))
-    }
-}
-
 #[async_trait]
-impl Handler for Door {
-    async fn call(&self, from: &PeerIdentity, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
-        self.open()?.call(from, method, body).await
-    }
-
-    async fn stream(
-        &self,
-        from: &PeerIdentity,
-        method: &str,
-        body: Bytes,
-    ) -> Result<ByteStream, Refusal> {
-        self.open()?.stream(from, method, body).await
-    }
-
-    async fn duplex(
-        &self,
-        from: &PeerIdentity,
-        method: &str,
-        incoming: ByteStream,
-    ) -> Result<ByteStream, Refusal> {
-        self.open()?.duplex(from, method, incoming).await
-    }
-}
-
-#[async_trait]
-impl Handler for Incoming {
+impl Handler for RpcHandler {
     async fn call(&self, from: &PeerIdentity, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
         match method {
             APPEND => {
@@ -121,7 +69,7 @@ impl Handler for Incoming {
             }
             MAY_LEAD => {
                 let (): () = self.open(from, &body)?;
-                Ok(self.seal(!self.wires.aside.stands()))
+                Ok(self.seal(!self.transport.step_down.is_active()))
             }
             READ => {
                 let (): () = self.open(from, &body)?;
@@ -173,7 +121,7 @@ impl Handler for Incoming {
     }
 }
 
-impl Incoming {
+impl RpcHandler {
     /// Reads a message, if it is from the server it was.
     fn open<T: DeserializeOwned>(&self, from: &PeerIdentity, body: &[u8]) -> Result<T, Refusal> {
         self.open_from(from, body).map(|(_, message)| message)
@@ -189,7 +137,7 @@ impl Incoming {
     }
 
     fn is_own_cluster<T>(&self, message: &Message<T>) -> bool {
-        message.from.cluster == self.wires.acquaintances.me().cluster
+        message.from.cluster == self.transport.known_peers.me().cluster
     }
 
     /// Tells a leader that was removed while it was cut off of the newer term. It steps down, and learns of its removal when it
@@ -200,7 +148,7 @@ impl Incoming {
         let mine = self.raft.metrics().borrow_watched().vote;
         (self.is_own_cluster(message) && mine > Vote::from(message.body.vote)).then(|| {
             self.seal(Appended {
-                wall_ms: self.wires.time.wall_ms(),
+                wall_ms: self.transport.time.wall_ms(),
                 outcome: AppendOutcome::HigherVote((&mine).into()),
             })
         })
@@ -212,8 +160,8 @@ impl Incoming {
         if self.is_own_cluster(&message) {
             self.callers.check_raft(from)?;
         }
-        self.wires
-            .acquaintances
+        self.transport
+            .known_peers
             .check(&message.from)
             .map_err(|reason| Refusal::new(RefusalCode::Forbidden, reason))?;
         Ok((message.from.id, message.body))
@@ -244,15 +192,15 @@ impl Incoming {
 
     fn seal<T: Serialize>(&self, body: T) -> Bytes {
         codec::encode(&Message {
-            from: self.wires.acquaintances.me().clone(),
+            from: self.transport.known_peers.me().clone(),
             body,
         })
     }
 
     /// It waits until what is committed is applied there.
     fn read_by(&self, follower: &PeerIdentity) {
-        if let Some(awaited) = self.wires.awaited_on(&follower.name) {
-            awaited.by_reader();
+        if let Some(commit_waiters) = self.transport.commit_waiters_on(&follower.name) {
+            commit_waiters.by_reader();
         }
     }
 
@@ -273,14 +221,14 @@ impl Incoming {
         entries: Vec<Entry>,
         bytes: usize,
     ) -> Result<Bytes, Refusal> {
-        if let Err(reason) = self.wires.acquaintances.learn_all(&append.known) {
-            self.wires.is_refused(reason.clone());
+        if let Err(reason) = self.transport.known_peers.learn_all(&append.known) {
+            self.transport.is_refused(reason.clone());
             // It is this server that is none any more: whom it is forbidden to call would take that to be himself.
             return Err(Refusal::new(RefusalCode::Unavailable, reason));
         }
-        if !entries.is_empty() && !self.wires.floor.takes(bytes as u64) {
+        if !entries.is_empty() && !self.transport.min_free_space.takes(bytes as u64) {
             return Ok(self.seal(Appended {
-                wall_ms: self.wires.time.wall_ms(),
+                wall_ms: self.transport.time.wall_ms(),
                 outcome: AppendOutcome::NoRoom,
             }));
         }
@@ -302,14 +250,14 @@ impl Incoming {
         // An old leader leads no more, and his clock is not the log's.
         if !matches!(outcome, AppendOutcome::HigherVote(_)) {
             self.callers.heard_leader(leader);
-            self.wires.doubt.heard_leader();
-            self.wires.aside.heard_leader();
+            self.transport.id_mismatch.heard_leader();
+            self.transport.step_down.heard_leader();
             if let Some(clock_ms) = append.clock_ms {
-                self.wires.time.heard(clock_ms);
+                self.transport.time.heard(clock_ms);
             }
         }
         Ok(self.seal(Appended {
-            wall_ms: self.wires.time.wall_ms(),
+            wall_ms: self.transport.time.wall_ms(),
             outcome,
         }))
     }
@@ -321,18 +269,18 @@ impl Incoming {
         let answer = if pre {
             let answer = self.raft.pre_vote(request).await;
             // Only now: the question may have waited behind a vote.
-            self.wires.voting.is_over().map_err(unavailable)?;
+            self.transport.vote_grace.is_over().map_err(unavailable)?;
             answer
         } else {
             self.raft.vote(request).await
         };
         let answer = answer.map_err(failed)?;
         if pre && answer.vote_granted {
-            let me = self.wires.acquaintances.me().id;
-            self.wires.tie_break.granted(me, from);
+            let me = self.transport.known_peers.me().id;
+            self.transport.tie_break.granted(me, from);
         }
         let is_shorter = last < answer.last_log_id;
-        if !answer.vote_granted && is_shorter && self.wires.aside.refused_shorter() {
+        if !answer.vote_granted && is_shorter && self.transport.step_down.refused_shorter() {
             tracing::warn!(
                 "nobody leads, for only this server has all of the log: it stands for election, to pass the log on"
             );
@@ -347,8 +295,8 @@ impl Incoming {
 
     async fn transfer(&self, transfer: Transfer) -> Result<Bytes, Refusal> {
         // From then on it appends nothing that would say so.
-        self.wires.doubt.heard_leader();
-        if self.wires.aside.stands() {
+        self.transport.id_mismatch.heard_leader();
+        if self.transport.step_down.is_active() {
             return Err(unavailable("this server stands aside and does not lead"));
         }
         let request = TransferLeaderRequest::new(
@@ -387,12 +335,14 @@ impl Incoming {
             return Ok(self.seal(FlatVote::from(&mine)));
         }
         // What has come of another goes first, which may be thousands of files.
-        let wires = self.wires.clone();
+        let transport = self.transport.clone();
         let begun = seams::run(&*self.files, move || {
-            let Wires {
-                snapshots, floor, ..
-            } = &*wires;
-            let fits = |bytes| floor.fits(bytes);
+            let TransportShared {
+                snapshots,
+                min_free_space,
+                ..
+            } = &*transport;
+            let fits = |bytes| min_free_space.fits(bytes);
             snapshots.receive(begin.transfer, begin.meta, begin.files, fits)
         });
         let begun = begun.await.map_err(unavailable)?;
@@ -404,7 +354,7 @@ impl Incoming {
     }
 
     async fn snapshot_chunk(&self, chunk: Chunk) -> Result<Bytes, Refusal> {
-        let snapshots = self.wires.snapshots.clone();
+        let snapshots = self.transport.snapshots.clone();
         let taken = seams::run(&*self.files, move || snapshots.chunk(&chunk))
             .await
             .map_err(unavailable)?;
@@ -413,7 +363,7 @@ impl Incoming {
     }
 
     async fn snapshot_end(&self, end: SnapshotEnd) -> Result<Bytes, Refusal> {
-        let snapshots = self.wires.snapshots.clone();
+        let snapshots = self.transport.snapshots.clone();
         let received = seams::run(&*self.files, move || snapshots.received(end.transfer))
             .await
             .map_err(unavailable)?;

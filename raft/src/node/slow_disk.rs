@@ -1,8 +1,7 @@
-//! A leader whose disk is slow leaves leading to another.
+//! A leader whose disk is slower than its followers' transfers leadership.
 //!
-//! Entries are committed without it, for a majority of others is enough; but whoever waits for an answer waits until the leader has applied
-//! his entry. Followers have no such disk, or there would be no majority before it: so they are who tells that it is slow. What is
-//! slow for all, as on a machine that is too busy, moves nothing.
+//! The followers can commit without the leader's disk, but clients wait until the leader has applied their entries. The comparison is
+//! with a majority of the other voters, so nothing moves when all disks are slow.
 
 use std::collections::VecDeque;
 use std::sync::Weak;
@@ -11,10 +10,10 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep};
 
-use crate::node::{Inner, Node};
+use super::{Inner, Node};
 use crate::types::NodeId;
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// What others have had on their disks for so long, and this server has not, makes it slow.
 const BEHIND_MAX: Duration = Duration::from_secs(1);
 /// Between two times that leadership is left: the others' disks may be no better.
@@ -24,7 +23,7 @@ pub(crate) async fn watch(node: Weak<Inner>) {
     let mut others = Others::default();
     let mut left: Option<Instant> = None;
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         let Some(node) = node.upgrade().map(Node::from) else {
             return;
         };
@@ -108,7 +107,7 @@ mod tests {
         let check = |name: &str, looks: &[(Option<u64>, Option<u64>, bool)]| {
             let (mut others, start) = (Others::default(), Instant::now());
             for (number, (has, unsynced, slow)) in looks.iter().enumerate() {
-                let now = start + LOOK_EVERY * number as u32;
+                let now = start + POLL_INTERVAL * number as u32;
                 let said = others.are_ahead(*has, *unsynced, now);
                 assert_eq!(said, *slow, "{name}, look {number}");
             }

@@ -1,9 +1,10 @@
-//! How a node is started: what it must be told, what it finds on its disk, and what runs from then on.
+//! Starts a node: checks the data directory's identity, opens the log, starts openraft and spawns the background tasks.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::RangeInclusive;
-use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -13,30 +14,24 @@ use seams::{DiskError, DiskOptions, Peer, Seams, Worker};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::{Inner, LOG, Node, removal};
-use crate::clock::timekeeper::Timekeeper;
-use crate::election::cluster_id_mismatch::Doubt;
-use crate::election::step_down::Aside;
-use crate::election::{TieBreak, stand_at_start};
-use crate::log_store::log_retention::Held;
-use crate::log_store::{Keep, LogStore, stored};
-use crate::membership::callers::Callers;
-use crate::membership::identity::{Acquaintances, Identity, NODE_FILE, refused};
-use crate::membership::rebuild::how_to_rebuild;
-use crate::min_free_space::Floor;
-use crate::node::append::Limits;
-use crate::node::check_quorum;
-use crate::node::publisher::Publisher;
-use crate::node::rpc_handler::{Door, Handlers, Incoming, Raft};
-use crate::node::slow_disk;
+use super::append::Limits;
+use super::config::{NodeConfig, Timings};
+use super::handler_slot::HandlerSlot;
+use super::publisher::Publisher;
+use super::rpc_handler::{Handlers, RpcHandler};
+use super::{Inner, Node, check_quorum, removal, slow_disk};
+use crate::clock::Timekeeper;
+use crate::election::{ClusterIdMismatch, StepDown, TieBreak, campaign_at_start};
+use crate::log_store::{Keep, LOG, LogRetention, LogStore, stored};
+use crate::membership::{
+    CallerAuthorizer, Identity, KnownPeers, NODE_FILE, how_to_rebuild, refused,
+};
+use crate::min_free_space::MinFreeSpace;
 use crate::read_index::ReadIndex;
-use crate::state_machine::{self, Applier, Machine};
+use crate::state_machine::{Applier, Machine, MachineHandle, Raft};
 use crate::status::Status;
-use crate::transport::{Links, Wires};
+use crate::transport::{ClientFactory, TransportShared};
 use crate::types::{Address, NodeId, Seeded};
-
-#[cfg(test)]
-mod tests;
 
 /// Entries in one message to a follower; bytes bound it too, in the log store.
 const REPLICATION_ENTRIES_MAX: u64 = 1_000;
@@ -46,91 +41,6 @@ const FORM_DELAY: Duration = Duration::from_secs(2);
 const KEPT_STOPPED: u64 = 8;
 /// openraft's own wait between tries to reach a server that does not answer.
 const BACKOFF: &str = "20ms 50ms 100ms ...500ms";
-
-/// How a node is started.
-#[derive(Debug, Clone)]
-pub struct NodeConfig {
-    pub id: NodeId,
-    /// The cluster's id, the same on all its servers and never on another's. A disk that was recovered has it with an end of its
-    /// own ([`Node::cluster`]).
-    pub cluster: String,
-    /// The first members, this server among them, where a cluster is to be formed; all of them may be given the same, at
-    /// every start: it counts only on disks that are new. None for a server that is added to a running cluster.
-    pub bootstrap: Option<Vec<Peer>>,
-    pub timings: Timings,
-    /// A snapshot is taken when so many bytes of log have come since the last.
-    pub snapshot_log_bytes: u64,
-    /// What is kept behind a snapshot, for followers that are a little late: so many entries, and of them the newest of so many bytes.
-    pub keep_entries: u64,
-    pub keep_bytes: u64,
-    /// What a leader keeps besides for one that lags by more, or is away: so many bytes of log behind what that has. One that is further
-    /// behind needs a snapshot. The start after a kill reads all that was kept.
-    pub keep_away_bytes: u64,
-    /// As after [`Node::stand_aside`], from the start: the first election is over before anyone could call that.
-    pub aside: bool,
-    /// Bytes that are to stay free of its disk: with less, it takes no more of the log, and lags. Whoever starts it may change them later,
-    /// as when the disk has grown. Zero for none.
-    pub keep_free: Arc<AtomicU64>,
-}
-
-impl NodeConfig {
-    pub fn new(id: NodeId, cluster: impl Into<String>) -> Self {
-        Self {
-            id,
-            cluster: cluster.into(),
-            bootstrap: None,
-            timings: Timings::default(),
-            snapshot_log_bytes: 64 << 20,
-            keep_entries: 5_000,
-            keep_bytes: 32 << 20,
-            keep_away_bytes: 512 << 20,
-            aside: false,
-            keep_free: Arc::default(),
-        }
-    }
-}
-
-/// When a leader counts as lost. A follower waits `election_max_ms` (as long as it owes the leader loyalty) and then a
-/// random time between `election_min_ms` and `election_max_ms` without a message, before it stands for election.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Timings {
-    pub heartbeat_ms: u64,
-    pub election_min_ms: u64,
-    pub election_max_ms: u64,
-}
-
-impl Default for Timings {
-    /// A leader that is killed is replaced after 0.55 to 0.7 s, and one that is only slow has to miss seven heartbeats.
-    fn default() -> Self {
-        Self {
-            heartbeat_ms: 75,
-            election_min_ms: 200,
-            election_max_ms: 350,
-        }
-    }
-}
-
-impl Timings {
-    /// From the default to where an election still ends within the deadlines of reads and of a hand-over.
-    pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u64> = 550..=1_500;
-
-    /// The default ones, all stretched alike, so that a follower bears this long a silence. Round trips may take a third of it.
-    pub fn with_election_timeout(timeout_ms: u64) -> Self {
-        let usual = Self::default();
-        let stretched = |ms| ms * timeout_ms / usual.election_timeout_ms();
-        let election_min_ms = stretched(usual.election_min_ms);
-        Self {
-            heartbeat_ms: stretched(usual.heartbeat_ms),
-            election_min_ms,
-            election_max_ms: timeout_ms - election_min_ms,
-        }
-    }
-
-    /// The shortest silence of its leader after which a follower stands for election.
-    pub fn election_timeout_ms(&self) -> u64 {
-        self.election_max_ms + self.election_min_ms
-    }
-}
 
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
@@ -177,13 +87,13 @@ impl Node {
             log.clone(),
         )?;
         let machine = applier.shared();
-        let wires = wires(&config, &seams, identity, &log, &machine)?;
-        let links = Links {
-            wires: wires.clone(),
+        let transport = transport(&config, &seams, identity, &log, &machine)?;
+        let clients = ClientFactory {
+            transport: transport.clone(),
             heartbeat_deadline: Duration::from_millis(config.timings.election_min_ms),
         };
         let seed = seams.entropy.next_u64();
-        let starting = Raft::new(config.id, raft_config, links, log.clone(), applier);
+        let starting = Raft::new(config.id, raft_config, clients, log.clone(), applier);
         let started = seams.strand.enter(Seeded::scope(seed, starting)).await;
         let raft = started.map_err(|error| {
             let found = log.damages().found() + machine.snapshots().damages().found();
@@ -192,21 +102,27 @@ impl Node {
                 _ => StartError::Damaged(error.to_string()),
             }
         })?;
-        wires.time.follow(raft.metrics());
+        transport.time.follow(raft.metrics());
 
         let applied = machine.applied();
-        let reads = ReadIndex::new(config.id, raft.clone(), log.clone(), wires.clone(), applied);
+        let reads = ReadIndex::new(
+            config.id,
+            raft.clone(),
+            log.clone(),
+            transport.clone(),
+            applied,
+        );
         let handlers = Handlers::default();
-        let callers = Arc::new(Callers::new(raft.clone()));
-        let door = Door::to(Incoming {
+        let callers = Arc::new(CallerAuthorizer::new(raft.clone()));
+        let handler_slot = HandlerSlot::new(RpcHandler {
             callers: callers.clone(),
             raft: raft.clone(),
-            wires: wires.clone(),
+            transport: transport.clone(),
             reads: reads.clone(),
             handlers: handlers.clone(),
             files: thread(&seams, "snapshot-receive")?,
         });
-        seams.network.serve(door.clone());
+        seams.network.serve(handler_slot.clone());
         let (publish, status) = watch::channel(Status::of(config.id));
         let inner = Arc::new(Inner {
             id: config.id,
@@ -217,13 +133,13 @@ impl Node {
             raft,
             log,
             machine,
-            wires,
+            transport,
             reads,
             handlers,
             callers,
             network: seams.network,
             strand: seams.strand,
-            door,
+            handler_slot,
             status,
             appends: Limits::default(),
             tasks: Mutex::default(),
@@ -248,9 +164,9 @@ impl Inner {
             metrics: raft.metrics(),
             failed: self.machine.failed(),
             unwritten: self.log.failed(),
-            refused: self.wires.refused.subscribe(),
+            refused: self.transport.refused.subscribe(),
             log: self.log.clone(),
-            wires: self.wires.clone(),
+            transport: self.transport.clone(),
             publish: publish.clone(),
             snapshot_log_bytes: config.snapshot_log_bytes,
             keep: Keep {
@@ -260,14 +176,14 @@ impl Inner {
             asked: None,
             cut: None,
         };
-        let wires = self.wires.clone();
-        let may_stand = move || !wires.aside.stands();
+        let transport = self.transport.clone();
+        let may_campaign = move || !transport.step_down.is_active();
         let until = Duration::from_millis(config.timings.election_min_ms);
         let mut tasks = vec![
             tokio::spawn(publisher.run()),
             tokio::spawn(recovery(raft.clone(), publish)),
-            tokio::spawn(stand_at_start(id, raft.clone(), may_stand, until)),
-            tokio::spawn(removal::notice(id, raft.clone(), self.wires.clone())),
+            tokio::spawn(campaign_at_start(id, raft.clone(), may_campaign, until)),
+            tokio::spawn(removal::notice(id, raft.clone(), self.transport.clone())),
         ];
         let forming = config.bootstrap.map(|first| form(raft.clone(), id, first));
         tasks.extend(forming.map(tokio::spawn));
@@ -282,28 +198,28 @@ fn thread(seams: &Seams, name: &str) -> Result<Box<dyn Worker>, StartError> {
     worker.map_err(|error| StartError::Raft(error.to_string()))
 }
 
-fn wires(
+fn transport(
     config: &NodeConfig,
     seams: &Seams,
     identity: Identity,
     log: &LogStore,
-    machine: &Arc<state_machine::Shared>,
-) -> Result<Arc<Wires>, StartError> {
-    Ok(Arc::new(Wires {
+    machine: &Arc<MachineHandle>,
+) -> Result<Arc<TransportShared>, StartError> {
+    Ok(Arc::new(TransportShared {
         network: seams.network.clone(),
         entropy: seams.entropy.clone(),
-        acquaintances: Acquaintances::new(identity, log.clone())?,
+        known_peers: KnownPeers::new(identity, log.clone())?,
         time: Timekeeper::new(seams.clock.clone(), machine.clone()),
-        voting: log.voting().clone(),
+        vote_grace: log.vote_grace().clone(),
         tie_break: TieBreak::default(),
         snapshots: machine.snapshots().clone(),
         files: thread(seams, "snapshot-send")?,
-        awaited: Mutex::default(),
+        commit_waiters: Mutex::default(),
         refused: watch::Sender::new(None),
-        doubt: Doubt::default(),
-        aside: Aside::new(config.aside),
-        held: Held::new(config.keep_away_bytes),
-        floor: Floor::new(seams.directory.clone(), config.keep_free.clone()),
+        id_mismatch: ClusterIdMismatch::default(),
+        step_down: StepDown::new(config.aside),
+        retention: LogRetention::new(config.keep_away_bytes),
+        min_free_space: MinFreeSpace::new(seams.directory.clone(), config.keep_free.clone()),
     }))
 }
 

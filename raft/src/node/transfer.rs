@@ -1,8 +1,7 @@
-//! Handing leadership over.
+//! Leadership transfer.
 //!
-//! openraft's leader takes no writes, confirms no reads and sends no heartbeats from the moment that it is told to hand over, and never goes
-//! back on that. Should the other not take over, and nobody else be electable, the cluster would be led for good by one that does nothing. So
-//! those that would refuse are not chosen; and a leader that nobody replaces gives up its term, and may stand for the next as a follower.
+//! Once told to transfer, openraft's leader accepts no writes, confirms no reads and sends no heartbeats, and it never resumes. So only a
+//! member that agrees to lead is chosen, and if it does not take over, the old leader ends its term and may campaign as a follower.
 
 use std::future::Future;
 use std::time::Duration;
@@ -16,9 +15,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::{Inner, Node};
-use crate::node::rpc_handler::Raft;
+use crate::state_machine::Raft;
 use crate::status::Status;
-use crate::transport::MAY_LEAD;
+use crate::transport::messages::MAY_LEAD;
 use crate::types::{LogId, NodeId, Types, Vote};
 
 /// How long a member may take to say whether it would lead.
@@ -54,7 +53,7 @@ impl Node {
     /// may be elected again.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let target = self.successor(to).await?;
-        let reign = Reign {
+        let leader = OutgoingLeader {
             id: self.inner.id,
             raft: self.inner.raft.clone(),
             status: self.watch(),
@@ -62,7 +61,7 @@ impl Node {
         // Whoever asked for it may go away meanwhile, and it has to come to an end all the same.
         let (sender, ended) = oneshot::channel();
         self.inner.begin(async move {
-            let _ = sender.send(reign.hand_to(target).await);
+            let _ = sender.send(leader.hand_to(target).await);
         });
         match timeout(DEADLINE, ended).await {
             Ok(ended) => ended.unwrap_or(Err(TransferError::Stopped)),
@@ -72,7 +71,7 @@ impl Node {
 
     /// Who is to lead in this server's place.
     async fn successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        let Inner { id, wires, .. } = &*self.inner;
+        let Inner { id, transport, .. } = &*self.inner;
         let others = {
             let metrics = self.inner.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -94,7 +93,7 @@ impl Node {
         }
         let asked = others
             .iter()
-            .map(|(other, _)| wires.ask(other, MAY_LEAD, (), ASK_DEADLINE));
+            .map(|(other, _)| transport.ask(other, MAY_LEAD, (), ASK_DEADLINE));
         let answers: Vec<Result<bool, NetworkError>> = join_all(asked).await;
         let able = others.iter().zip(&answers);
         let able = able.filter(|(_, answer)| may_lead(answer));
@@ -130,13 +129,13 @@ impl Inner {
 }
 
 /// A leader that leaves.
-struct Reign {
+struct OutgoingLeader {
     id: NodeId,
     raft: Raft,
     status: watch::Receiver<Status>,
 }
 
-impl Reign {
+impl OutgoingLeader {
     async fn hand_to(mut self, target: NodeId) -> Result<NodeId, TransferError> {
         let (id, before) = (self.id, self.status.borrow().term);
         let told = self.raft.trigger().transfer_leader(target).await;

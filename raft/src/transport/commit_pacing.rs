@@ -1,13 +1,8 @@
-//! How often a follower learns how far the log is committed, on the leader.
+//! Limits how often the leader sends a follower a message that only advances the commit index.
 //!
-//! Entries carry it, and where none come it goes in a message of its own. While one write follows another, as of a client that
-//! waits for each, that message costs as much as the write's, and the follower wakes its machine for each entry alone. So
-//! where commits come close together they are told at most so often, and wait a moment for entries to go with. Only a follower's
-//! watchers and local reads are late by that moment: whatever there waits for a commit, a proposal that it forwards or a read of what is
-//! newest, has asked the leader first, and then it does not wait ([`Awaited`]). Heartbeats tell of commits as ever.
-//!
-//! Where no entries come, a commit would wait for nothing, and a client may be waiting to see it on a follower before it goes on. So
-//! one waits only behind many in a row that entries came after in time, and after one that waited for nothing they are counted anew.
+//! Under back-to-back writes such a message costs as much as the write, so it waits a few milliseconds to go with the next entries. That
+//! delays only the follower's watches and local reads: a forwarded proposal or a linearizable read gets the commit index at once
+//! ([`CommitWaiters`]). Pacing starts only after many commits in a row were followed by entries in time.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -36,7 +31,7 @@ type Request = AppendEntriesRequest<Types>;
 
 /// Who on a follower waits for a commit.
 #[derive(Default)]
-pub(crate) struct Awaited {
+pub(crate) struct CommitWaiters {
     readers: Notify,
     /// Its [`Proposer`]s that live.
     proposers: AtomicU64,
@@ -44,7 +39,7 @@ pub(crate) struct Awaited {
     proposed: AtomicU64,
 }
 
-impl Awaited {
+impl CommitWaiters {
     /// For what is committed already.
     pub(crate) fn by_reader(&self) {
         self.readers.notify_one();
@@ -65,7 +60,7 @@ impl Awaited {
 }
 
 /// A follower whose callers wait for what it has forwarded. It learns of each commit at once while this lives, and up to the entries named to it.
-pub struct Proposer(Arc<Awaited>);
+pub struct Proposer(Arc<CommitWaiters>);
 
 impl Proposer {
     /// One of its proposals is in this entry, which is committed.
@@ -81,13 +76,16 @@ impl Drop for Proposer {
 }
 
 /// The messages to one follower, each asked for when the one before is answered.
-pub(crate) fn paced<S>(messages: S, awaited: Arc<Awaited>) -> impl Stream<Item = Request> + Unpin
+pub(crate) fn paced<S>(
+    messages: S,
+    commit_waiters: Arc<CommitWaiters>,
+) -> impl Stream<Item = Request> + Unpin
 where
     S: Stream<Item = Request> + Unpin,
 {
     let paced = Paced {
         messages,
-        awaited,
+        commit_waiters,
         ended: false,
         told: None,
         told_at: None,
@@ -124,7 +122,7 @@ pub(crate) fn questions(
 
 struct Paced<S> {
     messages: S,
-    awaited: Arc<Awaited>,
+    commit_waiters: Arc<CommitWaiters>,
     ended: bool,
     /// The commit that the follower was told last.
     told: Option<LogId>,
@@ -170,7 +168,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
             Some(last) => (COMMIT_EVERY, Some(last.log_id)),
             None => (COMMIT_WAIT, None),
         };
-        if self.awaited.is_owed(self.told)
+        if self.commit_waiters.is_owed(self.told)
             || self.came < ENTRIES_CAME_MIN
             || self.told_at.is_none_or(|at| at.elapsed() >= due)
         {
@@ -220,13 +218,13 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
             // In this order, so that a simulation always chooses the same.
             tokio::select! {
                 biased;
-                () = self.awaited.readers.notified() => {
+                () = self.commit_waiters.readers.notified() => {
                     self.came = 0;
                     return Err(untold);
                 }
                 next = self.messages.next() => match next {
                     Some(message) if message.entries.is_empty() => {
-                        if self.awaited.is_owed(self.told) {
+                        if self.commit_waiters.is_owed(self.told) {
                             return Err(message);
                         }
                         untold = message;
@@ -272,7 +270,7 @@ mod tests {
     /// One stream of messages, as openraft makes them.
     struct Messages {
         send: UnboundedSender<Request>,
-        awaited: Arc<Awaited>,
+        commit_waiters: Arc<CommitWaiters>,
         paced: Pin<Box<dyn Stream<Item = Request>>>,
         last: u64,
     }
@@ -280,12 +278,12 @@ mod tests {
     impl Messages {
         fn new() -> Self {
             let (send, mut receiver) = unbounded_channel();
-            let awaited = Arc::<Awaited>::default();
+            let commit_waiters = Arc::<CommitWaiters>::default();
             let stream = futures::stream::poll_fn(move |context| receiver.poll_recv(context));
             Self {
                 send,
-                paced: Box::pin(paced(stream, awaited.clone())),
-                awaited,
+                paced: Box::pin(paced(stream, commit_waiters.clone())),
+                commit_waiters,
                 last: 100,
             }
         }
@@ -444,14 +442,14 @@ mod tests {
         for before in [false, true] {
             let mut messages = Messages::new();
             let first = messages.entries_come(0, MS).await;
-            let awaited = messages.awaited.clone();
+            let commit_waiters = messages.commit_waiters.clone();
             if before {
-                awaited.by_reader();
+                commit_waiters.by_reader();
             }
             messages.send(0, first + 1);
             let later = async {
                 sleep(MS).await;
-                awaited.by_reader();
+                commit_waiters.by_reader();
             };
             let ((_, says, waited), ()) = tokio::join!(messages.next(), later);
             assert_eq!(says, first + 1);
@@ -463,15 +461,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_commit_that_a_proposer_waits_for_goes_at_once() {
-        for held in [false, true] {
+        for retention in [false, true] {
             let mut messages = Messages::new();
             let mut committed = messages.entries_come(0, MS).await;
-            if held {
+            if retention {
                 committed += 1;
                 messages.send(0, committed);
                 messages.nothing_within(MS).await;
             }
-            let _proposer = messages.awaited.clone().by_proposer();
+            let _proposer = messages.commit_waiters.clone().by_proposer();
             // What is committed already goes with the entry: no message is under way when that comes.
             messages.nothing_within(MS).await;
             messages.send(1, committed);
@@ -487,7 +485,7 @@ mod tests {
         let mut messages = Messages::new();
         let own = messages.entries_come(0, MS).await + 1;
         // The leader is done with it before this follower's turn has come.
-        messages.awaited.clone().by_proposer().committed(own);
+        messages.commit_waiters.clone().by_proposer().committed(own);
         messages.send(0, own);
         assert_eq!(messages.next().await, (0, own, Duration::ZERO));
         messages.send(1, own);

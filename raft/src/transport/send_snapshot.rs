@@ -1,25 +1,18 @@
-//! Sends a snapshot to a server that is behind the log.
-//!
-//! It goes in calls of one chunk each, so that none is large, and one that does not get through is sent again by itself. Who has no room
-//! for it is asked again seldom.
+//! InstallSnapshot on the leader: sends a snapshot in one call per chunk, and retries a lost chunk on its own.
 
 use std::time::Duration;
 
 use openraft::errors::{StreamingError, Unreachable};
 use openraft::type_config::alias::SnapshotOf;
 use seams::{FileInfo, NetworkError, RefusalCode};
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::Link;
+use super::client::PeerClient;
+use super::messages::{SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd};
 use crate::codec::{self, FlatVote};
 use crate::min_free_space::SNAPSHOT_EVERY;
-use crate::snapshot::{Chunk, FlatMeta, Snapshot, digest};
+use crate::snapshot::{Chunk, Snapshot, digest};
 use crate::types::{Types, Vote};
-
-pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
-pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
-pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";
 
 const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
 /// For how long a chunk that does not get through is sent again, and how soon: with one that fails, all of the snapshot begins anew.
@@ -30,38 +23,23 @@ const INSTALL_DEADLINE: Duration = Duration::from_secs(120);
 /// And for each file, of which a large one has thousands: to sync one takes so long on a slow disk.
 const SYNC_DEADLINE: Duration = Duration::from_millis(10);
 
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SnapshotBegin {
-    pub(crate) transfer: u64,
-    pub(crate) vote: FlatVote,
-    pub(crate) meta: FlatMeta,
-    /// Name and length.
-    pub(crate) files: Vec<(String, u64)>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SnapshotEnd {
-    pub(crate) transfer: u64,
-    pub(crate) vote: FlatVote,
-}
-
-impl Link {
+impl PeerClient {
     /// Answers with the vote that the other has seen.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
         snapshot: SnapshotOf<Types, Snapshot>,
     ) -> Result<Vote, StreamingError<Types>> {
-        let transfer = self.wires.entropy.next_u64();
+        let transfer = self.transport.entropy.next_u64();
         let last = snapshot.meta.last_log_id;
         let last = last.map_or(0, |last| last.index);
-        self.wires.held.send(self.to.id, last);
+        self.transport.retention.send(self.to.id, last);
         let files = {
-            let (snapshots, data) = (self.wires.snapshots.clone(), snapshot.snapshot.clone());
+            let (snapshots, data) = (self.transport.snapshots.clone(), snapshot.snapshot.clone());
             self.read(move || snapshots.files(&data)).await?
         };
         let bytes = files.iter().map(|file| file.len).sum();
-        self.wires.held.sized(self.to.id, bytes);
+        self.transport.retention.sized(self.to.id, bytes);
         let begin = SnapshotBegin {
             transfer,
             vote: (&vote).into(),
@@ -72,7 +50,7 @@ impl Link {
                 .collect(),
         };
         let begun = self
-            .wires
+            .transport
             .ask(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
         let seen: FlatVote = match begun.await {
             Ok(seen) => seen,
@@ -93,7 +71,7 @@ impl Link {
             return Ok(seen);
         }
         // Not sooner: from here on it is really sent.
-        let (snapshots, data) = (self.wires.snapshots.clone(), snapshot.snapshot.clone());
+        let (snapshots, data) = (self.transport.snapshots.clone(), snapshot.snapshot.clone());
         self.read(move || snapshots.verify(&data)).await?;
         let install_deadline = INSTALL_DEADLINE + SYNC_DEADLINE * files.len() as u32;
         for file in files {
@@ -116,7 +94,7 @@ impl Link {
         let mut offset = 0;
         loop {
             let (snapshots, data, name) = (
-                self.wires.snapshots.clone(),
+                self.transport.snapshots.clone(),
                 snapshot.clone(),
                 file.name.clone(),
             );
@@ -141,11 +119,11 @@ impl Link {
 
     /// Sends it until there is an answer, for a while. Who has it already, for only the answer was lost, takes it all the same.
     async fn send_chunk(&self, chunk: Chunk) -> Result<(), Unreachable<Types>> {
-        let Self { wires, to, .. } = self;
-        let message = codec::encode(&wires.sealed(chunk));
+        let Self { transport, to, .. } = self;
+        let message = codec::encode(&transport.sealed(chunk));
         let begun = Instant::now();
         loop {
-            let sent = wires.ask_sealed(to, SNAPSHOT_CHUNK, message.clone(), CHUNK_DEADLINE);
+            let sent = transport.ask_sealed(to, SNAPSHOT_CHUNK, message.clone(), CHUNK_DEADLINE);
             match sent.await {
                 Ok(()) => return Ok(()),
                 Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. })
@@ -165,7 +143,7 @@ impl Link {
         T: Send + 'static,
         F: FnOnce() -> Result<T, seams::DiskError> + Send + 'static,
     {
-        match seams::run(&*self.wires.files, work).await {
+        match seams::run(&*self.transport.files, work).await {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(error)) => Err(Unreachable::from_string(error)),
             Err(error) => Err(Unreachable::from_string(error)),

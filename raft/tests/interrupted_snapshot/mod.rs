@@ -1,4 +1,4 @@
-//! A snapshot of real files breaks off: whoever receives it, or sends it, dies in the middle. One that only loses pieces does not.
+//! A snapshot transfer restarts when its sender or receiver dies, and continues when only chunks are lost.
 
 use std::fs;
 use std::path::PathBuf;

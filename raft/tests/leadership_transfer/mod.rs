@@ -1,4 +1,4 @@
-//! Hand-overs that fail: whoever led goes on, and soon.
+//! After a failed leadership transfer the old leader soon leads again.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Who was away goes on from the log, as long as the leader keeps that for it.
+//! A follower that was down catches up from the log, as long as the leader retains it.
 
 use raft::NodeConfig;
 

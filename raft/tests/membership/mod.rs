@@ -1,4 +1,4 @@
-//! Members join and leave, and whose disk is lost takes no part.
+//! Members join and leave, and a server that has lost its disk is refused.
 
 use crate::cluster::calm;
 use crate::*;

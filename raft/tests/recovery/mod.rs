@@ -1,4 +1,4 @@
-//! A cluster made of one server's disk, and the servers that it was a cluster with before.
+//! Recovery from one server's disk, and what happens to the other old members.
 
 use std::sync::Arc;
 use std::time::Duration;

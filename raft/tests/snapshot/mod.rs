@@ -1,4 +1,4 @@
-//! One that lags behind the log is rebuilt from a snapshot.
+//! A follower behind the purged log catches up from a snapshot.
 
 use crate::cluster::calm;
 use crate::*;

@@ -1,4 +1,4 @@
-//! Servers that lead no more, and what becomes of the log that only they have.
+//! A server that has stepped down is not elected, unless only it has the whole log.
 
 use raft::TransferError;
 

@@ -1,0 +1,45 @@
+//! A fast first election when all servers start together.
+//!
+//! openraft would wait for a full election timeout, but a server that has just started follows no leader. So the voters campaign at
+//! once, staggered by id. Each campaign begins with a pre-vote, which disturbs nothing if a leader exists.
+
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{Instant, sleep_until};
+
+use crate::state_machine::Raft;
+use crate::types::NodeId;
+
+/// By how much the turns of two servers are apart: an election takes two questions to a peer and a sync there, which takes longer at a
+/// start, when much else is read and written.
+const TURN: Duration = Duration::from_millis(50);
+
+/// Has a server stand for election in its turns, until openraft would have it stand by itself.
+pub(crate) async fn campaign_at_start(
+    id: NodeId,
+    raft: Raft,
+    may_campaign: impl Fn() -> bool,
+    for_so_long: Duration,
+) {
+    let started = Instant::now();
+    let (place, round) = {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let voters: Vec<_> = metrics.membership_config.voter_ids().collect();
+        let before = voters.iter().filter(|voter| **voter < id).count();
+        (TURN * before as u32, TURN * voters.len() as u32)
+    };
+    if round.is_zero() {
+        return;
+    }
+    let mut turn = place;
+    while turn < for_so_long {
+        sleep_until(started + turn).await;
+        let under_way = raft.metrics().borrow_watched().state == openraft::ServerState::Candidate;
+        if may_campaign() && !under_way && raft.trigger().elect(true).await.is_err() {
+            return;
+        }
+        turn += round;
+    }
+}

@@ -1,0 +1,108 @@
+//! Detects a peer that has lost its disk.
+//!
+//! A server with an empty disk has forgotten its votes and entries, so under its old id it could elect a leader that lacks committed
+//! entries. Each server durably records the first disk id that it sees for a node id, and leaders pass their records on. A known node id
+//! with another disk id is refused.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Mutex, PoisonError};
+
+use super::identity::{Identity, RECOVERED, base, is_of};
+use super::refusals::{ANOTHER_CLUSTER, another_disk};
+use crate::log_store::LogStore;
+use crate::types::NodeId;
+
+/// Servers remembered: far more than a cluster has over its life.
+const KNOWN_MAX: usize = 10_000;
+
+/// The others, as first seen.
+pub(crate) struct KnownPeers {
+    me: Identity,
+    log: LogStore,
+    known: Mutex<BTreeMap<NodeId, u64>>,
+}
+
+impl KnownPeers {
+    pub(crate) fn new(me: Identity, log: LogStore) -> io::Result<Self> {
+        let known = Mutex::new(log.known_disks()?);
+        let all = Self { me, log, known };
+        all.learn(all.me.id, all.me.disk);
+        Ok(all)
+    }
+
+    pub(crate) fn me(&self) -> &Identity {
+        &self.me
+    }
+
+    /// Whether this is the server it was; the reason if not. What is learnt here is durable before any vote or entry
+    /// that is accepted afterwards.
+    pub(crate) fn check(&self, other: &Identity) -> Result<(), String> {
+        if other.cluster != self.me.cluster {
+            let recovered = self.me.cluster.contains(RECOVERED);
+            let way_out = if recovered && is_of(&self.me.cluster, base(&other.cluster)) {
+                ": it was recovered from one server's disk, and the servers of before can't come back; add them anew with 'reckon \
+                 member add NAME HOST:PORT', with an empty directory. If that was a mistake, stop it and start them again"
+            } else {
+                ""
+            };
+            return Err(format!(
+                "{ANOTHER_CLUSTER}{}, not {}{way_out}",
+                self.me.cluster, other.cluster
+            ));
+        }
+        if self.learn(other.id, other.disk) == other.disk {
+            Ok(())
+        } else {
+            Err(another_disk(other.id))
+        }
+    }
+
+    /// The greatest id that was ever seen; 0 for none.
+    pub(crate) fn last_known(&self) -> NodeId {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known.keys().last().copied().unwrap_or(0)
+    }
+
+    pub(crate) fn is_gone(&self, id: NodeId) -> bool {
+        self.log.is_gone(id)
+    }
+
+    pub(crate) fn knows(&self, id: NodeId) -> bool {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known.contains_key(&id)
+    }
+
+    /// What this server knows, for the others.
+    pub(crate) fn known(&self) -> Vec<(NodeId, u64)> {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known.iter().map(|(id, disk)| (*id, *disk)).collect()
+    }
+
+    /// Takes over what a leader knows, unless it knows this very server with another disk.
+    pub(crate) fn learn_all(&self, known: &[(NodeId, u64)]) -> Result<(), String> {
+        if known
+            .iter()
+            .any(|(id, disk)| *id == self.me.id && *disk != self.me.disk)
+        {
+            return Err(another_disk(self.me.id));
+        }
+        for (id, disk) in known {
+            self.learn(*id, *disk);
+        }
+        Ok(())
+    }
+
+    /// The disk that is known for this id, which is this one if none was.
+    fn learn(&self, id: NodeId, disk: u64) -> u64 {
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(first) = known.get(&id) {
+            return *first;
+        }
+        if known.len() < KNOWN_MAX {
+            known.insert(id, disk);
+            self.log.remember_disk(id, disk);
+        }
+        disk
+    }
+}

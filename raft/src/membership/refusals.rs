@@ -1,0 +1,45 @@
+//! The messages with which a server is refused for good, and the advice that they give.
+//!
+//! Only a refusal's code and text travel, and every release recognises these refusals by the two constants here. They must not change.
+
+use std::fmt::Display;
+
+use crate::types::NodeId;
+
+/// How a refusal begins that is for the cluster's name: of a refusal only its class and its words arrive.
+pub(super) const ANOTHER_CLUSTER: &str = "this is cluster ";
+
+pub(crate) fn is_of_another_cluster(refusal: &str) -> bool {
+    refusal.starts_with(ANOTHER_CLUSTER)
+}
+
+/// What a refusal says to a server that is no member any more.
+const REMOVED: &str = "was removed from the cluster";
+
+/// Whether a server that can't go on for this reason was removed: to start it again is no use.
+pub fn is_removal(reason: &str) -> bool {
+    reason.contains(REMOVED)
+}
+
+pub(crate) fn removed(id: NodeId) -> String {
+    format!(
+        "server {id} {REMOVED}; to have it back, add it under a new id with 'reckon member add NAME HOST:PORT' and start it with an empty \
+         directory"
+    )
+}
+
+pub(super) fn another_disk(id: NodeId) -> String {
+    format!(
+        "server {id} came back with another disk, without what it had promised: {}; where a majority has lost its disks, begin with \
+         'reckon server --recover-from-disk' on one that has not",
+        how_to_rebuild(id)
+    )
+}
+
+/// How it is made anew from the others; `server` is its name or its id.
+pub fn how_to_rebuild(server: impl Display) -> String {
+    format!(
+        "send it away with 'reckon member remove {server}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it \
+         with an empty directory as that says"
+    )
+}

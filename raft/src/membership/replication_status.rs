@@ -1,0 +1,247 @@
+//! The leader's view of every member, and pure checks of whether a promotion, removal or leadership transfer keeps a quorum.
+//!
+//! The checks protect availability only. Raft keeps committed entries safe whatever they decide.
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::NodeId;
+
+/// How far behind the leader's log a server may be that is to vote: it has to be made up before the next write is acknowledged,
+/// should the new vote be needed.
+pub const LAG_MAX: u64 = 1_000;
+
+/// What a leader knows of all members, itself included, in the order of their ids.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Standing {
+    pub leader: NodeId,
+    /// The last index of its log.
+    pub last_log: u64,
+    pub members: Vec<MemberStanding>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberStanding {
+    pub id: NodeId,
+    pub name: String,
+    /// `host:port`
+    pub address: String,
+    /// Counts for majorities.
+    pub voter: bool,
+    /// Up to where its log is the leader's, as far as it has said.
+    pub matched: Option<u64>,
+    /// It has acknowledged something within the last two seconds.
+    pub answers: bool,
+}
+
+impl MemberStanding {
+    /// Entries that it still has to receive.
+    pub fn lag(&self, last_log: u64) -> u64 {
+        match self.matched {
+            Some(matched) => last_log.saturating_sub(matched),
+            None => last_log + 1,
+        }
+    }
+}
+
+impl Standing {
+    pub fn member(&self, id: NodeId) -> Option<&MemberStanding> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    /// Whether a majority answers the leader. One without goes on as leader, and nothing that it is asked for comes to be.
+    pub fn has_majority(&self) -> bool {
+        self.majority_of(|member| member.voter).is_ok()
+    }
+
+    /// Whether a learner may vote; why not.
+    pub fn may_promote(&self, id: NodeId) -> Result<(), String> {
+        let Some(member) = self.member(id) else {
+            return Err(format!("server {id} has not joined yet: start it first"));
+        };
+        let MemberStanding { name, .. } = member;
+        if member.voter {
+            return Err(format!("{name} votes already"));
+        }
+        if !member.answers {
+            return Err(format!(
+                "{name} does not answer: see to it that it runs and can be reached at {}",
+                member.address
+            ));
+        }
+        let lag = member.lag(self.last_log);
+        // One that has nothing yet may have all before it that a young log holds: it is not known to get there.
+        if member.matched.is_none() || lag > LAG_MAX {
+            return Err(format!(
+                "{name} lags by {lag} entries (it has {} of {}): try again when it has caught up",
+                member.matched.map_or(0, |matched| matched + 1),
+                self.last_log + 1
+            ));
+        }
+        self.majority_of(|voter| voter.id == id || voter.voter)
+            .map_err(|why| format!("with {name} {why}"))
+    }
+
+    /// Whether a member may be sent away; why not.
+    pub fn may_remove(&self, id: NodeId) -> Result<(), String> {
+        let Some(member) = self.member(id) else {
+            return Err(format!("server {id} is no member"));
+        };
+        let MemberStanding { name, .. } = member;
+        if !member.voter {
+            return Ok(());
+        }
+        if self.members.iter().filter(|other| other.voter).count() == 1 {
+            return Err(format!(
+                "{name} is the only server that votes, and a cluster needs one: add another and promote it first"
+            ));
+        }
+        self.majority_of(|other| other.voter && other.id != id)
+            .map_err(|why| format!("without {name} {why}"))
+    }
+
+    /// Whether a member may lead; why not.
+    pub fn may_lead(&self, id: NodeId) -> Result<(), String> {
+        let Some(member) = self.member(id) else {
+            return Err(format!("server {id} is no member"));
+        };
+        let MemberStanding { name, .. } = member;
+        if !member.voter {
+            return Err(format!(
+                "{name} doesn't vote, and so can't lead: promote it first"
+            ));
+        }
+        if !member.answers {
+            return Err(format!("{name} does not answer, and so can't lead"));
+        }
+        Ok(())
+    }
+
+    /// Whether of these voters a majority answers.
+    fn majority_of(&self, voters: impl Fn(&MemberStanding) -> bool) -> Result<(), String> {
+        let voters: Vec<_> = self
+            .members
+            .iter()
+            .filter(|member| voters(member))
+            .collect();
+        let silent: Vec<&str> = voters
+            .iter()
+            .filter(|voter| !voter.answers)
+            .map(|voter| voter.name.as_str())
+            .collect();
+        let answering = voters.len() - silent.len();
+        if answering * 2 > voters.len() {
+            return Ok(());
+        }
+        Err(format!(
+            "{answering} of {} voting servers would answer, which is no majority: nothing could be written any more; start {} again \
+             first, or remove what is dead before what lives",
+            voters.len(),
+            silent.join(" and ")
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `1L 2v 3v- 4l+900`: leader, voter, voter that does not answer, learner with a lag.
+    fn standing(text: &str) -> Standing {
+        const LAST: u64 = 5_000;
+        let member = |word: &str| {
+            let id = word[..1].parse().unwrap();
+            let lag = word.split_once('+').map_or("0", |(_, lag)| lag);
+            MemberStanding {
+                id,
+                name: format!("server-{id}"),
+                address: format!("host-{id}:6443"),
+                voter: !word.contains('l'),
+                matched: (lag != "all").then(|| LAST - lag.parse::<u64>().unwrap()),
+                answers: !word.contains('-'),
+            }
+        };
+        Standing {
+            leader: 1,
+            last_log: LAST,
+            members: text.split(' ').map(member).collect(),
+        }
+    }
+
+    #[test]
+    fn who_has_nothing_yet_waits_for_its_vote_however_short_the_log_is() {
+        for (matched, refused) in [(None, true), (Some(0), false), (Some(9), false)] {
+            let mut short = standing("1L 2l");
+            short.last_log = 9;
+            short.members[0].matched = Some(9);
+            short.members[1].matched = matched;
+            let said = short.may_promote(2).err().unwrap_or_default();
+            let right = said.contains("server-2 lags by 10 entries (it has 0 of 10)");
+            assert_eq!(right, refused, "{matched:?}: {said:?}");
+            assert_eq!(said.is_empty(), !refused, "{matched:?}: {said:?}");
+        }
+    }
+
+    #[test]
+    fn a_majority_is_of_those_who_vote() {
+        for (members, expected) in [
+            ("1L", true),
+            ("1L 2v 3v-", true),
+            ("1L 2v- 3v-", false),
+            ("1L 2v-", false),
+            ("1L 2v- 3v- 4l 5l", false),
+            ("1L 2l- 3l-", true),
+        ] {
+            assert_eq!(standing(members).has_majority(), expected, "{members}");
+        }
+    }
+
+    #[test]
+    fn what_would_leave_no_majority_is_refused() {
+        type May = fn(&Standing, NodeId) -> Result<(), String>;
+        let promote: May = Standing::may_promote;
+        let (remove, lead): (May, May) = (Standing::may_remove, Standing::may_lead);
+        // (act, members, of which server, a part of why not; "" for yes)
+        let rows: [(May, &str, NodeId, &str); 20] = [
+            (promote, "1L 2l", 2, ""),
+            (promote, "1L 2l+1000", 2, ""),
+            (
+                promote,
+                "1L 2l+1001",
+                2,
+                "server-2 lags by 1001 entries (it has 4000 of 5001)",
+            ),
+            (promote, "1L 2l+all", 2, "it has 0 of 5001"),
+            (promote, "1L 2l-", 2, "does not answer"),
+            (promote, "1L 2v", 2, "votes already"),
+            (promote, "1L", 2, "has not joined yet"),
+            (promote, "1L 2v 3v- 4l", 4, ""),
+            (promote, "1L 2v- 3l", 3, ""),
+            (remove, "1L", 1, "the only server that votes"),
+            (remove, "1L 2l", 1, "the only server that votes"),
+            (remove, "1L 2l-", 2, ""),
+            (remove, "1L 2v", 2, ""),
+            (remove, "1L 2v 3v-", 3, ""),
+            (
+                remove,
+                "1L 2v 3v-",
+                2,
+                "without server-2 1 of 2 voting servers would answer",
+            ),
+            (
+                remove,
+                "1L 2v 3v 4v- 5v-",
+                3,
+                "start server-4 and server-5 again first",
+            ),
+            (remove, "1L 2v 3v", 7, "is no member"),
+            (lead, "1L 2v", 2, ""),
+            (lead, "1L 2v-", 2, "does not answer"),
+            (lead, "1L 2l", 2, "doesn't vote"),
+        ];
+        for (may, members, id, expected) in rows {
+            let said = may(&standing(members), id).err().unwrap_or_default();
+            let right = said.is_empty() == expected.is_empty() && said.contains(expected);
+            assert!(right, "{members}, server {id}: {said:?}");
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The unit in which a snapshot's files are sent, with its SHA-256.
+
+use aws_lc_rs::digest::{SHA256, digest as of};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// A chunk on its way, well below [`seams::MESSAGE_BYTES_MAX`].
+pub(crate) const CHUNK_BYTES: usize = 1 << 20;
+
+pub(crate) type Digest32 = [u8; 32];
+
+/// A piece of a file on its way.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Chunk {
+    pub(crate) transfer: u64,
+    pub(crate) file: String,
+    pub(crate) offset: u64,
+    pub(crate) sha256: Digest32,
+    pub(crate) content: Bytes,
+}
+
+pub(crate) fn digest(content: &[u8]) -> Digest32 {
+    let mut digest = Digest32::default();
+    digest.copy_from_slice(of(&SHA256, content).as_ref());
+    digest
+}

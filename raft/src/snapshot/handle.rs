@@ -1,0 +1,94 @@
+//! A reference-counted handle on a checkpoint, which removes an obsolete checkpoint when the last handle is dropped.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use seams::{Directory, Worker};
+
+use super::RECEIVED_PREFIX;
+
+/// A snapshot that is kept as long as anyone holds this.
+#[derive(Clone)]
+pub struct Snapshot {
+    checkpoint: Arc<Checkpoint>,
+}
+
+struct Checkpoint {
+    directory: Arc<dyn Directory>,
+    /// A large one has thousands of files, and who drops it last has entries to apply or heartbeats to send.
+    remover: Arc<dyn Worker>,
+    name: String,
+    /// Nobody's pointer names it any more: it goes with its last holder.
+    obsolete: AtomicBool,
+    /// Somebody has read all of it, and it was not what was written.
+    damaged: AtomicBool,
+}
+
+impl Snapshot {
+    pub(super) fn new(
+        directory: &Arc<dyn Directory>,
+        remover: &Arc<dyn Worker>,
+        name: String,
+        obsolete: bool,
+    ) -> Self {
+        let checkpoint = Checkpoint {
+            directory: directory.clone(),
+            remover: remover.clone(),
+            name,
+            obsolete: AtomicBool::new(obsolete),
+            damaged: AtomicBool::default(),
+        };
+        Self {
+            checkpoint: Arc::new(checkpoint),
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.checkpoint.name
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.checkpoint.damaged.load(Ordering::Acquire)
+    }
+
+    pub(super) fn mark_damaged(&self) {
+        self.checkpoint.damaged.store(true, Ordering::Release);
+    }
+
+    /// The checkpoint is removed when its last handle is dropped.
+    pub(super) fn mark_obsolete(&self) {
+        self.checkpoint.obsolete.store(true, Ordering::Release);
+    }
+
+    pub(super) fn directory(&self) -> &dyn Directory {
+        &*self.checkpoint.directory
+    }
+
+    /// It came from another server.
+    pub(crate) fn is_received(&self) -> bool {
+        self.checkpoint.name.starts_with(RECEIVED_PREFIX)
+    }
+
+    /// The database has become another's, who will remove it when it is no longer needed.
+    pub(crate) fn given_away(&self) {
+        self.checkpoint.obsolete.store(false, Ordering::Release);
+    }
+}
+
+impl Drop for Checkpoint {
+    fn drop(&mut self) {
+        if !*self.obsolete.get_mut() {
+            return;
+        }
+        let (directory, name) = (self.directory.clone(), std::mem::take(&mut self.name));
+        let removal = move || directory.remove(&name).unwrap_or_else(warn_not_removed);
+        let submitted = self.remover.submit(Box::new(removal));
+        submitted.unwrap_or_else(warn_not_removed);
+    }
+}
+
+/// Until the next start, which removes it.
+pub(super) fn warn_not_removed(error: impl Display) {
+    tracing::warn!(%error, "an old snapshot stays");
+}

@@ -1,0 +1,74 @@
+//! Assembles the files of one incoming snapshot from verified chunks.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use seams::Directory;
+
+use super::chunk::{Chunk, digest};
+use super::handle::Snapshot;
+use super::meta::FlatMeta;
+
+/// A snapshot that is being received.
+pub(super) struct IncomingSnapshot {
+    pub(super) transfer: u64,
+    pub(super) meta: FlatMeta,
+    /// Name and length of each file.
+    pub(super) expected: BTreeMap<String, u64>,
+    pub(super) received: BTreeMap<String, u64>,
+    pub(super) snapshot: Snapshot,
+}
+
+impl IncomingSnapshot {
+    pub(super) fn take(&mut self, chunk: &Chunk, directory: &dyn Directory) -> io::Result<()> {
+        let refuse = |why: &str| {
+            Err(io::Error::other(format!(
+                "{} at {}: {why}",
+                chunk.file, chunk.offset
+            )))
+        };
+        let Some(len) = self.expected.get(&chunk.file) else {
+            return refuse("no file of this snapshot");
+        };
+        if digest(&chunk.content) != chunk.sha256 {
+            return refuse("its SHA-256 does not match");
+        }
+        let end = chunk.offset.saturating_add(chunk.content.len() as u64);
+        if end > *len {
+            return refuse("longer than announced");
+        }
+        let received = self.received.get(&chunk.file);
+        if received.is_some_and(|upto| chunk.offset < *upto) {
+            // Its answer was lost, or the wire brings it twice. To begin the file again would lose what came behind it.
+            let (name, len) = (self.snapshot.name(), chunk.content.len());
+            let there = directory.read_at(name, &chunk.file, chunk.offset, len);
+            if there.map_err(io::Error::other)? != chunk.content {
+                return refuse("something else is there");
+            }
+            return Ok(());
+        }
+        directory
+            .append_at(
+                self.snapshot.name(),
+                &chunk.file,
+                chunk.offset,
+                &chunk.content,
+            )
+            .map_err(io::Error::other)?;
+        self.received.insert(chunk.file.clone(), end);
+        Ok(())
+    }
+
+    pub(super) fn complete(&self) -> io::Result<()> {
+        match self
+            .expected
+            .iter()
+            .find(|(file, len)| self.received.get(*file) != Some(len))
+        {
+            None => Ok(()),
+            Some((file, len)) => Err(io::Error::other(format!(
+                "{file} is not complete: {len} bytes were announced"
+            ))),
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Receives one snapshot at a time into a database of its own, and hands it over when every file is complete and synced.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::chunk::Chunk;
+use super::handle::{Snapshot, warn_not_removed};
+use super::incoming::IncomingSnapshot;
+use super::meta::FlatMeta;
+use super::{RECEIVED_PREFIX, Snapshots, State};
+use crate::types::SnapshotMeta;
+
+/// Files of one snapshot: a billion events are 200,000. Who receives so many remembers some 100 MiB, and one message can just name them.
+pub(super) const FILES_MAX: usize = 500_000;
+/// So many transfers are known again: a message is late by far fewer.
+const BEGUN_MAX: usize = 64;
+
+impl Snapshots {
+    /// Begins to receive one, in place of any other that was under way, if so many bytes fit. Each transfer begins once: a message that comes
+    /// again, late, must not touch what has become the machine's database meanwhile. Blocks until the other is removed.
+    pub(crate) fn receive(
+        &self,
+        transfer: u64,
+        meta: FlatMeta,
+        files: Vec<(String, u64)>,
+        fits: impl FnOnce(u64) -> Result<(), String>,
+    ) -> io::Result<()> {
+        if files.len() > FILES_MAX {
+            return Err(io::Error::other(format!(
+                "{} files are too many for a snapshot",
+                files.len()
+            )));
+        }
+        let name = format!("{RECEIVED_PREFIX}{transfer:016x}");
+        let mut state = self.lock();
+        if state.incoming(transfer).is_ok() {
+            return Ok(());
+        }
+        if state.begun.contains(&name) {
+            return Err(io::Error::other(format!(
+                "snapshot transfer {transfer:016x} has ended here"
+            )));
+        }
+        let before = state.incoming.take();
+        drop(state);
+        if let Some(before) = before {
+            // At once, while nobody waits for the lock: it may be what takes the room.
+            before.snapshot.given_away();
+            let removed = self.directory.remove(before.snapshot.name());
+            removed.unwrap_or_else(warn_not_removed);
+        }
+        let bytes = files
+            .iter()
+            .fold(0, |sum: u64, (_, len)| sum.saturating_add(*len));
+        fits(bytes).map_err(|why| io::Error::new(io::ErrorKind::StorageFull, why))?;
+        let snapshot = Snapshot::new(&self.directory, &self.remover, name.clone(), true);
+        let expected = files.into_iter().collect::<BTreeMap<_, _>>();
+        let incoming = IncomingSnapshot {
+            transfer,
+            meta,
+            expected,
+            received: BTreeMap::new(),
+            snapshot,
+        };
+        let mut state = self.lock();
+        state.begun.truncate(BEGUN_MAX - 1);
+        state.begun.push_front(name);
+        state.incoming = Some(incoming);
+        Ok(())
+    }
+
+    /// Takes the next chunk of a file.
+    pub(crate) fn chunk(&self, chunk: &Chunk) -> io::Result<()> {
+        let mut state = self.lock();
+        let incoming = state.incoming(chunk.transfer)?;
+        incoming.take(chunk, &*self.directory)
+    }
+
+    /// Ends receiving: all files are complete and synced.
+    pub(crate) fn received(&self, transfer: u64) -> io::Result<(SnapshotMeta, Snapshot)> {
+        let incoming = {
+            let mut state = self.lock();
+            state.incoming(transfer)?.complete()?;
+            state.incoming.take().ok_or_else(|| unknown(transfer))?
+        };
+        self.directory
+            .sync(incoming.snapshot.name())
+            .map_err(io::Error::other)?;
+        Ok((incoming.meta.try_into()?, incoming.snapshot))
+    }
+}
+
+impl State {
+    fn incoming(&mut self, transfer: u64) -> io::Result<&mut IncomingSnapshot> {
+        self.incoming
+            .as_mut()
+            .filter(|incoming| incoming.transfer == transfer)
+            .ok_or_else(|| unknown(transfer))
+    }
+}
+
+fn unknown(transfer: u64) -> io::Error {
+    io::Error::other(format!(
+        "snapshot transfer {transfer:016x} is not under way here"
+    ))
+}

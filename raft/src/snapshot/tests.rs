@@ -1,0 +1,275 @@
+//! Snapshots on real files: receiving, replacing and verifying them.
+
+use super::receive::FILES_MAX;
+use super::*;
+use bytes::Bytes;
+use seams::{Batch, DiskOptions, FileDirectory, Runtime, Synced, ThreadRuntime};
+use std::fs;
+use std::path::Path;
+
+const TRANSFER: u64 = 7;
+
+fn snapshots(folder: &Path) -> Snapshots {
+    beside(folder, "state")
+}
+
+/// Those of a machine that lives in this database.
+fn beside(folder: &Path, machine: &str) -> Snapshots {
+    let directory = FileDirectory::open(folder).unwrap();
+    let remover = ThreadRuntime.worker("remove").unwrap();
+    Snapshots::open(Arc::new(directory), machine, remover.into()).unwrap()
+}
+
+fn meta() -> FlatMeta {
+    (&SnapshotMeta::default()).into()
+}
+
+fn fits(_: u64) -> Result<(), String> {
+    Ok(())
+}
+
+fn chunk(file: &str, offset: u64, content: &'static [u8]) -> Chunk {
+    Chunk {
+        transfer: TRANSFER,
+        file: file.to_owned(),
+        offset,
+        sha256: digest(content),
+        content: Bytes::from_static(content),
+    }
+}
+
+#[test]
+fn a_chunk_that_is_not_what_was_announced_is_refused_and_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let snapshots = snapshots(folder.path());
+    let files = vec![("a.sst".to_owned(), 8), ("b.blob".to_owned(), 3)];
+    snapshots.receive(TRANSFER, meta(), files, fits).unwrap();
+    let refused = |chunk: Chunk, says: &str| {
+        let error = snapshots.chunk(&chunk).unwrap_err().to_string();
+        assert!(error.contains(says), "{error}");
+    };
+    let mut flipped = chunk("a.sst", 0, b"0123");
+    flipped.content = Bytes::from_static(b"0133");
+    refused(flipped, "a.sst at 0: its SHA-256 does not match");
+    let mut other = chunk("a.sst", 0, b"0123");
+    other.sha256[31] ^= 1;
+    refused(other, "a.sst at 0: its SHA-256 does not match");
+    let more = chunk("b.blob", 0, b"abcd");
+    refused(more, "b.blob at 0: longer than announced");
+    let far = chunk("b.blob", u64::MAX, b"abc");
+    refused(far, "longer than announced");
+    for name in ["c.sst", "../state", ""] {
+        refused(chunk(name, 0, b"0"), "no file of this snapshot");
+    }
+    let mut unknown = chunk("a.sst", 0, b"0123");
+    unknown.transfer += 1;
+    refused(unknown, "is not under way here");
+    refused(
+        chunk("a.sst", 4, b"4567"),
+        "0 bytes are there, and 4 should be",
+    );
+
+    // What was refused has left nothing. One file is whole, the other half, and then both are.
+    snapshots.chunk(&chunk("b.blob", 0, b"abc")).unwrap();
+    snapshots.chunk(&chunk("a.sst", 0, b"0123")).unwrap();
+    let error = snapshots.received(TRANSFER).err().unwrap().to_string();
+    assert_eq!(error, "a.sst is not complete: 8 bytes were announced");
+    snapshots.chunk(&chunk("a.sst", 4, b"4567")).unwrap();
+    let (_, received) = snapshots.received(TRANSFER).unwrap();
+    let whole = folder.path().join(received.name());
+    assert_eq!(fs::read(whole.join("a.sst")).unwrap(), b"01234567");
+    assert_eq!(fs::read(whole.join("b.blob")).unwrap(), b"abc");
+    // It is nobody's but ours until it is given away, and goes with us.
+    drop((received, snapshots));
+    assert!(!whole.exists());
+}
+
+#[test]
+fn a_chunk_that_comes_again_changes_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let snapshots = snapshots(folder.path());
+    let files = vec![("a.sst".to_owned(), 8)];
+    snapshots.receive(TRANSFER, meta(), files, fits).unwrap();
+    let first = chunk("a.sst", 0, b"0123");
+    let second = chunk("a.sst", 4, b"4567");
+    for piece in [&first, &first, &second, &second, &first] {
+        snapshots.chunk(piece).unwrap();
+    }
+    for other in [chunk("a.sst", 0, b"0124"), chunk("a.sst", 3, b"3467")] {
+        let error = snapshots.chunk(&other).unwrap_err().to_string();
+        assert!(error.ends_with("something else is there"), "{error}");
+    }
+    let (_, received) = snapshots.received(TRANSFER).unwrap();
+    let whole = folder.path().join(received.name()).join("a.sst");
+    assert_eq!(fs::read(whole).unwrap(), b"01234567");
+}
+
+#[test]
+fn one_of_a_billion_events_is_received_and_the_most_files_fit_into_a_message() {
+    let folder = tempfile::tempdir().unwrap();
+    let snapshots = snapshots(folder.path());
+    let files = |count: usize| -> Vec<(String, u64)> {
+        let names = (0..count).map(|number| format!("{number:08}.blob"));
+        names.map(|name| (name, 5 << 20)).collect()
+    };
+    let message = codec::encode(&files(FILES_MAX));
+    let named: Vec<(String, u64)> = codec::decode(&message).unwrap();
+    assert_eq!(named.len(), FILES_MAX);
+    snapshots.receive(1, meta(), files(200_000), fits).unwrap();
+    let refused = snapshots.receive(2, meta(), files(FILES_MAX + 1), fits);
+    let error = refused.unwrap_err().to_string();
+    assert_eq!(error, "500001 files are too many for a snapshot");
+}
+
+#[test]
+fn who_takes_a_snapshot_does_not_wait_until_the_one_before_is_removed() {
+    let folder = tempfile::tempdir().unwrap();
+    let taken = snapshots(folder.path());
+    let (free, wait) = std::sync::mpsc::channel::<()>();
+    let busy = move || {
+        let _ = wait.recv();
+    };
+    taken.remover.submit(Box::new(busy)).unwrap();
+    for index in [1, 2] {
+        let name = format!("snapshot-1-{index}");
+        taken.directory.append_at(&name, "a", 0, b"x").unwrap();
+        taken.publish(&SnapshotMeta::default(), name).unwrap();
+    }
+    let before = folder.path().join("snapshot-1-1");
+    let newest = folder.path().join("snapshot-1-2");
+    assert!(before.exists());
+    free.send(()).unwrap();
+    drop(taken);
+    assert!(!before.exists() && newest.exists());
+
+    // What a crash before that leaves goes at the next start.
+    fs::create_dir(&before).unwrap();
+    drop(snapshots(folder.path()));
+    assert!(!before.exists() && newest.exists());
+}
+
+/// The message that begins it comes twice at once, and again when it has become the machine's database, and after the next start.
+#[test]
+fn a_transfer_begins_once_however_often_it_is_said() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = || vec![("a.sst".to_owned(), 4)];
+    let begin =
+        |snapshots: &Snapshots, transfer| snapshots.receive(transfer, meta(), files(), fits);
+    let snapshots_before = snapshots(folder.path());
+    begin(&snapshots_before, TRANSFER).unwrap();
+    snapshots_before.chunk(&chunk("a.sst", 0, b"0123")).unwrap();
+    begin(&snapshots_before, TRANSFER).unwrap();
+    let (_, received) = snapshots_before.received(TRANSFER).unwrap();
+    let name = received.name().to_owned();
+    received.given_away();
+    drop(received);
+    let database = folder.path().join(&name);
+    let late = |snapshots: &Snapshots| {
+        let error = begin(snapshots, TRANSFER).unwrap_err().to_string();
+        assert_eq!(error, "snapshot transfer 0000000000000007 has ended here");
+        // Another takes the place of whatever was under way.
+        begin(snapshots, TRANSFER + 1).unwrap();
+        begin(snapshots, TRANSFER + 2).unwrap();
+        assert!(database.exists());
+    };
+    late(&snapshots_before);
+    drop(snapshots_before);
+    late(&beside(folder.path(), &name));
+}
+
+/// What was received before it goes first: it may be what takes the room.
+#[test]
+fn one_that_does_not_fit_is_refused_before_anything_of_it_is_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let snapshots = snapshots(folder.path());
+    let files = || vec![("a.sst".to_owned(), 4), ("b.blob".to_owned(), 3)];
+    snapshots.receive(1, meta(), files(), fits).unwrap();
+    let mut first = chunk("a.sst", 0, b"0123");
+    first.transfer = 1;
+    snapshots.chunk(&first).unwrap();
+    let received = || {
+        let names = snapshots.directory.list().unwrap();
+        names.into_iter().any(|name| name.starts_with("received-"))
+    };
+    assert!(received());
+    let refused = snapshots.receive(TRANSFER, meta(), files(), |bytes| {
+        assert!(!received());
+        assert_eq!(bytes, 7);
+        Err("it does not fit".to_owned())
+    });
+    let refused = refused.unwrap_err();
+    assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
+    assert_eq!(refused.to_string(), "it does not fit");
+    assert!(snapshots.chunk(&chunk("a.sst", 0, b"0123")).is_err());
+    assert!(!received());
+}
+
+/// A checkpoint with small values beside their keys and large ones in a file of their own, none of which anybody has read.
+fn checkpoint(folder: &Path) -> (Snapshots, Snapshot) {
+    let snapshots = snapshots(folder);
+    let options = DiskOptions::without_wal().in_order(b"e");
+    let disk = snapshots.directory.open("state", &options).unwrap();
+    let mut batch = Batch::new();
+    for number in 0..500_u32 {
+        let key = |letter: &[u8]| [letter, &number.to_be_bytes()].concat();
+        batch.put(key(b"e"), vec![number as u8; 100]);
+        batch.put(key(b"v"), number.to_be_bytes().repeat(300));
+    }
+    disk.write(batch, Synced::Yes).unwrap();
+    disk.checkpoint("snapshot-1-1").unwrap();
+    let meta = SnapshotMeta::default();
+    let snapshot = snapshots.publish(&meta, "snapshot-1-1".to_owned());
+    (snapshots, snapshot.unwrap())
+}
+
+#[test]
+fn one_with_a_flipped_byte_is_not_sent_and_its_file_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let (snapshots, snapshot) = checkpoint(folder.path());
+    let files = snapshots.files(&snapshot).unwrap();
+    let of_kind = |kind: &str| {
+        files
+            .iter()
+            .filter(|file| file.name.ends_with(kind))
+            .count()
+    };
+    assert!(of_kind(".sst") >= 2 && of_kind(".blob") >= 1, "{files:?}");
+    snapshots.verify(&snapshot).unwrap();
+    assert_eq!(snapshots.damages().found(), 0);
+
+    let kept = |name: &str| name.ends_with(".sst") || name.ends_with(".blob");
+    for file in files.iter().filter(|file| kept(&file.name)) {
+        let path = folder.path().join(snapshot.name()).join(&file.name);
+        let good = fs::read(&path).unwrap();
+        for at in [40, good.len() / 3, good.len() / 2] {
+            let mut bad = good.clone();
+            bad[at] ^= 0x10;
+            // In place of the file, which the database's own is a link to.
+            fs::remove_file(&path).unwrap();
+            fs::write(&path, &bad).unwrap();
+            let name = snapshot.name().to_owned();
+            let again = Snapshot::new(&snapshots.directory, &snapshots.remover, name, false);
+            let error = snapshots.verify(&again).unwrap_err();
+            let what = format!("{} flipped at {at}: {error}", file.name);
+            assert!(error.is_corrupt(), "{what}");
+            assert!(error.to_string().contains(&file.name), "{what}");
+            // It is not read again, and another is to be taken.
+            assert!(snapshots.verify(&again).unwrap_err().is_corrupt());
+            fs::write(&path, &good).unwrap();
+        }
+    }
+    assert!(snapshots.damages().found() >= 6);
+    snapshots.verify(&snapshot).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_that_is_damaged_is_taken_anew_at_once_and_then_now_and_then() {
+    let folder = tempfile::tempdir().unwrap();
+    let (snapshots, snapshot) = checkpoint(folder.path());
+    assert!(!snapshots.must_be_retaken(&snapshot));
+    snapshot.mark_damaged();
+    assert!(snapshots.must_be_retaken(&snapshot));
+    assert!(!snapshots.must_be_retaken(&snapshot));
+    tokio::time::advance(RETAKE_EVERY).await;
+    assert!(snapshots.must_be_retaken(&snapshot));
+}

@@ -1,0 +1,256 @@
+//! openraft's `RaftNetworkV2`: the client for one peer.
+//!
+//! One AppendEntries is in flight at a time. A follower that is out of disk space is probed once a second, with a single entry.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::Stream;
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use seams::Peer;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::sleep;
+
+use super::commit_pacing::{paced, questions};
+use super::messages::{
+    APPEND, AppendOutcome, Appended, AskVote, PRE_VOTE, TRANSFER, Transfer, Transferred, VOTE,
+    Voted,
+};
+use super::shared::{EMPTY_APPEND_DEADLINE, TransportShared};
+use crate::codec;
+use crate::min_free_space::ENTRIES_EVERY;
+use crate::snapshot::Snapshot;
+use crate::types::{Address, LogId, NodeId, Position, Types, Vote};
+
+/// For entries and votes, which the other syncs before it answers.
+const SYNCED_DEADLINE: Duration = Duration::from_secs(5);
+
+/// Makes the connections that openraft asks for.
+pub(crate) struct ClientFactory {
+    pub(crate) transport: Arc<TransportShared>,
+    /// The next heartbeat waits for the answer to this one: two that are lost must not make a follower stand for election.
+    pub(crate) heartbeat_deadline: Duration,
+}
+
+impl RaftNetworkFactory<Types> for ClientFactory {
+    type Network = PeerClient;
+
+    async fn new_client(&mut self, target: NodeId, node: &Address) -> PeerClient {
+        PeerClient {
+            transport: self.transport.clone(),
+            to: node.peer(target),
+            full: false,
+            empty_deadline: EMPTY_APPEND_DEADLINE,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Address) -> PeerClient {
+        PeerClient {
+            empty_deadline: self.heartbeat_deadline,
+            ..self.new_client(target, node).await
+        }
+    }
+}
+
+/// The way to one server.
+pub(crate) struct PeerClient {
+    pub(super) transport: Arc<TransportShared>,
+    pub(super) to: Peer,
+    /// It had no room for entries when it was last sent some.
+    full: bool,
+    /// For an append without entries.
+    empty_deadline: Duration,
+}
+
+impl PeerClient {
+    pub(super) async fn ask<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        body: Q,
+        deadline: Duration,
+    ) -> Result<A, Unreachable<Types>> {
+        let message = codec::encode(&self.transport.sealed(body));
+        self.ask_sealed(method, message, deadline).await
+    }
+
+    async fn ask_sealed<A: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        message: Bytes,
+        deadline: Duration,
+    ) -> Result<A, Unreachable<Types>> {
+        // Every failure counts as unreachable, also a refusal or a timeout: openraft then waits before it tries again.
+        self.transport
+            .ask_sealed(&self.to, method, message, deadline)
+            .await
+            .map_err(|error| {
+                tracing::debug!(%error, method, "no answer");
+                Unreachable::new(&error)
+            })
+    }
+
+    async fn ask_vote(
+        &self,
+        method: &'static str,
+        rpc: VoteRequest<Types>,
+        deadline: Duration,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let body = AskVote {
+            vote: (&rpc.vote).into(),
+            last: rpc.last_log_id.map(Position::from),
+            transfer: rpc.leadership_transfer,
+        };
+        let voted: Voted = self.ask(method, body, deadline).await?;
+        Ok(VoteResponse::new(
+            Vote::from(voted.vote),
+            voted.last.map(LogId::from),
+            voted.granted && !self.transport.id_mismatch.blocks_election(),
+        ))
+    }
+}
+
+/// To the appends of one stream, in order.
+type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+
+impl RaftNetworkV2<Types> for PeerClient {
+    type SnapshotData = Snapshot;
+
+    async fn append_entries(
+        &mut self,
+        mut rpc: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        // Only who leads sends any.
+        self.transport.id_mismatch.heard_leader();
+        if self.full {
+            rpc.entries.truncate(1);
+        }
+        let deadline = if rpc.entries.is_empty() {
+            self.empty_deadline
+        } else {
+            SYNCED_DEADLINE
+        };
+        let message = self.transport.sealed_append(&rpc);
+        let appended: Appended = self.ask_sealed(APPEND, message, deadline).await?;
+        self.transport.time.answered(self.to.id, appended.wall_ms);
+        let last = rpc.entries.last().map(|entry| entry.log_id);
+        Ok(match appended.outcome {
+            AppendOutcome::Success if self.full && last.is_some() => {
+                self.full = false;
+                AppendEntriesResponse::PartialSuccess(last)
+            }
+            AppendOutcome::Success => AppendEntriesResponse::Success,
+            AppendOutcome::Partial(upto) => {
+                AppendEntriesResponse::PartialSuccess(upto.map(LogId::from))
+            }
+            AppendOutcome::Conflict => AppendEntriesResponse::Conflict,
+            AppendOutcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+            AppendOutcome::NoRoom => {
+                self.full = true;
+                // openraft would be back in a moment with all of them. Heartbeats go another way.
+                sleep(ENTRIES_EVERY).await;
+                let full = format!("{} has no room for the log", self.to);
+                return Err(Unreachable::from_string(full).into());
+            }
+        })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let commit_waiters = self.transport.follow(&self.to);
+        let (transport, to) = (self.transport.clone(), self.to.clone());
+        let notify = move |commit: &_| transport.notify(to.clone(), commit);
+        stream_append_sequential(
+            self,
+            questions(paced(input, commit_waiters), notify),
+            option,
+        )
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_vote(VOTE, rpc, SYNCED_DEADLINE).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.transport
+            .vote_grace
+            .is_over()
+            .map_err(Unreachable::from_string)?;
+        // openraft counts an answer for whichever pre-vote is under way, so it must not outlast its own.
+        let asked = self.ask_vote(PRE_VOTE, rpc, option.hard_ttl());
+        let (answer, yielded) = self.transport.tie_break.during(asked).await;
+        let mut answer = answer?;
+        answer.vote_granted &= !yielded;
+        Ok(answer)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, Snapshot>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let sent = std::pin::pin!(self.send_snapshot(vote, snapshot));
+        let cancel = std::pin::pin!(cancel);
+        match futures::future::select(cancel, sent).await {
+            futures::future::Either::Left((closed, _)) => Err(closed.into()),
+            futures::future::Either::Right((vote, _)) => Ok(SnapshotResponse::new(vote?)),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        let body = Transfer {
+            vote: request.from_leader().into(),
+            to: *request.to_node_id(),
+            last: request.last_log_id().copied().map(Position::from),
+        };
+        // The target waits for its log to be flushed, as long as this at most.
+        let deadline = option.hard_ttl().max(EMPTY_APPEND_DEADLINE);
+        let transferred: Transferred = self.ask(TRANSFER, body, deadline).await?;
+        Ok(match transferred {
+            Transferred::Accepted => Ok(()),
+            Transferred::VoteChanged { expected, actual } => {
+                Err(TransferLeaderError::VoteChanged {
+                    expected: expected.into(),
+                    actual: actual.into(),
+                })
+            }
+            Transferred::NotFlushed { expected, actual } => {
+                Err(TransferLeaderError::LogNotFlushed {
+                    expected: expected.map(LogId::from),
+                    actual: actual.map(LogId::from),
+                })
+            }
+        })
+    }
+}

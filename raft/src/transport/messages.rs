@@ -1,0 +1,105 @@
+//! The method names and bodies of the RPCs. bincode is positional, so the order of fields and variants is the wire format.
+
+use serde::{Deserialize, Serialize};
+
+use crate::codec::FlatVote;
+use crate::membership::Identity;
+use crate::snapshot::FlatMeta;
+use crate::types::{NodeId, Position};
+
+pub(crate) const APPEND: &str = "raft.append";
+pub(crate) const VOTE: &str = "raft.vote";
+pub(crate) const PRE_VOTE: &str = "raft.pre-vote";
+pub(crate) const TRANSFER: &str = "raft.transfer";
+/// Whether a server would take leadership over.
+pub(crate) const MAY_LEAD: &str = "raft.may-lead";
+pub(crate) const READ: &str = "raft.read";
+/// The same, with the vote of the member that asks.
+pub(crate) const READ_BY: &str = "raft.read-by";
+pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
+pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
+pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";
+
+/// A message between servers.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Message<T> {
+    pub(crate) from: Identity,
+    pub(crate) body: T,
+}
+
+/// The entries come behind it, each as [`codec::encode_entry`] makes it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Append {
+    /// The leader's clock, once it has one.
+    pub(crate) clock_ms: Option<u64>,
+    /// Which disks the leader knows.
+    pub(crate) known: Vec<(NodeId, u64)>,
+    pub(crate) vote: FlatVote,
+    pub(crate) previous: Option<Position>,
+    pub(crate) committed: Option<Position>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Appended {
+    pub(crate) wall_ms: u64,
+    pub(crate) outcome: AppendOutcome,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum AppendOutcome {
+    Success,
+    Partial(Option<Position>),
+    Conflict,
+    HigherVote(FlatVote),
+    /// There is no room for entries. To a leader of the release before, no answer.
+    NoRoom,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct AskVote {
+    pub(crate) vote: FlatVote,
+    pub(crate) last: Option<Position>,
+    pub(crate) transfer: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Voted {
+    pub(crate) vote: FlatVote,
+    pub(crate) granted: bool,
+    pub(crate) last: Option<Position>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Transfer {
+    pub(crate) vote: FlatVote,
+    pub(crate) to: NodeId,
+    pub(crate) last: Option<Position>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Transferred {
+    Accepted,
+    VoteChanged {
+        expected: FlatVote,
+        actual: FlatVote,
+    },
+    NotFlushed {
+        expected: Option<Position>,
+        actual: Option<Position>,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SnapshotBegin {
+    pub(crate) transfer: u64,
+    pub(crate) vote: FlatVote,
+    pub(crate) meta: FlatMeta,
+    /// Name and length.
+    pub(crate) files: Vec<(String, u64)>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SnapshotEnd {
+    pub(crate) transfer: u64,
+    pub(crate) vote: FlatVote,
+}

@@ -1,0 +1,158 @@
+//! The state that all peer clients and the RPC handler share, and the envelope that checks identities on every call.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use openraft::raft::AppendEntriesRequest;
+use seams::{Entropy, Network, NetworkError, Peer, RefusalCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+
+use super::commit_pacing::CommitWaiters;
+use super::messages::{APPEND, Append, Message};
+use crate::clock::Timekeeper;
+use crate::codec;
+use crate::election::{ClusterIdMismatch, StepDown, TieBreak};
+use crate::log_store::{LogRetention, VoteGrace};
+use crate::membership::{KnownPeers, is_of_another_cluster};
+use crate::min_free_space::MinFreeSpace;
+use crate::snapshot::Snapshots;
+use crate::types::{Position, Types};
+
+/// For an append without entries that is no heartbeat.
+pub(super) const EMPTY_APPEND_DEADLINE: Duration = Duration::from_secs(1);
+
+/// What all connections of this server share.
+pub(crate) struct TransportShared {
+    pub(crate) network: Arc<dyn Network>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) known_peers: KnownPeers,
+    pub(crate) time: Timekeeper,
+    pub(crate) vote_grace: Arc<VoteGrace>,
+    pub(crate) tie_break: TieBreak,
+    pub(crate) snapshots: Snapshots,
+    /// Why another server will have nothing to do with this one, once one has said so.
+    pub(crate) refused: watch::Sender<Option<String>>,
+    /// Whether its own cluster is left, where another's refuses it.
+    pub(crate) id_mismatch: ClusterIdMismatch,
+    /// This server leads no more ([`crate::Node::stand_aside`]).
+    pub(crate) step_down: StepDown,
+    /// Reads of snapshot files.
+    pub(crate) files: Box<dyn seams::Worker>,
+    /// Who needs the log that is behind a snapshot.
+    pub(crate) retention: LogRetention,
+    /// What is to stay free of this server's own disk.
+    pub(crate) min_free_space: MinFreeSpace,
+    /// Of each follower, by its name, whether somebody there waits for a commit.
+    pub(crate) commit_waiters: Mutex<BTreeMap<String, Arc<CommitWaiters>>>,
+}
+
+impl TransportShared {
+    /// Asks a peer, in our own envelope.
+    pub(crate) async fn ask<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        body: Q,
+        deadline: Duration,
+    ) -> Result<A, NetworkError> {
+        let message = codec::encode(&self.sealed(body));
+        self.ask_sealed(to, method, message, deadline).await
+    }
+
+    /// Who waits for a commit on this follower. Others than this leader's followers have nothing to wait for.
+    pub(crate) fn commit_waiters_on(&self, follower: &str) -> Option<Arc<CommitWaiters>> {
+        let commit_waiters = self
+            .commit_waiters
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        commit_waiters.get(follower).cloned()
+    }
+
+    pub(super) fn follow(&self, follower: &Peer) -> Arc<CommitWaiters> {
+        let mut commit_waiters = self
+            .commit_waiters
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        commit_waiters
+            .entry(follower.name.clone())
+            .or_default()
+            .clone()
+    }
+
+    /// This server is none of the cluster's any more. What was said first stays: others say the same in their words, again and again.
+    pub(crate) fn is_refused(&self, reason: String) {
+        self.refused.send_if_modified(|refused| {
+            let first = refused.is_none();
+            refused.get_or_insert(reason);
+            first
+        });
+    }
+
+    pub(super) fn sealed<T>(&self, body: T) -> Message<T> {
+        Message {
+            from: self.known_peers.me().clone(),
+            body,
+        }
+    }
+
+    pub(super) fn sealed_append(&self, rpc: &AppendEntriesRequest<Types>) -> Bytes {
+        let body = Append {
+            clock_ms: self.time.leader_ms(),
+            known: self.known_peers.known(),
+            vote: (&rpc.vote).into(),
+            previous: rpc.prev_log_id.map(Position::from),
+            committed: rpc.leader_commit.map(Position::from),
+        };
+        codec::encode_with_entries(&self.sealed(body), &rpc.entries)
+    }
+
+    /// Sends an append and waits for nothing.
+    pub(super) fn notify(&self, to: Peer, rpc: &AppendEntriesRequest<Types>) {
+        let (network, message) = (self.network.clone(), self.sealed_append(rpc));
+        seams::spawn(async move {
+            network
+                .notify(&to, APPEND, message, EMPTY_APPEND_DEADLINE)
+                .await
+        });
+    }
+
+    pub(super) async fn ask_sealed<A: DeserializeOwned>(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        message: Bytes,
+        deadline: Duration,
+    ) -> Result<A, NetworkError> {
+        let answer = self.network.call(to, method, message, deadline).await;
+        if let Err(NetworkError::Refused {
+            peer,
+            code: RefusalCode::Forbidden,
+            message,
+        }) = &answer
+        {
+            let reason = format!("{peer} refuses this server: {message}");
+            if !is_of_another_cluster(message) || self.id_mismatch.refused(&reason) {
+                self.is_refused(reason);
+            }
+        }
+        let answer = answer?;
+        let wrong = |reason: String| NetworkError::Unreachable {
+            peer: to.to_string(),
+            reason,
+        };
+        let answer: Message<A> =
+            codec::decode(&answer).map_err(|error| wrong(error.to_string()))?;
+        self.known_peers.check(&answer.from).map_err(wrong)?;
+        // One that was removed may still run where its replacement is to be, or a connection lead to where that was: what it has and how it
+        // votes is not the other's.
+        if answer.from.id != to.id {
+            let (other, id) = (answer.from.id, to.id);
+            return Err(wrong(format!("server {other} answers there, not {id}")));
+        }
+        Ok(answer.body)
+    }
+}
