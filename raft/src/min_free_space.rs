@@ -154,7 +154,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seams::FileDirectory;
+    use raft_storage::FileDirectory;
 
     #[test]
     fn what_is_kept_for_others_leaves_four_times_the_floor() {

@@ -193,7 +193,8 @@ mod tests {
         Act, Actor, Cause, Entry, Intent, LEVEL, Proposal, ProposalId, Salt, Time, encode,
     };
     use eventstore_disk::StoreConfig;
-    use seams::{DiskOptions, FileDirectory};
+    use raft_storage::FileDirectory;
+    use seams::DiskOptions;
 
     /// What a server's log may have at an index: one act.
     fn entry(index: u64, act: Act) -> Entry {

@@ -15,16 +15,15 @@ use history::archive;
 use history::archive::restore::{BeginError, begin};
 use history::timetravel::HistoryRoutes;
 use raft::WhoseDisk;
+use raft_grpc::TonicNetwork;
+use raft_storage::FileDirectory;
 use replica::damage::way_out;
 use replica::membership::reconcile;
 use replica::{
     METHOD_STANDING, Replica, ReplicaConfig, StartError, Tamper, compaction, disk_space,
     hash_check, log_version,
 };
-use seams::{
-    DiskError, FileDirectory, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime,
-    TonicNetwork,
-};
+use seams::{DiskError, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;

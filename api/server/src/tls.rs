@@ -4,11 +4,11 @@ mod verifier;
 
 use crate::Config;
 use apiserver::request::ClientCertificate;
+use raft_grpc::PeerTls;
 use rustls::RootCertStore;
 use rustls::server::WebPkiClientVerifier;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use seams::PeerTls;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use verifier::LoggingVerifier;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use eventstore_disk::{Store, StoreConfig};
 use nix::sys::signal::Signal;
-use seams::FileDirectory;
+use raft_storage::FileDirectory;
 use serde_json::json;
 
 use crate::cluster::{Cluster, Options, said_by};

@@ -128,31 +128,6 @@ impl Disk for Noting<Arc<dyn Disk>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::contract;
-    use crate::{Directory, DiskOptions, FileDirectory};
-
-    #[test]
-    fn it_is_the_database_that_it_stands_for() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = FileDirectory::open(folder.path()).unwrap();
-        let options = DiskOptions::without_wal();
-        let (damages, disk) = (
-            Arc::new(Damages::default()),
-            directory.open("state", &options),
-        );
-        let disk = noting(disk.unwrap(), damages.clone());
-        let mut batch = Batch::new();
-        for number in 0..9_u8 {
-            batch.put(vec![number], vec![number; 600]);
-        }
-        disk.write(batch, Synced::Yes).unwrap();
-        assert_eq!(
-            contract::content(&*disk),
-            contract::content(&*disk.view().unwrap())
-        );
-        assert_eq!(contract::content(&*disk).len(), 9);
-        assert_eq!((damages.found(), damages.first()), (0, None));
-    }
 
     #[test]
     fn the_first_is_kept_and_explained_once() {

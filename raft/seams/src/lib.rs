@@ -11,21 +11,16 @@ mod clock;
 #[cfg(any(test, feature = "testing"))]
 pub mod contract;
 mod damage;
-mod directory;
 mod disk;
 mod entropy;
-mod journal;
 #[cfg(any(test, feature = "testing"))]
 mod memory;
 mod network;
-mod rocks;
 mod runtime;
-mod strand;
-mod tonic;
+mod task_group;
 
 pub use clock::{Clock, SystemClock};
 pub use damage::{Damages, noting};
-pub use directory::FileDirectory;
 pub use disk::{
     Batch, Directory, Disk, DiskError, DiskOptions, FileInfo, Operation, Order, Pair, Pairs, Range,
     Reader, Room, Statistics, Synced,
@@ -40,8 +35,7 @@ pub use network::{
 pub use runtime::{
     Job, Runtime, ThreadRuntime, WORKER_JOBS_MAX, Worker, WorkerError, blocking, run,
 };
-pub use strand::{Joined, Strand, TaskError, spawn};
-pub use tonic::{PEER_PATH_PREFIX, PeerService, PeerTls, TonicNetwork};
+pub use task_group::{Joined, Strand, TaskError, spawn};
 
 use std::sync::Arc;
 

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use openraft::RaftLogReader;
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt;
-use seams::{Directory, DiskError, DiskOptions, FileDirectory, ThreadRuntime};
+use raft_storage::FileDirectory;
+use seams::{Directory, DiskError, DiskOptions, ThreadRuntime};
 use tempfile::TempDir;
 
 use super::*;

@@ -9,9 +9,8 @@ use futures::StreamExt;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt;
 use openraft::{RaftLogReader, StorageError};
-use seams::{
-    Directory, DiskError, DiskOptions, FileDirectory, Pairs, Reader, Statistics, ThreadRuntime,
-};
+use raft_storage::FileDirectory;
+use seams::{Directory, DiskError, DiskOptions, Pairs, Reader, Statistics, ThreadRuntime};
 use tempfile::TempDir;
 
 use super::stored::entry_value;

@@ -199,9 +199,8 @@ mod tests {
     use openraft::async_runtime::watch::WatchSender;
     use openraft::errors::Fatal;
     use openraft::type_config::TypeConfigExt;
-    use seams::{
-        FileDirectory, MemoryHub, Peer, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime,
-    };
+    use raft_storage::FileDirectory;
+    use seams::{MemoryHub, Peer, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime};
     use std::future::poll_fn;
     use std::pin::pin;
     use std::task::Poll;

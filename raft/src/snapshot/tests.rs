@@ -3,7 +3,8 @@
 use super::receive::FILES_MAX;
 use super::*;
 use bytes::Bytes;
-use seams::{Batch, DiskOptions, FileDirectory, Runtime, Synced, ThreadRuntime};
+use raft_storage::FileDirectory;
+use seams::{Batch, DiskOptions, Runtime, Synced, ThreadRuntime};
 use std::fs;
 use std::path::Path;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft::{AppendError, Node, NodeConfig, NodeId, Position, StartError, Status};
+use raft_storage::FileDirectory;
 use seams::{
-    Directory, FileDirectory, MemoryHub, Network, Peer, Seams, Strand, SystemClock, SystemEntropy,
-    ThreadRuntime,
+    Directory, MemoryHub, Network, Peer, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime,
 };
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};

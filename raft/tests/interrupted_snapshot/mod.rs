@@ -47,7 +47,7 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
             assert!(!kept.is_empty());
             cluster.kill(lagging);
             let folder = cluster.folders[&lagging].path();
-            drop(eventually(async || seams::FileDirectory::open(folder).ok()).await);
+            drop(eventually(async || raft_storage::FileDirectory::open(folder).ok()).await);
             // A node that is dropped takes it along. A process that is killed does not.
             fs::create_dir_all(&partial).unwrap();
             for (file, content) in kept {
@@ -67,7 +67,7 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
         // Only what it lives in now is there.
         cluster.kill(lagging);
         let folder = cluster.folders[&lagging].path();
-        let directory = eventually(async || seams::FileDirectory::open(folder).ok()).await;
+        let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
         let pointer = seams::Directory::read_file(&directory, POINTER).unwrap();
         let lives_in = folder.join(String::from_utf8(pointer.unwrap()).unwrap());
         assert_ne!(lives_in, partial);

@@ -190,7 +190,7 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
     cluster.kill(wiped);
     for emptied in [false, true] {
         let folder = cluster.folders[&wiped].path();
-        let directory = eventually(async || seams::FileDirectory::open(folder).ok()).await;
+        let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
         seams::Directory::remove(&directory, "log").unwrap();
         drop(directory);
         if emptied {

@@ -17,7 +17,7 @@ const RECOVERED: &str = "it was recovered from one server's disk";
 /// the log where it says so.
 async fn recover(cluster: &Cluster, id: u64, behind: Vec<Bytes>) -> (WhoseDisk, Position) {
     let folder = cluster.folders[&id].path();
-    let directory = eventually(async || seams::FileDirectory::open(folder).ok()).await;
+    let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
     let directory: Arc<dyn seams::Directory> = Arc::new(directory);
     let applied = Keeper::open(directory.clone(), Default::default())
         .applied()

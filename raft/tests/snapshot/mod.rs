@@ -251,9 +251,10 @@ async fn an_installation_that_fails_at_its_end_takes_nothing_away() {
     cluster.run(lagging, None).await.unwrap();
     eventually(async || cluster.node(lagging).status().failed).await;
     cluster.kill(lagging);
-    let directory =
-        eventually(async || seams::FileDirectory::open(cluster.folders[&lagging].path()).ok())
-            .await;
+    let directory = eventually(async || {
+        raft_storage::FileDirectory::open(cluster.folders[&lagging].path()).ok()
+    })
+    .await;
     let name = seams::Directory::read_file(&directory, POINTER).unwrap();
     let name = String::from_utf8(name.unwrap()).unwrap();
     assert!(name.starts_with("received-"), "{name}");

@@ -15,7 +15,8 @@ use eventstore::{
 use eventstore_disk::{ReadError, Store, StoreConfig};
 use kinds::kind::Context;
 use raft::WhoseDisk;
-use seams::{Clock, Directory, Entropy, FileDirectory, Peer, SystemClock, SystemEntropy};
+use raft_storage::FileDirectory;
+use seams::{Clock, Directory, Entropy, Peer, SystemClock, SystemEntropy};
 use serde::Serialize;
 use std::path::Path;
 use std::sync::Arc;

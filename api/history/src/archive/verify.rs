@@ -6,7 +6,8 @@ use super::{Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, READS, Stored}
 use eventstore::Digest;
 use eventstore_disk::{Store, StoreConfig};
 use futures::StreamExt;
-use seams::{Directory, FileDirectory, Runtime, ThreadRuntime};
+use raft_storage::FileDirectory;
+use seams::{Directory, Runtime, ThreadRuntime};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;

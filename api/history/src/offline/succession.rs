@@ -142,7 +142,8 @@ mod tests {
     use agent_protocol::has_nodes_of;
     use eventstore::Happened;
     use eventstore_disk::{Store, StoreConfig};
-    use seams::{FileDirectory, SystemClock, SystemEntropy};
+    use raft_storage::FileDirectory;
+    use seams::{SystemClock, SystemEntropy};
     use std::sync::Arc;
 
     fn founding(level: u32) -> Vec<Entry> {

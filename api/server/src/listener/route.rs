@@ -12,8 +12,9 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use raft_grpc::{PEER_PATH_PREFIX, PeerService};
 use replica::Replica;
-use seams::{PEER_PATH_PREFIX, PeerService, Strand};
+use seams::Strand;
 use std::convert::Infallible;
 use tower::ServiceExt;
 

@@ -235,7 +235,8 @@ mod tests {
     use crate::StoreConfig;
     use crate::history::record::seal_coded;
     use eventstore::Outcome;
-    use seams::{Batch, Directory, FileDirectory, Synced};
+    use raft_storage::FileDirectory;
+    use seams::{Batch, Directory, Synced};
     use std::collections::BTreeSet;
     use std::sync::Arc;
 

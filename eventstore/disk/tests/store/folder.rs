@@ -4,9 +4,10 @@ use crate::language::*;
 use bytes::Bytes;
 use eventstore::{Applied, Entry, Position, Proposal, Time};
 use eventstore_disk::{Store, StoreConfig, StoreError};
+use raft_storage::FileDirectory;
 use seams::{
-    Batch, Directory, Disk, DiskError, DiskOptions, FileDirectory, FileInfo, Order, Pairs, Range,
-    Reader, Room, Statistics, Synced,
+    Batch, Directory, Disk, DiskError, DiskOptions, FileInfo, Order, Pairs, Range, Reader, Room,
+    Statistics, Synced,
 };
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
+use raft_storage::FileDirectory;
 use seams::{
-    Batch, Directory, FileDirectory, MemoryHub, Strand, Synced, SystemClock, SystemEntropy,
-    ThreadRuntime,
+    Batch, Directory, MemoryHub, Strand, Synced, SystemClock, SystemEntropy, ThreadRuntime,
 };
 
 use super::*;

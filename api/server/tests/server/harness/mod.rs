@@ -12,12 +12,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
+use raft_storage::FileDirectory;
 use replica::config::{DiskReserve, HistoryRetention};
 use replica::{QueueLimits, Replica};
-use seams::{
-    Clock, FileDirectory, MemoryHub, Runtime, Seams, Strand, SystemClock, SystemEntropy,
-    ThreadRuntime,
-};
+use seams::{Clock, MemoryHub, Runtime, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime};
 use serde_json::{Value, json};
 use server::config::{Config, Joined, Member};
 use server::controller_loop::BrokenDecisions;

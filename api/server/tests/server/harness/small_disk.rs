@@ -1,7 +1,8 @@
 //! A data directory that reports a disk of a chosen size.
 
 use bytes::Bytes;
-use seams::{Directory, Disk, DiskError, DiskOptions, FileDirectory, FileInfo, Room};
+use raft_storage::FileDirectory;
+use seams::{Directory, Disk, DiskError, DiskOptions, FileInfo, Room};
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -9,7 +9,7 @@ use std::path::Path;
 use rocksdb::{DB, Options, ReadOptions};
 
 use super::{framing, open_files, translate};
-use crate::disk::DiskError;
+use seams::DiskError;
 
 /// Read at once: it is gone through in order.
 const READ_AHEAD_BYTES: usize = 2 << 20;

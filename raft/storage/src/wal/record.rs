@@ -18,7 +18,7 @@
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
 
-use crate::disk::{Batch, Operation};
+use seams::{Batch, Operation};
 
 pub(super) const SECTOR: usize = 512;
 const STAMP: usize = 8;

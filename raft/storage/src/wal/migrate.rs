@@ -8,9 +8,9 @@ use std::path::Path;
 
 use super::record::Image;
 use super::segment::{self, SEGMENT_BYTES, Segment};
-use crate::directory::sync_folder;
-use crate::disk::{Batch, DiskError, DiskOptions, Order, Range, Reader};
-use crate::rocks::Rocks;
+use crate::data_dir::sync_folder;
+use crate::rocksdb::Rocks;
+use seams::{Batch, DiskError, DiskOptions, Order, Range, Reader};
 
 /// Where RocksDB looks for what it has.
 const MARK: &str = "CURRENT";

@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::{IN_MEMORY, Rocks};
-use crate::disk::{Disk, DiskError};
+use seams::{Disk, DiskError};
 
 /// The last range of each letter, from inclusive, to exclusive.
 #[derive(Default)]
@@ -99,9 +99,9 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use crate::rocks::tests::{numbered, rests};
-    use crate::rocks::{FLUSHED_FILES, Rocks};
-    use crate::{Batch, Disk, DiskError, DiskOptions, Order, Range, Reader, Synced};
+    use crate::rocksdb::tests::{numbered, rests};
+    use crate::rocksdb::{FLUSHED_FILES, Rocks};
+    use seams::{Batch, Disk, DiskError, DiskOptions, Order, Range, Reader, Synced};
 
     const EACH: u32 = 500;
     const BUFFER_BYTES: usize = 256 << 10;

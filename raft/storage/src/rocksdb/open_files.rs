@@ -35,9 +35,9 @@ pub(super) fn most() -> i32 {
 mod tests {
     use std::process::Command;
 
-    use crate::rocks::Rocks;
-    use crate::rocks::tests::{numbered, rests};
-    use crate::{Batch, Disk, DiskOptions, Reader, Synced};
+    use crate::rocksdb::Rocks;
+    use crate::rocksdb::tests::{numbered, rests};
+    use seams::{Batch, Disk, DiskOptions, Reader, Synced};
 
     /// What the process may have open, here and in `it_does_with_few`.
     const MAY: &str = "100";
@@ -81,7 +81,7 @@ mod tests {
             }
         }
         drop(disk);
-        crate::rocks::verify::verify(&folder.path().join("state")).unwrap();
+        crate::rocksdb::verify::verify(&folder.path().join("state")).unwrap();
     }
 
     #[test]

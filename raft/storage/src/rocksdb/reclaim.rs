@@ -144,9 +144,9 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::rocks::Rocks;
-    use crate::rocks::tests::{numbered, rests};
-    use crate::{Batch, Disk, DiskOptions, Reader, Synced};
+    use crate::rocksdb::Rocks;
+    use crate::rocksdb::tests::{numbered, rests};
+    use seams::{Batch, Disk, DiskOptions, Reader, Synced};
 
     fn has_much_deleted(db: &DB) -> Result<bool, Error> {
         Ok(has_many_holes(db)? || has_many_deletions(db)?)

@@ -86,12 +86,6 @@ where
     }
 }
 
-impl hyper::rt::Executor<Task> for Strand {
-    fn execute(&self, task: Task) {
-        self.spawn(task);
-    }
-}
-
 async fn run(mut begun: mpsc::UnboundedReceiver<Task>) {
     let mut running = FuturesUnordered::new();
     let mut closed = false;

@@ -2,7 +2,7 @@
 //!
 //! All memtables are flushed together, and a crash goes back to the last flush: this is the state, which is replayed from the log. Paranoid
 //! checks are on; `framing` finds damage of RocksDB's own logs that it takes for an end. With a write-ahead log it is only opened to be read, or
-//! turned into a [`crate::journal`]; one that is damaged anywhere but in its last, torn record is refused, for what stands behind the damage may
+//! turned into a [`crate::wal`]; one that is damaged anywhere but in its last, torn record is refused, for what stands behind the damage may
 //! have been acknowledged.
 
 use std::ffi::CStr;
@@ -20,8 +20,8 @@ use rocksdb::{
 };
 use self_cell::self_cell;
 
-mod families;
-mod forget;
+mod column_families;
+mod delete_files_in_range;
 mod framing;
 pub(crate) mod open_files;
 mod prefetch;
@@ -30,14 +30,14 @@ mod reclaim;
 mod tests;
 pub(crate) mod verify;
 
-use crate::directory::{room, sync_folder};
-use crate::disk::{
+use crate::data_dir::{room, sync_folder};
+use column_families::{Families, Handles};
+use delete_files_in_range::Forgotten;
+use reclaim::Reclaim;
+use seams::{
     Batch, Disk, DiskError, DiskOptions, Operation, Order, Pair, Pairs, Range, Reader, Statistics,
     Synced,
 };
-use families::{Families, Handles};
-use forget::Forgotten;
-use reclaim::Reclaim;
 
 /// RocksDB's own diary, of which the newest few are enough.
 const DIARY_FILES_MAX: usize = 4;
@@ -99,7 +99,7 @@ impl Rocks {
             Ok(Some(damage)) => return Err(DiskError::corrupt(opening, damage)),
             Err(error) => return Err(DiskError::io(opening, error)),
         }
-        let (db, families) = families::open(&path, options, &rocks_options, &apart)?;
+        let (db, families) = column_families::open(&path, options, &rocks_options, &apart)?;
         // RocksDB syncs its own files; that the folder is there at all is for us to make durable.
         sync_folder(parent)?;
         Ok(Self {
@@ -339,7 +339,7 @@ impl<'a> Reading<'a> {
         let lists = families
             .into_iter()
             .map(|family| self.pairs(family, range, order, moment));
-        families::merged(lists.collect(), order, now)
+        column_families::merged(lists.collect(), order, now)
     }
 
     /// Of one family.

@@ -27,8 +27,8 @@ mod tests;
 use record::{Image, Within, checksum};
 use segment::{SEGMENT_BYTES, Segment, Spare};
 
-use crate::directory::sync_folder;
-use crate::disk::{
+use crate::data_dir::sync_folder;
+use seams::{
     Batch, Disk, DiskError, Operation, Order, Pair, Pairs, Range, Reader, Statistics, Synced,
 };
 

@@ -16,10 +16,10 @@ use bytes::Bytes;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::statvfs::statvfs;
 
-use crate::disk::{Directory, Disk, DiskError, DiskOptions, FileInfo, Room};
-use crate::journal::Journal;
-use crate::rocks::verify::verify;
-use crate::rocks::{Rocks, open_files};
+use crate::rocksdb::verify::verify;
+use crate::rocksdb::{Rocks, open_files};
+use crate::wal::Journal;
+use seams::{Directory, Disk, DiskError, DiskOptions, FileInfo, Room};
 
 /// Holds the id of the process that has the directory.
 const LOCK_FILE: &str = "lock";
@@ -348,7 +348,7 @@ impl Directory for FileDirectory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::contract;
+    use seams::contract;
 
     #[test]
     fn the_real_disks_keep_the_contract() {
@@ -444,13 +444,13 @@ mod tests {
         let disk = directory.open("log", &DiskOptions::with_wal()).unwrap();
         let write = |synced| {
             let before = disk.statistics().wal_syncs;
-            let mut batch = crate::Batch::new();
+            let mut batch = seams::Batch::new();
             batch.put(&b"key"[..], &b"value"[..]);
             disk.write(batch, synced).unwrap();
             disk.statistics().wal_syncs - before
         };
-        assert_eq!(write(crate::Synced::No), 0);
-        assert_eq!(write(crate::Synced::Yes), 1);
+        assert_eq!(write(seams::Synced::No), 0);
+        assert_eq!(write(seams::Synced::Yes), 1);
     }
 
     #[test]
@@ -460,9 +460,9 @@ mod tests {
         let disk = directory
             .open("state", &DiskOptions::without_wal())
             .unwrap();
-        let mut batch = crate::Batch::new();
+        let mut batch = seams::Batch::new();
         batch.put(&b"key"[..], &b"value"[..]);
-        disk.write(batch, crate::Synced::Yes).unwrap();
+        disk.write(batch, seams::Synced::Yes).unwrap();
         let threads = fs::read_dir("/proc/self/task").unwrap();
         // "tid (name) state …", and the priority is the 19th field.
         let stats =
@@ -483,11 +483,11 @@ mod tests {
         let directory = FileDirectory::open(folder.path()).unwrap();
         let options = DiskOptions::without_wal();
         let disk = directory.open("state", &options).unwrap();
-        let mut batch = crate::Batch::new();
+        let mut batch = seams::Batch::new();
         for number in 0..1_000_u32 {
             batch.put(number.to_be_bytes().to_vec(), vec![number as u8; 1_000]);
         }
-        disk.write(batch, crate::Synced::Yes).unwrap();
+        disk.write(batch, seams::Synced::Yes).unwrap();
         disk.checkpoint("before").unwrap();
         assert_eq!(directory.held_alone("before").unwrap(), 0);
         let files = directory.files("before").unwrap();
@@ -497,9 +497,9 @@ mod tests {
         let shared: u64 = shared.map(|file| file.len).sum();
         assert!(shared > 0);
 
-        let mut batch = crate::Batch::new();
+        let mut batch = seams::Batch::new();
         (0..1_000_u32).for_each(|number| batch.delete(number.to_be_bytes().to_vec()));
-        disk.write(batch, crate::Synced::Yes).unwrap();
+        disk.write(batch, seams::Synced::Yes).unwrap();
         disk.reclaim().unwrap();
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
         while directory.held_alone("before").unwrap() < shared {
@@ -528,11 +528,11 @@ mod tests {
             let directory = FileDirectory::open(folder.path()).unwrap();
             let options = DiskOptions::without_wal();
             let disk = directory.open("state", &options).unwrap();
-            let mut batch = crate::Batch::new();
+            let mut batch = seams::Batch::new();
             for number in 0..1_000_u32 {
                 batch.put(number.to_be_bytes().to_vec(), vec![number as u8; value]);
             }
-            disk.write(batch, crate::Synced::Yes).unwrap();
+            disk.write(batch, seams::Synced::Yes).unwrap();
             drop(disk);
             let file = directory
                 .files("state")
@@ -546,7 +546,7 @@ mod tests {
             content[at] ^= 0x01;
             fs::write(&path, content).unwrap();
             let read = directory.open("state", &options).and_then(|disk| {
-                crate::Reader::scan(&*disk, &crate::Range::all(), crate::Order::Ascending, 100)
+                seams::Reader::scan(&*disk, &seams::Range::all(), seams::Order::Ascending, 100)
             });
             let error = read.unwrap_err();
             assert!(matches!(error, DiskError::Corrupt { .. }), "{error}");
@@ -585,11 +585,11 @@ mod tests {
         };
         let (batches, each) = (16_u32, 100_u32);
         for batch in 0..batches {
-            let mut writes = crate::Batch::new();
+            let mut writes = seams::Batch::new();
             for number in 0..each {
                 writes.put((batch * each + number).to_be_bytes().to_vec(), value());
             }
-            disk.write(writes, crate::Synced::Yes).unwrap();
+            disk.write(writes, seams::Synced::Yes).unwrap();
         }
         let full = disk.size().unwrap();
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
@@ -600,7 +600,7 @@ mod tests {
                 "{} of {full} bytes are left",
                 disk.size().unwrap()
             );
-            let mut deletes = crate::Batch::new();
+            let mut deletes = seams::Batch::new();
             for key in (number..batches * each)
                 .take(100)
                 .filter(|key| key % 10 > 0)
@@ -610,9 +610,33 @@ mod tests {
             number += 100;
             // In the end nothing is deleted any more, and still something is written, as it always is.
             deletes.put(&b"z"[..], number.to_be_bytes().to_vec());
-            disk.write(deletes, crate::Synced::Yes).unwrap();
+            disk.write(deletes, seams::Synced::Yes).unwrap();
             disk.reclaim().unwrap();
             std::thread::sleep(std::time::Duration::from_millis(20));
         }
+    }
+
+    #[test]
+    fn a_database_that_notes_damage_reads_and_writes_as_before() {
+        use seams::{Batch, Damages, Synced, noting};
+        let folder = tempfile::tempdir().unwrap();
+        let directory = FileDirectory::open(folder.path()).unwrap();
+        let options = DiskOptions::without_wal();
+        let (damages, disk) = (
+            Arc::new(Damages::default()),
+            directory.open("state", &options),
+        );
+        let disk = noting(disk.unwrap(), damages.clone());
+        let mut batch = Batch::new();
+        for number in 0..9_u8 {
+            batch.put(vec![number], vec![number; 600]);
+        }
+        disk.write(batch, Synced::Yes).unwrap();
+        assert_eq!(
+            contract::content(&*disk),
+            contract::content(&*disk.view().unwrap())
+        );
+        assert_eq!(contract::content(&*disk).len(), 9);
+        assert_eq!((damages.found(), damages.first()), (0, None));
     }
 }

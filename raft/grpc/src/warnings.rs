@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::network::{NetworkError, Peer, RefusalCode};
+use seams::{NetworkError, Peer, RefusalCode};
 
 /// The shortest time between two warnings about one peer.
 const INTERVAL: Duration = Duration::from_secs(60);

@@ -30,8 +30,8 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{CALLS_PATH, Handlers, Wire, Wired, code_of, failure, handler, path, word_of};
-use crate::Strand;
-use crate::network::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
+use seams::Strand;
+use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
 
 /// Calls of one stream that may wait to be sent, and for their answers. Those beyond either go by themselves.
 const CALLS_MAX: usize = 1_024;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, IteratorMode, Options, Snapshot};
 
-use crate::disk::{DiskError, DiskOptions, Order, Pair, Pairs, Range};
+use seams::{DiskError, DiskOptions, Order, Pair, Pairs, Range};
 
 const DEFAULT: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 const PREFIX: &str = "letter-";
@@ -256,10 +256,10 @@ mod tests {
 
     use rocksdb::{DB, Options};
 
-    use crate::contract::content;
-    use crate::rocks::Rocks;
-    use crate::rocks::tests::rests;
-    use crate::{Batch, Disk, DiskOptions, Order, Range, Reader, Synced};
+    use crate::rocksdb::Rocks;
+    use crate::rocksdb::tests::rests;
+    use seams::contract::content;
+    use seams::{Batch, Disk, DiskOptions, Order, Range, Reader, Synced};
 
     type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use raft_grpc::{PEER_PATH_PREFIX, PeerTls, TonicNetwork};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair,
@@ -20,8 +21,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use rustls::server::WebPkiClientVerifier;
 use seams::{
-    ByteStream, Handler, Network, NetworkError, PEER_PATH_PREFIX, Peer, PeerIdentity, PeerTls,
-    Refusal, RefusalCode, Strand, TonicNetwork,
+    ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, Strand,
 };
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};

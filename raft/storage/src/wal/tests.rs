@@ -9,9 +9,10 @@ use tempfile::TempDir;
 
 use super::record::SECTOR;
 use super::*;
-use crate::contract::content;
-use crate::rocks::Rocks;
-use crate::{Directory, DiskOptions, FileDirectory};
+use crate::FileDirectory;
+use crate::rocksdb::Rocks;
+use seams::contract::content;
+use seams::{Directory, DiskOptions};
 
 const LOG: &str = "log";
 

@@ -8,7 +8,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
 use super::{Answer, Chunks, Incoming, Wired, cause, failure, path, refuse, respond};
-use crate::network::{ByteStream, NetworkError, Peer};
+use seams::{ByteStream, NetworkError, Peer};
 
 pub(super) const PATH: &str = "/reckon.peer.v1.PeerDuplex/";
 

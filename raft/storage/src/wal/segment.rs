@@ -17,8 +17,8 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, OFlag, fallocate};
 
 use super::record::{Header, SECTOR, Stamps, Within, Written};
-use crate::directory::sync_folder;
-use crate::disk::{DiskError, Operation};
+use crate::data_dir::sync_folder;
+use seams::{DiskError, Operation};
 
 /// What a segment takes; only a record that is larger makes a larger one.
 pub(super) const SEGMENT_BYTES: u64 = 8 << 20;
@@ -419,7 +419,7 @@ mod tests {
 
     use super::super::record::Image;
     use super::*;
-    use crate::disk::Batch;
+    use seams::Batch;
 
     /// Nothing else syncs what goes past the cache.
     #[test]
