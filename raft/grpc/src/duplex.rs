@@ -3,23 +3,24 @@
 use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::stream::BoxStream;
+use seams::{ByteStream, NetworkError, Peer};
 use tonic::client::Grpc;
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
-use super::{Answer, Chunks, Incoming, Wired, cause, failure, path, refuse, respond};
-use seams::{ByteStream, NetworkError, Peer};
+use crate::codec::RawCodec;
+use crate::handler::{Answer, Chunks, Incoming, respond};
+use crate::paths::{DUPLEX_PATH, path};
+use crate::status::{cause, failure, refuse};
 
-pub(super) const PATH: &str = "/reckon.peer.v1.PeerDuplex/";
-
-pub(super) async fn open(
+pub(crate) async fn open(
     mut client: Grpc<Channel>,
     to: &Peer,
     method: &'static str,
     outgoing: BoxStream<'static, Bytes>,
 ) -> Result<ByteStream, NetworkError> {
     let request = Request::new(Outgoing(outgoing));
-    let answer = client.streaming(request, path(PATH, method), Wired::<Bytes>::new());
+    let answer = client.streaming(request, path(DUPLEX_PATH, method), RawCodec::<Bytes>::new());
     let chunks = answer.await.map_err(|status| failure(to, &status))?;
     let to = to.clone();
     let chunks = chunks.into_inner();
@@ -43,7 +44,7 @@ impl futures::Stream for Outgoing {
 }
 
 /// The receiving side.
-pub(super) struct Service(pub Incoming);
+pub(crate) struct Service(pub Incoming);
 
 impl tonic::server::StreamingService<Bytes> for Service {
     type Response = Bytes;

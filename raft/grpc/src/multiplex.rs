@@ -1,14 +1,12 @@
-//! Calls that share one stream.
+//! Multiplexes unary calls over one long-lived bidirectional gRPC stream per connection.
 //!
-//! To HTTP/2 each call is a stream of its own: opened, announced by headers, ended by trailers, and handed from task to task at the sending
-//! end. Servers that lead and follow ask each other all the time, and small things, so to each peer one stream stays open, on which
-//! questions go one way and answers the other, each with the number of its question. An answer comes when it is ready, in no order; a
-//! caller that goes away says so. A stream that breaks fails all that wait for it, and the next call opens another.
+//! That saves each call an HTTP/2 stream with its headers and trailers. Responses come in any order. When the stream breaks, all pending calls
+//! fail, and the next call opens another.
 //!
 //! ```text
-//! frame    = number u64, head's length u8, head, body
-//! question: the head is the method; no head: nobody waits for the answer any more; number 0: a notification, which gets none
-//! answer:   no head: the body is the answer; else the head is the refusal's code, and the body its message
+//! frame    = call number u64, head length u8, head, body
+//! request:  the head is the method; an empty head cancels the call; number 0 is a notification and gets no response
+//! response: with an empty head the body is the result; otherwise the head is the refusal's code and the body its message
 //! ```
 
 use std::collections::BTreeMap;
@@ -23,15 +21,17 @@ use bytes::{Buf, BufMut, Bytes};
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
+use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, Strand};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::codec::{DecodeBuf, EncodeBuf};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{CALLS_PATH, Handlers, Wire, Wired, code_of, failure, handler, path, word_of};
-use seams::Strand;
-use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
+use crate::codec::{RawCodec, RawMessage};
+use crate::handler::{Handlers, handler};
+use crate::paths::{CALLS_PATH, path};
+use crate::status::{code_from_wire, code_to_wire, failure};
 
 /// Calls of one stream that may wait to be sent, and for their answers. Those beyond either go by themselves.
 const CALLS_MAX: usize = 1_024;
@@ -41,7 +41,7 @@ const NOTIFICATION: u64 = 0;
 const EARLIER_RELEASE: Duration = Duration::from_secs(10);
 
 /// The way of calls to one peer.
-pub(super) struct Lane {
+pub(crate) struct Multiplexer {
     strand: Strand,
     state: Mutex<State>,
     /// One opens it for all.
@@ -50,27 +50,27 @@ pub(super) struct Lane {
 
 #[derive(Default)]
 struct State {
-    open: Option<Arc<Open>>,
+    open: Option<Arc<OpenStream>>,
     unknown_until: Option<Instant>,
 }
 
 /// A stream that is open.
-struct Open {
+struct OpenStream {
     /// It holds no more than `CALLS_MAX` questions, and for each of them perhaps that nobody waits any more.
     questions: mpsc::UnboundedSender<Frame>,
     queued: Arc<AtomicUsize>,
-    waiting: Arc<Mutex<Waiting>>,
+    waiting: Arc<Mutex<PendingCalls>>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct PendingCalls {
     answers: BTreeMap<u64, oneshot::Sender<Result<Frame, NetworkError>>>,
     asked: u64,
     ended: bool,
 }
 
-impl Lane {
-    pub(super) fn new(strand: Strand) -> Self {
+impl Multiplexer {
+    pub(crate) fn new(strand: Strand) -> Self {
         Self {
             strand,
             state: Mutex::default(),
@@ -79,7 +79,7 @@ impl Lane {
     }
 
     /// The answer to a call; None: this one has to go by itself.
-    pub(super) async fn call(
+    pub(crate) async fn call(
         &self,
         to: &Peer,
         method: &'static str,
@@ -87,7 +87,7 @@ impl Lane {
         connect: impl Future<Output = Result<tonic::client::Grpc<Channel>, NetworkError>>,
     ) -> Result<Option<Bytes>, NetworkError> {
         let open = match self.usable() {
-            Usable::Open(open) => open,
+            Usable::OpenStream(open) => open,
             Usable::Never => return Ok(None),
             Usable::Later => match self.open(to, connect).await? {
                 Some(open) => open,
@@ -101,7 +101,9 @@ impl Lane {
         if answer.head.is_empty() {
             return Ok(Some(answer.body));
         }
-        let code = std::str::from_utf8(&answer.head).ok().and_then(code_of);
+        let code = std::str::from_utf8(&answer.head)
+            .ok()
+            .and_then(code_from_wire);
         Err(NetworkError::Refused {
             peer: to.to_string(),
             code: code.unwrap_or(RefusalCode::Failed),
@@ -110,8 +112,8 @@ impl Lane {
     }
 
     /// Whether a notification is on its way: only where the stream is open and has room.
-    pub(super) fn notify(&self, method: &'static str, body: &Bytes) -> bool {
-        let Usable::Open(open) = self.usable() else {
+    pub(crate) fn notify(&self, method: &'static str, body: &Bytes) -> bool {
+        let Usable::OpenStream(open) = self.usable() else {
             return false;
         };
         let has_room = open.queued.load(Ordering::Relaxed) < CALLS_MAX;
@@ -125,7 +127,7 @@ impl Lane {
         let mut state = lock(&self.state);
         if let Some(open) = &state.open {
             if !lock(&open.waiting).ended {
-                return Usable::Open(open.clone());
+                return Usable::OpenStream(open.clone());
             }
             state.open = None;
         }
@@ -139,17 +141,17 @@ impl Lane {
         &self,
         to: &Peer,
         connect: impl Future<Output = Result<tonic::client::Grpc<Channel>, NetworkError>>,
-    ) -> Result<Option<Arc<Open>>, NetworkError> {
+    ) -> Result<Option<Arc<OpenStream>>, NetworkError> {
         let _one = self.opening.lock().await;
         match self.usable() {
-            Usable::Open(open) => return Ok(Some(open)),
+            Usable::OpenStream(open) => return Ok(Some(open)),
             Usable::Never => return Ok(None),
             Usable::Later => {}
         }
         let mut client = connect.await?;
         let (questions, frames) = mpsc::unbounded_channel();
         let queued = Arc::<AtomicUsize>::default();
-        let asked = Asked {
+        let asked = RequestStream {
             frames,
             queued: queued.clone(),
         };
@@ -157,7 +159,7 @@ impl Lane {
             .streaming(
                 Request::new(asked),
                 path(CALLS_PATH, "all"),
-                Wired::<Frame>::new(),
+                RawCodec::<Frame>::new(),
             )
             .await;
         let answers = match opened.map_err(|status| failure(to, &status)) {
@@ -171,10 +173,10 @@ impl Lane {
             }
             Err(error) => return Err(error),
         };
-        let waiting = Arc::<Mutex<Waiting>>::default();
+        let waiting = Arc::<Mutex<PendingCalls>>::default();
         self.strand
-            .spawn(hand_out(answers, waiting.clone(), to.clone()));
-        let open = Arc::new(Open {
+            .spawn(dispatch_responses(answers, waiting.clone(), to.clone()));
+        let open = Arc::new(OpenStream {
             questions,
             queued,
             waiting,
@@ -185,7 +187,7 @@ impl Lane {
 }
 
 enum Usable {
-    Open(Arc<Open>),
+    OpenStream(Arc<OpenStream>),
     /// It can be opened.
     Later,
     /// The peer does not know of it.
@@ -193,7 +195,11 @@ enum Usable {
 }
 
 /// Gives the answers to those who wait for them. It holds nothing of the way there: that ends with its lane.
-async fn hand_out(mut answers: Streaming<Frame>, waiting: Arc<Mutex<Waiting>>, from: Peer) {
+async fn dispatch_responses(
+    mut answers: Streaming<Frame>,
+    waiting: Arc<Mutex<PendingCalls>>,
+    from: Peer,
+) {
     let reason = loop {
         match answers.message().await {
             Ok(Some(answer)) => {
@@ -220,7 +226,7 @@ async fn hand_out(mut answers: Streaming<Frame>, waiting: Arc<Mutex<Waiting>>, f
     }
 }
 
-impl Open {
+impl OpenStream {
     fn send(&self, number: u64, method: &'static str, body: Bytes) {
         self.queued.fetch_add(1, Ordering::Relaxed);
         let head = Bytes::from_static(method.as_bytes());
@@ -229,7 +235,7 @@ impl Open {
         let _ = self.questions.send(frame);
     }
 
-    fn ask(self: Arc<Self>, method: &'static str, body: Bytes) -> Option<Question> {
+    fn ask(self: Arc<Self>, method: &'static str, body: Bytes) -> Option<PendingCall> {
         let (sender, answer) = oneshot::channel();
         let mut waiting = lock(&self.waiting);
         let queued = self.queued.load(Ordering::Relaxed);
@@ -244,7 +250,7 @@ impl Open {
         }
         drop(waiting);
         self.send(number, method, body);
-        Some(Question {
+        Some(PendingCall {
             open: self,
             number,
             answer,
@@ -253,13 +259,13 @@ impl Open {
 }
 
 /// A call that was sent. Dropped before its answer came, it tells the peer.
-struct Question {
-    open: Arc<Open>,
+struct PendingCall {
+    open: Arc<OpenStream>,
     number: u64,
     answer: oneshot::Receiver<Result<Frame, NetworkError>>,
 }
 
-impl Question {
+impl PendingCall {
     async fn answer(mut self, to: &Peer) -> Result<Frame, NetworkError> {
         match (&mut self.answer).await {
             Ok(answer) => answer,
@@ -271,7 +277,7 @@ impl Question {
     }
 }
 
-impl Drop for Question {
+impl Drop for PendingCall {
     fn drop(&mut self) {
         if lock(&self.open.waiting)
             .answers
@@ -288,12 +294,12 @@ impl Drop for Question {
 }
 
 /// What is asked, as the request's body.
-struct Asked {
+struct RequestStream {
     frames: mpsc::UnboundedReceiver<Frame>,
     queued: Arc<AtomicUsize>,
 }
 
-impl Stream for Asked {
+impl Stream for RequestStream {
     type Item = Frame;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Frame>> {
@@ -308,7 +314,7 @@ impl Stream for Asked {
 }
 
 /// Answers the calls of a stream, as the response's body: they run where it is polled.
-pub(super) struct Answers {
+pub(crate) struct ResponseStream {
     handlers: Handlers,
     from: PeerIdentity,
     questions: Streaming<Frame>,
@@ -318,7 +324,7 @@ pub(super) struct Answers {
 
 type Running = Pin<Box<dyn Future<Output = Frame> + Send>>;
 
-impl Answers {
+impl ResponseStream {
     fn begin(&mut self, question: Frame) {
         let Frame { number, head, body } = question;
         if head.is_empty() {
@@ -342,7 +348,7 @@ impl Answers {
                 },
                 Err(Refusal { code, message }) => Frame {
                     number,
-                    head: Bytes::from_static(word_of(code).as_bytes()),
+                    head: Bytes::from_static(code_to_wire(code).as_bytes()),
                     body: message.into(),
                 },
             }
@@ -353,7 +359,7 @@ impl Answers {
     }
 }
 
-impl Stream for Answers {
+impl Stream for ResponseStream {
     type Item = Result<Frame, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -381,18 +387,18 @@ impl Stream for Answers {
 }
 
 /// The receiving side of a stream.
-pub(super) struct Answering {
-    pub(super) handlers: Handlers,
-    pub(super) from: PeerIdentity,
+pub(crate) struct MultiplexService {
+    pub(crate) handlers: Handlers,
+    pub(crate) from: PeerIdentity,
 }
 
-impl tonic::server::StreamingService<Frame> for Answering {
+impl tonic::server::StreamingService<Frame> for MultiplexService {
     type Response = Frame;
-    type ResponseStream = Answers;
-    type Future = std::future::Ready<Result<Response<Answers>, Status>>;
+    type ResponseStream = ResponseStream;
+    type Future = std::future::Ready<Result<Response<ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Streaming<Frame>>) -> Self::Future {
-        std::future::ready(Ok(Response::new(Answers {
+        std::future::ready(Ok(Response::new(ResponseStream {
             handlers: self.handlers.clone(),
             from: self.from.clone(),
             questions: request.into_inner(),
@@ -404,13 +410,13 @@ impl tonic::server::StreamingService<Frame> for Answering {
 
 /// A question or an answer.
 #[derive(Debug)]
-pub(super) struct Frame {
+pub(crate) struct Frame {
     number: u64,
     head: Bytes,
     body: Bytes,
 }
 
-impl Wire for Frame {
+impl RawMessage for Frame {
     fn put(self, into: &mut EncodeBuf<'_>) {
         into.reserve(9 + self.head.len() + self.body.len());
         into.put_u64_le(self.number);

@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(60);
 
 /// The peers that were warned about within the interval.
 #[derive(Default)]
-pub(super) struct Warnings(Mutex<BTreeMap<String, Instant>>);
+pub(crate) struct Warnings(Mutex<BTreeMap<String, Instant>>);
 
 impl Warnings {
     /// Returns whether the error was logged.

@@ -1,7 +1,6 @@
-//! The disk's contract as a test that every side of it must pass: RocksDB here, the simulated disk in `simulations`.
+//! The test suite that every implementation of [`Directory`] and [`Disk`] must pass. Its functions panic on a violation.
 //!
-//! What a crash does is not in here: it can't be done to RocksDB in one process, and the simulation checks its own. These
-//! functions panic where the contract is broken.
+//! Crashes are not covered here: each implementation tests its own.
 
 #![allow(
     clippy::unwrap_used,

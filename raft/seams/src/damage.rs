@@ -1,4 +1,4 @@
-//! What was found damaged since a thing was opened, for whoever asks how the server stands. The reader gets its error all the same.
+//! Records the corruption that reads have met, for status and metrics. The reader still gets its error.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};

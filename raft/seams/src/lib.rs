@@ -1,11 +1,8 @@
-//! The seams: everything a server touches outside its own memory, as traits, with their real sides.
+//! The traits through which a server reaches disk, network, wall clock, threads and randomness.
 //!
-//! A simulation runs the production code on other sides of the same traits: an ordered map in place of RocksDB, queues
-//! in place of sockets, a counter in place of the wall clock. That only works if no code above goes round them, so a
-//! server is started with one [`Seams`] and gets the outside from nowhere else. Tasks, sleep and monotonic time are
-//! tokio's own: a paused clock and a seeded current-thread runtime make them repeatable already.
-//!
-//! A trait is added here only if the simulation must stand in for what it hides.
+//! The simulation runs the production code on other implementations of these traits, so a server gets all of them from one [`Seams`].
+//! `raft_storage` and `raft_grpc` have the real disk and network. Tasks, sleep and monotonic time are tokio's, which a paused clock and a
+//! seeded current-thread runtime make repeatable. Add a trait here only if the simulation must replace what it hides.
 
 mod clock;
 #[cfg(any(test, feature = "testing"))]

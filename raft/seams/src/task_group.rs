@@ -1,11 +1,8 @@
-//! Tasks that run as one.
+//! A group of futures that tokio schedules as one task.
 //!
-//! Consensus is many tasks that hand each other pieces of work a few microseconds long: openraft's core, its replication to each peer, the
-//! connections there, the queue of proposals. To tokio each is for itself, and where a second one is ready another thread is woken to take
-//! it, which costs more than the piece and puts the two on different cores. The tasks of a strand are one task to tokio: what one of
-//! them wakes runs next on the same thread, without a system call.
-//!
-//! They never run at the same time. What computes for long or blocks has no place among them: it would hold up heartbeats.
+//! Raft's tasks (openraft's core, replication, connections, the proposal queue) pass each other work that takes microseconds. As separate
+//! tokio tasks they would wake another thread for each piece, which costs more than the work. Members of a group never run in parallel,
+//! so none may block or compute for long: it would delay heartbeats.
 
 use std::any::Any;
 use std::fmt;
@@ -32,7 +29,7 @@ pub struct Strand(mpsc::UnboundedSender<Task>);
 
 impl fmt::Debug for Strand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Strand")
+        f.write_str("TaskGroup")
     }
 }
 

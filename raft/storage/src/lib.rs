@@ -1,6 +1,10 @@
-//! The data directory, the write-ahead log and RocksDB.
+//! The real implementations of [`seams::Directory`] and [`seams::Disk`].
+//!
+//! [`FileDirectory`] is a server's data directory. A database opened with a write-ahead log, which is the Raft log, is kept in segment
+//! files (`wal`). Every other database, which is the state and its checkpoints, is a RocksDB (`rocksdb`).
 
 mod data_dir;
+mod filesystem;
 mod rocksdb;
 mod wal;
 

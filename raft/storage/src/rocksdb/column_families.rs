@@ -1,8 +1,7 @@
-//! Families: the keys of one first letter in files of their own.
+//! Column families for the key prefixes that are written in ascending order, such as events.
 //!
-//! Keys that only grow, as events' do, need no compaction where they lie by themselves: each flushed file follows the one before, and
-//! RocksDB moves it down as it is. Among keys in random places they would be written again with them. In a database of before they lie
-//! there still, and are read there too.
+//! The files of such a family never overlap, so RocksDB moves them down without rewriting them. A database of an earlier release still has
+//! such keys in the default family, so reads look in both.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -16,12 +15,15 @@ use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, IteratorMode, Options, S
 
 use seams::{DiskError, DiskOptions, Order, Pair, Pairs, Range};
 
+use super::error::translate;
+use super::options::bounded;
+
 const DEFAULT: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 const PREFIX: &str = "letter-";
 
 /// Those of one database.
 #[derive(Clone)]
-pub(super) struct Families(Arc<[Family]>);
+pub(super) struct ColumnFamilies(Arc<[Family]>);
 
 struct Family {
     letter: u8,
@@ -45,7 +47,7 @@ pub(super) fn open(
     asked: &DiskOptions,
     options: &Options,
     apart: &Options,
-) -> Result<(DB, Families), DiskError> {
+) -> Result<(DB, ColumnFamilies), DiskError> {
     let opening = format!("opening {}", path.display());
     // None where there is no database yet. What is wrong with one, opening it says.
     let there = DB::list_cf(options, path).unwrap_or_default();
@@ -68,7 +70,7 @@ pub(super) fn open(
             io::Error::new(io::ErrorKind::Unsupported, what),
         ));
     }
-    let failed = |error| super::translate(&opening, error);
+    let failed = |error| translate(&opening, error);
     let letters: &[u8] = if asked.read_only {
         &[]
     } else {
@@ -93,7 +95,7 @@ pub(super) fn open(
     let families = letters.into_iter().map(|letter| {
         let range = Range::prefix([letter]);
         let among = db
-            .iterator_opt(IteratorMode::Start, super::bounded(&range, None))
+            .iterator_opt(IteratorMode::Start, bounded(&range, None))
             .next()
             .transpose()?;
         Ok(Family {
@@ -103,10 +105,10 @@ pub(super) fn open(
         })
     });
     let families = families.collect::<Result<Vec<_>, _>>().map_err(failed)?;
-    Ok((db, Families(families.into())))
+    Ok((db, ColumnFamilies(families.into())))
 }
 
-impl Families {
+impl ColumnFamilies {
     pub fn of<'a>(&'a self, db: &'a DB) -> Handles<'a> {
         let handle = |name: &str| {
             db.cf_handle(name)
@@ -256,7 +258,7 @@ mod tests {
 
     use rocksdb::{DB, Options};
 
-    use crate::rocksdb::Rocks;
+    use crate::rocksdb::RocksDb;
     use crate::rocksdb::tests::rests;
     use seams::contract::content;
     use seams::{Batch, Disk, DiskOptions, Order, Range, Reader, Synced};
@@ -324,7 +326,7 @@ mod tests {
         };
         for letters in [&b""[..], b"e", b"e", b"", b"e\xff", b"ef"] {
             let options = DiskOptions::without_wal().in_order(letters);
-            let disk = Rocks::open(folder.path(), "state", &options).unwrap();
+            let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
             assert_eq!(content(&disk), model);
             for step in 0..60 {
                 let before = (disk.view().unwrap(), model.clone());
@@ -370,7 +372,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let open = || {
             let options = DiskOptions::without_wal().in_order(b"e");
-            Rocks::open(folder.path(), "state", &options)
+            RocksDb::open(folder.path(), "state", &options)
         };
         let disk = open().unwrap();
         let mut batch = Batch::new();
@@ -396,7 +398,7 @@ mod tests {
     fn a_database_of_before_is_read_as_it_is() {
         let folder = tempfile::tempdir().unwrap();
         let before = DiskOptions::without_wal();
-        let disk = Rocks::open(folder.path(), "state", &before).unwrap();
+        let disk = RocksDb::open(folder.path(), "state", &before).unwrap();
         let mut batch = Batch::new();
         for letter in [b'd', b'e', b'f'] {
             (0..9).for_each(|number| batch.put(vec![letter, number], vec![number; 600]));
@@ -406,7 +408,7 @@ mod tests {
         drop(disk);
         let options = before.in_order(b"e").read_only();
         for _ in 0..2 {
-            let disk = Rocks::open(folder.path(), "state", &options).unwrap();
+            let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
             assert_eq!(content(&disk), want);
             holds(&disk, &want);
             holds(&*disk.view().unwrap(), &want);
@@ -414,7 +416,7 @@ mod tests {
         let path = folder.path().join("state");
         let there = DB::list_cf(&Options::default(), path).unwrap();
         assert_eq!(there, ["default"]);
-        assert!(Rocks::open(folder.path(), "none", &options).is_err());
+        assert!(RocksDb::open(folder.path(), "none", &options).is_err());
     }
 
     /// All families go back to the same moment: one that was flushed without the other would be half a batch.
@@ -425,7 +427,7 @@ mod tests {
             write_buffer_bytes: 64 << 10,
             ..DiskOptions::without_wal().in_order(b"e")
         };
-        let disk = Rocks::open(folder.path(), "state", &options).unwrap();
+        let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
         let mut checkpoints = 0;
         for number in 0..4_000_u32 {
             let mut batch = Batch::new();
@@ -437,7 +439,7 @@ mod tests {
                 rests(&disk);
                 let copy = tempfile::tempdir().unwrap();
                 copied(&folder.path().join("state"), &copy.path().join("state"));
-                let crashed = Rocks::open(copy.path(), "state", &options).unwrap();
+                let crashed = RocksDb::open(copy.path(), "state", &options).unwrap();
                 let count = |letter: u8| {
                     let range = Range::prefix([letter]);
                     let pairs = crashed.iterate(&range, Order::Ascending).unwrap();
@@ -465,7 +467,7 @@ mod tests {
     fn a_scan_is_of_one_moment() {
         let folder = tempfile::tempdir().unwrap();
         let options = DiskOptions::without_wal().in_order(b"e");
-        let disk = Rocks::open(folder.path(), "state", &options).unwrap();
+        let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
         thread::scope(|scope| {
             let writing = scope.spawn(|| {
                 for number in 0..20_000_u32 {
@@ -491,7 +493,7 @@ mod tests {
         let compacted = |letters: &[u8]| {
             let folder = tempfile::tempdir().unwrap();
             let options = DiskOptions::without_wal().in_order(letters);
-            let disk = Rocks::open(folder.path(), "state", &options).unwrap();
+            let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
             let mut number = 0_u32;
             for _ in 0..40 {
                 let mut batch = Batch::new();

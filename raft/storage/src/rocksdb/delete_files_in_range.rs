@@ -1,23 +1,21 @@
-//! What nobody reads any more, where keys lie in their order: whole files of it go.
+//! Frees a pruned range of ordered keys by deleting whole table files.
 //!
-//! A mark on what is deleted would be flushed beside what is newest, into a file that spans all between the two, and its compaction would
-//! write all of that again. But files follow one another there, so one with nothing else in it can go as it is: a record in the
-//! MANIFEST, and no byte is written again. What shares its file with others stays until these may go too; so does what was flushed lately,
-//! until RocksDB has moved it down.
+//! A range tombstone would be flushed into a file that spans all retained keys, and its compaction would rewrite them. Deleting a file costs
+//! one MANIFEST record. Keys that share a file with retained keys, or are still in level 0, stay until later.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::{IN_MEMORY, Rocks};
+use super::{IN_MEMORY, RocksDb};
 use seams::{Disk, DiskError};
 
 /// The last range of each letter, from inclusive, to exclusive.
 #[derive(Default)]
-pub(super) struct Forgotten(Mutex<BTreeMap<u8, (Bytes, Bytes)>>);
+pub(super) struct DeletableRanges(Mutex<BTreeMap<u8, (Bytes, Bytes)>>);
 
-impl Forgotten {
+impl DeletableRanges {
     pub fn put(&self, letter: u8, from: Bytes, to: Bytes) {
         self.lock().insert(letter, (from, to));
     }
@@ -27,10 +25,10 @@ impl Forgotten {
     }
 }
 
-impl Rocks {
+impl RocksDb {
     /// Drops files once they are as much as a flush writes, for it takes one. With fewer bytes free than that needs none goes: a flush that
     /// fails ends the server.
-    pub(super) fn drop_forgotten(&self, free: u64) -> Result<(), DiskError> {
+    pub(super) fn delete_files_in_ranges(&self, free: u64) -> Result<(), DiskError> {
         let forgotten = self.forgotten.lock().clone();
         let families = self.families.of(&self.db);
         for (letter, (from, to)) in forgotten {
@@ -99,8 +97,9 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
+    use crate::rocksdb::RocksDb;
+    use crate::rocksdb::options::FLUSHED_FILES;
     use crate::rocksdb::tests::{numbered, rests};
-    use crate::rocksdb::{FLUSHED_FILES, Rocks};
     use seams::{Batch, Disk, DiskError, DiskOptions, Order, Range, Reader, Synced};
 
     const EACH: u32 = 500;
@@ -112,12 +111,12 @@ mod tests {
     /// Where it is written down which record is the first that is left.
     const FIRST: &[u8] = b"p";
 
-    fn open(folder: &Path) -> Rocks {
+    fn open(folder: &Path) -> RocksDb {
         let options = DiskOptions {
             write_buffer_bytes: BUFFER_BYTES,
             ..DiskOptions::without_wal().in_order(b"e")
         };
-        Rocks::open(folder, "state", &options).unwrap()
+        RocksDb::open(folder, "state", &options).unwrap()
     }
 
     fn key(number: u32) -> Vec<u8> {
@@ -147,7 +146,7 @@ mod tests {
     }
 
     /// Adds some records behind `number`, and does away with as many of the oldest.
-    fn step(disk: &Rocks, number: u32, away: Away) {
+    fn step(disk: &RocksDb, number: u32, away: Away) {
         disk.reclaim().unwrap();
         let mut batch = Batch::new();
         for number in number..number + EACH {
@@ -159,7 +158,7 @@ mod tests {
         disk.write(batch, Synced::No).unwrap();
     }
 
-    fn table_bytes(disk: &Rocks) -> u64 {
+    fn table_bytes(disk: &RocksDb) -> u64 {
         let files = disk.db.live_files().unwrap();
         let files = files
             .iter()
@@ -167,12 +166,12 @@ mod tests {
         files.map(|file| file.size as u64).sum()
     }
 
-    fn first(disk: &Rocks) -> u32 {
+    fn first(disk: &RocksDb) -> u32 {
         disk.get(FIRST).unwrap().map_or(0, |first| number(&first))
     }
 
     /// From the first that is left on all are there.
-    fn is_whole(disk: &Rocks) -> u32 {
+    fn is_whole(disk: &RocksDb) -> u32 {
         let pairs = disk.iterate(&Range::prefix("e"), Order::Ascending).unwrap();
         let numbers = pairs.map(|pair| pair.unwrap());
         let left = numbers.filter(|(key, _)| number(key) >= first(disk));
@@ -231,7 +230,7 @@ mod tests {
         );
     }
 
-    fn filled(folder: &Path) -> Rocks {
+    fn filled(folder: &Path) -> RocksDb {
         let disk = open(folder);
         for from in (0..EVENTS).step_by(EACH as usize) {
             step(&disk, from, |_, _, _| {});
@@ -241,7 +240,7 @@ mod tests {
     }
 
     /// All but the last.
-    fn forget_all(disk: &Rocks) {
+    fn forget_all(disk: &RocksDb) {
         let mut batch = Batch::new();
         forgotten(&mut batch, 0, EVENTS - 1);
         disk.write(batch, Synced::No).unwrap();
@@ -269,10 +268,10 @@ mod tests {
         forgotten(&mut batch, 0, EVENTS - 1);
         disk.write(batch, Synced::No).unwrap();
         let before = (table_bytes(&disk), disk.statistics().flush_bytes);
-        let error = disk.drop_forgotten(1 << 10).unwrap_err();
+        let error = disk.delete_files_in_ranges(1 << 10).unwrap_err();
         assert!(matches!(error, DiskError::Full { .. }), "{error}");
         assert_eq!((table_bytes(&disk), disk.statistics().flush_bytes), before);
-        disk.drop_forgotten(1 << 30).unwrap();
+        disk.delete_files_in_ranges(1 << 30).unwrap();
         assert!(table_bytes(&disk) < before.0 / 3, "it is still there");
     }
 
@@ -300,7 +299,7 @@ mod tests {
     #[test]
     fn what_lies_among_others_is_deleted() {
         let folder = tempfile::tempdir().unwrap();
-        let disk = Rocks::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
+        let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
         let mut batch = Batch::new();
         (0..9).for_each(|number| batch.put(key(number), value(number)));
         disk.write(batch, Synced::Yes).unwrap();

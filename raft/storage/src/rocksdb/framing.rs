@@ -1,8 +1,8 @@
-//! RocksDB's logs (the write-ahead log and the MANIFEST), looked through before it opens them.
+//! Checks the record framing of RocksDB's write-ahead log and MANIFEST before RocksDB opens them.
 //!
-//! Its own reader takes some damage for an end: a record whose length leads behind the file's end counts as torn by a crash, and one
-//! whose kind became that of a recycled file's as left over from before, so that what was synced behind it would be forgotten in silence
-//! (or, in a MANIFEST, its reader never returns). Format: github.com/facebook/rocksdb/wiki/Write-Ahead-Log-File-Format.
+//! RocksDB takes some corruption (a length past the end of the file, the record type of a recycled log) for the end of the log, and silently
+//! drops what was synced after it. Check this file at each upgrade of RocksDB.
+//! Format: github.com/facebook/rocksdb/wiki/Write-Ahead-Log-File-Format.
 
 use std::fs;
 use std::io;

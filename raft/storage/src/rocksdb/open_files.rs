@@ -1,8 +1,6 @@
-//! How many of a database's files are kept open.
+//! Raises the process's limit on open files, and bounds how many RocksDB keeps open.
 //!
-//! Each flush leaves files that are never merged with others: thousands, after some ten million events. RocksDB would keep all of them open,
-//! with their indexes in memory, and where a process may have no more open its database fails, at the next start too. Shells and systemd
-//! allow 1,024 where nobody asks for more.
+//! A long history has thousands of files that are never merged. By default RocksDB keeps all open, and fails at the usual limit of 1,024.
 
 use std::sync::OnceLock;
 
@@ -35,7 +33,7 @@ pub(super) fn most() -> i32 {
 mod tests {
     use std::process::Command;
 
-    use crate::rocksdb::Rocks;
+    use crate::rocksdb::RocksDb;
     use crate::rocksdb::tests::{numbered, rests};
     use seams::{Batch, Disk, DiskOptions, Reader, Synced};
 
@@ -51,9 +49,9 @@ mod tests {
         numbered(number).repeat(250)
     }
 
-    fn open(folder: &std::path::Path) -> Rocks {
+    fn open(folder: &std::path::Path) -> RocksDb {
         let options = DiskOptions::without_wal().in_order(b"e");
-        Rocks::open(folder, "state", &options).unwrap()
+        RocksDb::open(folder, "state", &options).unwrap()
     }
 
     /// Run by the next, in a process of its own.

@@ -1,6 +1,4 @@
-//! What is asked of the system before it is read: files that somebody is about to read piece by piece would hold him up at each piece.
-//!
-//! It is only asked. What goes wrong shows when the files are read.
+//! Advises the kernel to read a database's newest files ahead, which speeds up a start. Errors are ignored; the reads report them.
 
 use std::cmp::Reverse;
 use std::fs::{self, File};

@@ -1,12 +1,7 @@
-//! The room of what is deleted.
+//! Reclaims the space of deleted keys with a manual compaction, because size-triggered compactions seldom touch old data.
 //!
-//! What goes is only marked, until a compaction meets both the mark and what it deletes; large values stay in their file until all of it has
-//! gone, or a compaction writes the rest anew. Compactions by size seldom touch what is old. So it is looked now and then how much is
-//! deleted, and once it is a good part, all is compacted, and what is left in the oldest quarter of the large values' files moved. That is
-//! done no faster than `DiskOptions::background_bytes_per_s`, for the log is synced on the same disk meanwhile.
-//!
-//! What is written again takes room before what it replaces gives any back. On a disk that is nearly full less is moved, as much as a good
-//! part of what is free takes, or nothing: it must not be what fills the disk.
+//! Once enough is deleted, all tables are compacted and the oldest quarter of the blob files is rewritten, at no more than
+//! `DiskOptions::background_bytes_per_s`. A rewrite needs space before it frees any, so on a nearly full disk it does less or nothing.
 
 use std::fs;
 use std::path::Path;
@@ -144,7 +139,7 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::rocksdb::Rocks;
+    use crate::rocksdb::RocksDb;
     use crate::rocksdb::tests::{numbered, rests};
     use seams::{Batch, Disk, DiskOptions, Reader, Synced};
 
@@ -178,7 +173,7 @@ mod tests {
     fn on_a_disk_that_is_nearly_full_it_writes_a_part_of_what_is_free() {
         const RECORDS: u32 = 20_000;
         let folder = tempfile::tempdir().unwrap();
-        let disk = Rocks::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
+        let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
         for round in 0..20_u32 {
             let mut batch = Batch::new();
             for number in (round..RECORDS).step_by(20) {
@@ -219,7 +214,7 @@ mod tests {
     #[test]
     fn a_close_cuts_it_short_and_it_is_done_later() {
         let folder = tempfile::tempdir().unwrap();
-        let open = || Rocks::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
+        let open = || RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
         let disk = open();
         for round in 0..100_u32 {
             let mut batch = Batch::new();
@@ -256,13 +251,13 @@ mod tests {
         assert!(disk.get(&numbered(99_998)).unwrap().is_none());
     }
 
-    fn is_at_it(disk: &Rocks) -> bool {
+    fn is_at_it(disk: &RocksDb) -> bool {
         let running = disk.reclaim.running();
         running.as_ref().is_some_and(|one| !one.is_finished())
     }
 
     /// Records that can't be compressed, and lie beside their keys.
-    fn fill(disk: &Rocks, numbers: std::ops::Range<u32>) {
+    fn fill(disk: &RocksDb, numbers: std::ops::Range<u32>) {
         for round in numbers.step_by(1_000) {
             let mut batch = Batch::new();
             for number in round..round + 1_000 {
@@ -283,7 +278,7 @@ mod tests {
         /// What the first moment's part and what RocksDB has counted but not yet written come to, at the most.
         const SLACK: f64 = 1.5 * (1 << 20) as f64;
         let folder = tempfile::tempdir().unwrap();
-        let open = |options| Rocks::open(folder.path(), "state", &options).unwrap();
+        let open = |options| RocksDb::open(folder.path(), "state", &options).unwrap();
         let disk = open(DiskOptions::without_wal());
         fill(&disk, 0..60_000);
         let mut batch = Batch::new();

@@ -1,12 +1,15 @@
-//! What RocksDB is made to do.
+//! The behaviour that the RocksDB options are chosen for.
 
 use std::thread;
 use std::time::Duration;
 
+use bytes::Bytes;
+use seams::Reader;
+
 use super::*;
 
 /// Waits until nothing is flushed or compacted.
-pub(super) fn rests(disk: &Rocks) {
+pub(super) fn rests(disk: &RocksDb) {
     let busy = [
         "rocksdb.mem-table-flush-pending",
         "rocksdb.num-running-flushes",
@@ -33,7 +36,7 @@ pub(super) fn numbered(number: u32) -> Vec<u8> {
 #[test]
 fn many_keys_are_read_in_the_order_in_which_they_are_asked_for() {
     let folder = tempfile::tempdir().unwrap();
-    let disk = Rocks::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
+    let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
     let mut batch = Batch::new();
     for number in (0..2_000_u32).filter(|number| !number.is_multiple_of(3)) {
         batch.put(numbered(number), number.to_be_bytes().to_vec());
@@ -56,7 +59,7 @@ fn what_comes_in_no_order_is_written_again_as_often_as_it_grows_and_no_more() {
     const FLUSHES: u32 = 144;
     const EACH: u32 = 200;
     let folder = tempfile::tempdir().unwrap();
-    let disk = Rocks::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
+    let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
     for flush in 0..FLUSHES {
         let mut batch = Batch::new();
         for number in flush * EACH..(flush + 1) * EACH {
@@ -92,7 +95,7 @@ fn it_takes_at_once_what_no_buffer_waits_before() {
         background_bytes_per_s: 64 << 10,
         ..DiskOptions::without_wal()
     };
-    let disk = Rocks::open(folder.path(), "state", &options).unwrap();
+    let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
     assert!(disk.takes_at_once());
     let mut at_once = 0;
     for number in 0..300_u32 {
@@ -105,6 +108,6 @@ fn it_takes_at_once_what_no_buffer_waits_before() {
     disk.flush().unwrap();
     assert!(disk.takes_at_once());
     // There each write is synced.
-    let log = Rocks::open(folder.path(), "log", &DiskOptions::with_wal()).unwrap();
+    let log = RocksDb::open(folder.path(), "log", &DiskOptions::with_wal()).unwrap();
     assert!(!log.takes_at_once());
 }

@@ -1,14 +1,14 @@
-//! All of a database that is not open, read once, so that what is damaged shows before it is used.
+//! Reads every key and value of a closed database with checksums on.
 //!
-//! RocksDB checks a block when it is read, and a snapshot's receiver reads no more than what lives: of the past, damage would
-//! travel and be found years later. Every key is gone through with its value, past the cache, so that each block and each large
-//! value is held against its checksum. What no key leads to is not read, here or ever.
+//! RocksDB verifies a block only when it is read, and a snapshot's receiver reads only current objects. Without this check, corrupt history
+//! would be copied and found much later.
 
 use std::path::Path;
 
 use rocksdb::{DB, Options, ReadOptions};
 
-use super::{framing, open_files, translate};
+use super::error::translate;
+use super::{framing, open_files};
 use seams::DiskError;
 
 /// Read at once: it is gone through in order.

@@ -1,15 +1,15 @@
-//! A log that RocksDB held, as Reckon's first servers wrote it, becomes segments when it is opened.
+//! Converts a Raft log that an early release kept in RocksDB to segments, when it is opened.
 //!
-//! The whole of it goes into one segment under another name, which is given its own once it is synced: a crash before that leaves the old
-//! log, and after it the new one, and the old one's files are removed at the next start.
+//! The whole log goes into one segment, which is renamed into place once it is synced. A crash before the rename leaves the old log.
+//! A crash after it leaves the new one, and the next start removes the old files.
 
 use std::fs;
 use std::path::Path;
 
 use super::record::Image;
 use super::segment::{self, SEGMENT_BYTES, Segment};
-use crate::data_dir::sync_folder;
-use crate::rocksdb::Rocks;
+use crate::filesystem::sync_folder;
+use crate::rocksdb::RocksDb;
 use seams::{Batch, DiskError, DiskOptions, Order, Range, Reader};
 
 /// Where RocksDB looks for what it has.
@@ -19,7 +19,7 @@ const BESIDE: &str = "migrating";
 /// What one record takes of it.
 const RECORD_BYTES: usize = 4 << 20;
 
-pub(super) fn from_rocks(parent: &Path, name: &str) -> Result<(), DiskError> {
+pub(super) fn from_rocksdb(parent: &Path, name: &str) -> Result<(), DiskError> {
     let folder = parent.join(name);
     if !folder.join(MARK).exists() {
         return Ok(());
@@ -38,7 +38,7 @@ pub(super) fn is_due(folder: &Path) -> Result<bool, DiskError> {
 
 fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
     // Before anything else: one that is damaged is refused, and left as it is.
-    let rocks = Rocks::open(parent, name, &DiskOptions::with_wal())?;
+    let rocks = RocksDb::open(parent, name, &DiskOptions::with_wal())?;
     let folder = parent.join(name);
     let beside = folder.join(BESIDE);
     let failed = |error| segment::failed("making", &beside, error);

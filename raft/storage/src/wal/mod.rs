@@ -1,49 +1,39 @@
-//! The real disk of what is synced write by write, the Raft log: records in segments, and an index of them in memory.
+//! The write-ahead log that holds the Raft log: records in segment files, and an ordered index in memory, as in Bitcask.
 //!
-//! This is a log-structured hash table (Bitcask), with an ordered map in place of the hash table. A write is one record behind the last
-//! and one sync; nothing is written twice, sorted or compacted, for what a Raft log holds is soon deleted again, oldest first. A segment
-//! nothing lives in any more becomes the next one to be written. RocksDB, which held the log before and holds the state, writes each
-//! entry a second time into a table and asks the file system for new blocks at every sync.
-//!
-//! What a crash tore is told from what the disk has damaged ([`record`]); the one is taken back, the other refused. After a write that
-//! failed nothing is written any more, for what is on the disk is not known.
+//! A batch costs one write and one sync. Nothing is sorted or compacted, because a Raft log is soon purged, oldest first; an empty segment
+//! is reused. Recovery discards a record that a crash tore and refuses one that is corrupt ([`record`]). After a failed write nothing more
+//! is written, because the disk's content is unknown. The format is frozen.
 
-use std::collections::{BTreeMap, VecDeque};
+mod index;
+mod migrate;
+mod read;
+mod record;
+mod recovery;
+mod segment;
+#[cfg(test)]
+mod tests;
+mod write;
+
+use std::collections::VecDeque;
 use std::fs;
-use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::JoinHandle;
 
-use bytes::Bytes;
+use seams::{Batch, Disk, DiskError, Order, Range, Reader, Statistics, Synced};
 
-mod migrate;
-mod record;
-mod segment;
-#[cfg(test)]
-mod tests;
-
-use record::{Image, Within, checksum};
+use crate::filesystem::sync_folder;
+use index::Index;
+use read::View;
+use record::Image;
 use segment::{SEGMENT_BYTES, Segment, Spare};
 
-use crate::data_dir::sync_folder;
-use seams::{
-    Batch, Disk, DiskError, Operation, Order, Pair, Pairs, Range, Reader, Statistics, Synced,
-};
-
-/// Values up to this are kept in memory.
-const SMALL_BYTES: usize = 64;
-/// The oldest segments with no more than this alive together are emptied, by writing that again.
-const CARRIED_BYTES: u64 = SEGMENT_BYTES / 16;
-/// Files kept for the next segments: as many as a snapshot lets go of at once, which the log fills again before the next one: 64 MiB of entries
-/// and what came while it was made. A file that is new is written twice, or costs each record's sync a change to what the file system knows of it.
-const SPARES: usize = 16;
 /// What a copy writes at once.
 const COPIED_AT_ONCE: usize = 4 << 20;
 
 /// An open log.
-pub(crate) struct Journal {
+pub(crate) struct Wal {
     folder: PathBuf,
     index: RwLock<Index>,
     writer: Mutex<Writer>,
@@ -53,36 +43,6 @@ pub(crate) struct Journal {
     record_bytes: AtomicU64,
     batch_bytes: AtomicU64,
     keys: AtomicU64,
-}
-
-/// What lives, and where.
-#[derive(Default, Clone)]
-struct Index {
-    values: BTreeMap<Bytes, Stored>,
-    /// How much of each segment lives. One that is not here is empty.
-    alive: BTreeMap<u64, Alive>,
-}
-
-#[derive(Default, Clone, Copy)]
-struct Alive {
-    keys: u64,
-    bytes: u64,
-}
-
-#[derive(Clone)]
-struct Stored {
-    segment: Arc<Segment>,
-    value: Value,
-}
-
-#[derive(Clone)]
-enum Value {
-    Here(Bytes),
-    There {
-        record: u64,
-        within: Within,
-        sum: u32,
-    },
 }
 
 struct Writer {
@@ -104,12 +64,12 @@ struct Spares {
     stop: AtomicBool,
 }
 
-impl Journal {
+impl Wal {
     pub(crate) fn open(parent: &Path, name: &str) -> Result<Self, DiskError> {
         let folder = parent.join(name);
         fs::create_dir_all(&folder).map_err(|error| segment::failed("creating", &folder, error))?;
         sync_folder(parent)?;
-        migrate::from_rocks(parent, name)?;
+        migrate::from_rocksdb(parent, name)?;
         let mut ready = Spare::all(&folder)?;
         let mut index = Index::default();
         let mut sequence = None;
@@ -154,7 +114,7 @@ impl Journal {
             }
         }
         let sequence = sequence.unwrap_or(1);
-        let journal = Self {
+        let wal = Self {
             folder,
             index: RwLock::new(index),
             writer: Mutex::new(Writer {
@@ -175,12 +135,12 @@ impl Journal {
             batch_bytes: AtomicU64::new(0),
             keys: AtomicU64::new(0),
         };
-        journal.fill_spare();
-        Ok(journal)
+        wal.fill_spare();
+        Ok(wal)
     }
 
     /// Whether opening it would turn it from what the first releases wrote into segments.
-    pub(crate) fn is_of_rocks(parent: &Path, name: &str) -> Result<bool, DiskError> {
+    pub(crate) fn needs_migration(parent: &Path, name: &str) -> Result<bool, DiskError> {
         migrate::is_due(&parent.join(name))
     }
 
@@ -202,148 +162,6 @@ impl Journal {
         }
         Ok(writer)
     }
-
-    /// Has a file made for the next segment, while nobody waits for it.
-    fn fill_spare(&self) {
-        let mut filler = lock(&self.filler);
-        let filling = filler.as_ref().is_some_and(|filler| !filler.is_finished());
-        if filling || !lock(&self.spares.ready).is_empty() {
-            return;
-        }
-        let (spares, folder) = (self.spares.clone(), self.folder.clone());
-        let fill = move || {
-            let stop = || spares.stop.load(Ordering::Relaxed) || !lock(&spares.ready).is_empty();
-            match Spare::fill(&folder, false, stop) {
-                Ok(spare) => lock(&spares.ready).extend(spare),
-                // The next segment grows as it is written, if there is room.
-                Err(error) => tracing::warn!(%error, "no file is ready for the next segment"),
-            }
-        };
-        let thread = std::thread::Builder::new().name("log-fill".to_owned());
-        *filler = thread.spawn(fill).ok();
-    }
-
-    /// Writes a record behind the last.
-    fn append(&self, writer: &mut Writer, batch: &Batch) -> Result<(), DiskError> {
-        let len = record::len(batch) as u64;
-        if writer.at > 0 && writer.at + len > writer.current().len {
-            self.roll(writer, len)?;
-        }
-        let segment = writer.current().clone();
-        let (at, sequence, durable) = (writer.at, writer.sequence, writer.durable);
-        let image = &mut writer.image;
-        let (record, places) = image.record(&segment.stamps, sequence, durable, batch);
-        segment.write(record, at)?;
-        writer.at += len;
-        writer.sequence += 1;
-        self.record_bytes.fetch_add(len, Ordering::Relaxed);
-        let mut index = self.change_index();
-        for (operation, within) in batch.operations().iter().zip(places) {
-            index.publish(&segment, at, operation, within);
-        }
-        Ok(())
-    }
-
-    /// Goes on in another file.
-    fn roll(&self, writer: &mut Writer, len: u64) -> Result<(), DiskError> {
-        // Only in the last segment may anything be torn.
-        self.sync(writer)?;
-        let number = writer.current().number + 1;
-        let spare = if len <= SEGMENT_BYTES {
-            lock(&self.spares.ready).pop()
-        } else {
-            None
-        };
-        let next = match spare {
-            Some(spare) => Segment::reuse(&self.folder, number, &spare)?,
-            None => Segment::create(&self.folder, number, len.max(SEGMENT_BYTES))?,
-        };
-        writer.segments.push_back(Arc::new(next));
-        writer.at = 0;
-        Ok(())
-    }
-
-    fn sync(&self, writer: &mut Writer) -> Result<(), DiskError> {
-        if writer.durable < writer.sequence {
-            writer.current().sync()?;
-            writer.durable = writer.sequence;
-            self.syncs.fetch_add(1, Ordering::Relaxed);
-        }
-        Ok(())
-    }
-
-    /// Gives up the oldest segments in which nothing lives.
-    fn retire(&self, writer: &mut Writer) -> Result<(), DiskError> {
-        loop {
-            let Some(oldest) = writer.segments.front() else {
-                return Ok(());
-            };
-            if writer.segments.len() == 1 || self.read_index().alive.contains_key(&oldest.number) {
-                return Ok(());
-            }
-            // Not before what deleted it is on the disk.
-            self.sync(writer)?;
-            if let Some(oldest) = writer.segments.pop_front() {
-                let mut ready = lock(&self.spares.ready);
-                // Whoever reads of it still must find what it was.
-                let keep = Arc::strong_count(&oldest) == 1 && ready.len() < SPARES;
-                ready.extend(oldest.retire(keep)?);
-            }
-        }
-    }
-
-    /// Writes again what lives in the oldest segments, where it is little.
-    fn carry(&self, writer: &mut Writer) -> Result<(), DiskError> {
-        let mut carried = Batch::new();
-        {
-            let index = self.read_index();
-            let mut bytes = 0;
-            let old = writer.segments.iter().take(writer.segments.len() - 1);
-            let little = old.map(|segment| segment.number).take_while(|number| {
-                bytes += index.alive.get(number).map_or(0, |alive| alive.bytes);
-                bytes <= CARRIED_BYTES
-            });
-            let Some(last) = little.last() else {
-                return Ok(());
-            };
-            for (key, stored) in &index.values {
-                if stored.segment.number <= last {
-                    carried.put(key.clone(), stored.read(&self.folder, key)?);
-                }
-            }
-        }
-        let room = writer.current().len - writer.at;
-        if !carried.is_empty() && record::len(&carried) as u64 <= room {
-            self.append(writer, &carried)?;
-        }
-        Ok(())
-    }
-
-    fn write_in_turn(
-        &self,
-        writer: &mut Writer,
-        batch: &Batch,
-        synced: Synced,
-    ) -> Result<(), DiskError> {
-        let before = writer.current().number;
-        if !batch.is_empty() {
-            self.append(writer, batch)?;
-        }
-        let rolled = writer.current().number != before;
-        // Where much has gone at once, what little is left would hold files that the next start reads.
-        let is_range = |operation: &Operation| matches!(operation, Operation::DeleteRange { .. });
-        if rolled || batch.operations().iter().any(is_range) {
-            self.carry(writer)?;
-        }
-        if synced == Synced::Yes {
-            self.sync(writer)?;
-        }
-        self.retire(writer)?;
-        if rolled {
-            self.fill_spare();
-        }
-        Ok(())
-    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -357,172 +175,7 @@ impl Writer {
     }
 }
 
-impl Index {
-    fn publish(
-        &mut self,
-        segment: &Arc<Segment>,
-        record: u64,
-        operation: &Operation,
-        within: Within,
-    ) {
-        match operation {
-            Operation::Put { key, value } => {
-                let value = if value.len() <= SMALL_BYTES {
-                    Value::Here(Bytes::copy_from_slice(value))
-                } else {
-                    let sum = checksum(&[value]);
-                    Value::There {
-                        record,
-                        within,
-                        sum,
-                    }
-                };
-                let alive = self.alive.entry(segment.number).or_default();
-                alive.keys += 1;
-                alive.bytes += (key.len() + within.len) as u64;
-                let stored = Stored {
-                    segment: segment.clone(),
-                    value,
-                };
-                // A slice of a record would keep all of it in memory.
-                let kept = Bytes::copy_from_slice(key);
-                if let Some(before) = self.values.insert(kept, stored) {
-                    self.forget(key, &before);
-                }
-            }
-            Operation::Delete { key } => {
-                if let Some(before) = self.values.remove(key) {
-                    self.forget(key, &before);
-                }
-            }
-            Operation::DeleteRange { from, to } | Operation::Forget { from, to } => {
-                let gone = self.range(&Range::new(from.as_ref(), to.as_ref()));
-                for (key, before) in gone {
-                    self.values.remove(&key);
-                    self.forget(&key, &before);
-                }
-            }
-        }
-    }
-
-    fn forget(&mut self, key: &[u8], stored: &Stored) {
-        let number = stored.segment.number;
-        if let Some(alive) = self.alive.get_mut(&number) {
-            alive.keys -= 1;
-            alive.bytes -= (key.len() + stored.value.len()) as u64;
-            if alive.keys == 0 {
-                self.alive.remove(&number);
-            }
-        }
-    }
-
-    /// Where the values of a range are.
-    fn range(&self, range: &Range) -> Vec<(Bytes, Stored)> {
-        let to = range.to.as_deref();
-        if to.is_some_and(|to| to <= range.from.as_slice()) {
-            return Vec::new();
-        }
-        let bounds = (
-            Bound::Included(range.from.as_slice()),
-            to.map_or(Bound::Unbounded, Bound::Excluded),
-        );
-        let values = self.values.range::<[u8], _>(bounds);
-        values
-            .map(|(key, stored)| (key.clone(), stored.clone()))
-            .collect()
-    }
-}
-
-impl Value {
-    fn len(&self) -> usize {
-        match self {
-            Self::Here(value) => value.len(),
-            Self::There { within, .. } => within.len,
-        }
-    }
-}
-
-impl Stored {
-    fn read(&self, folder: &Path, key: &[u8]) -> Result<Bytes, DiskError> {
-        match &self.value {
-            Value::Here(value) => Ok(value.clone()),
-            Value::There {
-                record,
-                within,
-                sum,
-            } => {
-                let value = self.segment.read(*record, *within)?;
-                if checksum(&[&value]) != *sum {
-                    return Err(DiskError::corrupt(
-                        format!("reading key {} of {}", key.escape_ascii(), folder.display()),
-                        format!(
-                            "{}: the record at byte {record} is damaged",
-                            self.segment.path.display()
-                        ),
-                    ));
-                }
-                Ok(value.into())
-            }
-        }
-    }
-}
-
-fn get(index: &Index, folder: &Path, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-    let stored = index.values.get(key);
-    stored.map(|stored| stored.read(folder, key)).transpose()
-}
-
-fn pairs(index: &Index, folder: &Path, range: &Range, order: Order) -> Pairs<'static> {
-    let mut places = index.range(range);
-    if order == Order::Descending {
-        places.reverse();
-    }
-    let folder = folder.to_owned();
-    let read = move |(key, stored): (Bytes, Stored)| -> Result<Pair, DiskError> {
-        let value = stored.read(&folder, &key)?;
-        Ok((key, value))
-    };
-    Box::new(places.into_iter().map(read))
-}
-
-impl Reader for Journal {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        get(&self.read_index(), &self.folder, key)
-    }
-
-    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        let index = self.read_index();
-        let values = keys.iter().map(|key| get(&index, &self.folder, key));
-        values.collect()
-    }
-
-    fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
-        Ok(pairs(&self.read_index(), &self.folder, range, order))
-    }
-}
-
-/// The log as it was at one moment.
-struct View {
-    index: Index,
-    folder: PathBuf,
-}
-
-impl Reader for View {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        get(&self.index, &self.folder, key)
-    }
-
-    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        let values = keys.iter().map(|key| self.get(key));
-        values.collect()
-    }
-
-    fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
-        Ok(pairs(&self.index, &self.folder, range, order))
-    }
-}
-
-impl Disk for Journal {
+impl Disk for Wal {
     fn view(&self) -> Result<Box<dyn Reader>, DiskError> {
         Ok(Box::new(View {
             index: self.read_index().clone(),
@@ -590,7 +243,7 @@ impl Disk for Journal {
     }
 }
 
-impl Drop for Journal {
+impl Drop for Wal {
     fn drop(&mut self) {
         self.spares.stop.store(true, Ordering::Relaxed);
         // The folder may be removed next.

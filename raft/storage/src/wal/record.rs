@@ -1,19 +1,18 @@
-//! How a batch lies in a segment: as a record of whole sectors.
+//! The on-disk format of a batch: a record of whole 512-byte sectors, each of which a disk writes atomically.
 //!
-//! A sector is what a disk writes whole or not at all. Each begins with a stamp of the segment, another for a record's first sector than
-//! for the rest, so that what a crash tore (a sector still has the stamp of before) is told from what a disk has damaged (a sector has
-//! been written, and is not what was written). Content can't pass for a stamp, for it never lies in the place of one.
+//! Every sector begins with a stamp of its segment, which differs between a record's first sector and the rest. A sector that a crash
+//! left unwritten still has an old stamp; a corrupt one has the right stamp and a wrong checksum. Content is never in a stamp's position.
 //!
 //! ```text
-//! record  = sectors; the last is filled up with zeros
+//! record  = sectors; the last is padded with zeros
 //! sector  = stamp, 504 bytes
-//! stamp   = segment's number u32, sum of that and of which of the two it is u32
-//! first   = stamp, sequence u64, durable u64, content's length u32, sum of all that follows u32, sum of this header u32, content…
-//! content = operations, each: kind u8, key's length u32, value's length u32, key, value
+//! stamp   = segment number u32, checksum u32 of that and of the sector's kind
+//! first   = stamp, sequence u64, durable u64, content length u32, checksum u32 of all that follows, header checksum u32, content…
+//! content = operations, each: kind u8, key length u32, value length u32, key, value
 //! ```
 //!
-//! Numbers are little-endian, sums are CRC32C. `durable` is the sequence up to which, without it, everything was synced when the record was
-//! written: the witness that what is missing before it was there.
+//! Numbers are little-endian and checksums are CRC32C. All records with a sequence below `durable` were synced when this one was written,
+//! which proves that a missing one among them was lost and not torn.
 
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};

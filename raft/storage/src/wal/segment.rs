@@ -1,10 +1,7 @@
-//! A segment: a file of records, written from its beginning to its end and then never again until it is used anew.
+//! Segment files, which are written once from start to end, and the spare files from which they are made.
 //!
-//! A file whose blocks are there already is written over without a change to what the file system knows of it, so that a sync has only the
-//! record to wait for; that is why files are used again, and why a new one is filled with zeros first where the disk has time.
-//!
-//! Records go past the system's cache where the file system can do that, and are on the disk when the write returns (`O_DIRECT`,
-//! `O_DSYNC`): one wait in place of three, and sectors in place of pages. They are read through the cache, seldom.
+//! Overwriting allocated blocks changes no file system metadata, so a sync waits only for the record. That is why files are reused, and new
+//! ones are filled with zeros first. Writes use `O_DIRECT` and `O_DSYNC` where the file system supports them; reads use the page cache.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
@@ -15,10 +12,11 @@ use std::time::Instant;
 
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, OFlag, fallocate};
-
-use super::record::{Header, SECTOR, Stamps, Within, Written};
-use crate::data_dir::sync_folder;
 use seams::{DiskError, Operation};
+
+use super::record::{SECTOR, Stamps, Within};
+use super::recovery::Records;
+use crate::filesystem::sync_folder;
 
 /// What a segment takes; only a record that is larger makes a larger one.
 pub(super) const SEGMENT_BYTES: u64 = 8 << 20;
@@ -217,75 +215,6 @@ impl Segment {
         // Before the next goes: a gap between segments is damage.
         sync_folder(folder)?;
         Ok(kept.then_some(spare))
-    }
-}
-
-/// What is in a segment's file.
-struct Records<'a> {
-    content: &'a [u8],
-    stamps: &'a Stamps,
-}
-
-impl<'a> Records<'a> {
-    /// A sector that is there wholly.
-    fn sector(&self, at: usize) -> Option<&'a [u8]> {
-        self.content.get(at..at + SECTOR)
-    }
-
-    fn written(&self, at: usize) -> Written {
-        self.sector(at)
-            .map_or(Written::No, |sector| self.stamps.read(sector))
-    }
-
-    /// Gives each whole record to `each`, and says where they end. The error is where the damage begins.
-    fn whole(
-        &self,
-        sequence: &mut Option<u64>,
-        mut each: impl FnMut(usize, Vec<(Operation, Within)>),
-    ) -> Result<usize, usize> {
-        let mut at = 0;
-        loop {
-            match self.written(at) {
-                Written::First => {}
-                Written::No => return Ok(at),
-                Written::Rest | Written::Damaged => return Err(at),
-            }
-            let header = self.sector(at).and_then(Header::of).ok_or(at)?;
-            if sequence.is_some_and(|expected| expected != header.sequence) {
-                return Err(at);
-            }
-            let end = at + header.len();
-            let record = self.content.get(at..end);
-            let Some(operations) = record.and_then(|record| header.operations(record)) else {
-                let sectors = (at..end).step_by(SECTOR).skip(1);
-                let torn = sectors
-                    .into_iter()
-                    .any(|at| self.written(at) == Written::No);
-                return if torn { Ok(at) } else { Err(at) };
-            };
-            each(at, operations);
-            *sequence = Some(header.sequence + 1);
-            at = end;
-        }
-    }
-
-    /// The sectors behind the last whole record that were written. The error: this was no crash, for the next record was synced.
-    fn torn(&self, end: usize, missing: u64) -> Result<Vec<usize>, usize> {
-        let mut torn = Vec::new();
-        for at in (end..self.content.len()).step_by(SECTOR) {
-            match self.written(at) {
-                Written::No => continue,
-                Written::Damaged => return Err(at),
-                Written::Rest => {}
-                Written::First => match self.sector(at).and_then(Header::of) {
-                    None => return Err(at),
-                    Some(header) if header.durable > missing => return Err(end),
-                    Some(_) => {}
-                },
-            }
-            torn.push(at);
-        }
-        Ok(torn)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Crashes and damage, done to the real files.
+//! The write-ahead log on real files, with crashes and corruption.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use super::record::SECTOR;
+use super::write::SPARES;
 use super::*;
 use crate::FileDirectory;
-use crate::rocksdb::Rocks;
+use crate::rocksdb::RocksDb;
 use seams::contract::content;
 use seams::{Directory, DiskOptions};
 
@@ -18,8 +19,8 @@ const LOG: &str = "log";
 
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
-fn open(parent: &Path) -> Result<Journal, DiskError> {
-    Journal::open(parent, LOG)
+fn open(parent: &Path) -> Result<Wal, DiskError> {
+    Wal::open(parent, LOG)
 }
 
 fn put(key: &str, len: usize, byte: u8) -> Batch {
@@ -57,7 +58,7 @@ fn with(parent: &Path, segment: &Path, content: &[u8]) -> TempDir {
 }
 
 /// A log in its first file, and one in a file that was used before. Each with the segment that is written.
-fn logs() -> Vec<(TempDir, PathBuf, Journal)> {
+fn logs() -> Vec<(TempDir, PathBuf, Wal)> {
     let new = tempfile::tempdir().unwrap();
     let log = open(new.path()).unwrap();
     let segment = files(new.path(), "segment").pop().unwrap();
@@ -372,7 +373,7 @@ fn a_missing_segment_is_noticed() {
 #[test]
 fn what_rocksdb_held_is_taken_over() {
     let folder = tempfile::tempdir().unwrap();
-    let rocks = Rocks::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
+    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     for number in 0..50_u8 {
         let mut batch = Batch::new();
         batch.put(vec![number], vec![number; 300_000]);
@@ -407,7 +408,7 @@ fn what_rocksdb_held_is_taken_over() {
 #[test]
 fn what_rocksdb_holds_is_looked_at_without_being_taken_over() {
     let folder = tempfile::tempdir().unwrap();
-    let rocks = Rocks::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
+    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     for number in 0..50_u8 {
         let mut batch = Batch::new();
         batch.put(vec![number], vec![number; 300_000]);
@@ -424,7 +425,7 @@ fn what_rocksdb_holds_is_looked_at_without_being_taken_over() {
         assert!(log.write(put("vote", 10, 1), Synced::Yes).is_err());
     }
     assert!(files_of(folder.path()) == there);
-    let rocks = Rocks::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
+    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     assert!(content(&rocks) == want);
     drop(rocks);
     let log = directory.open(LOG, &DiskOptions::with_wal()).unwrap();
@@ -446,7 +447,7 @@ fn files_of(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {
 #[test]
 fn what_rocksdb_held_is_taken_over_whole_or_not_at_all() {
     let folder = tempfile::tempdir().unwrap();
-    let rocks = Rocks::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
+    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     let (mut versions, mut ends) = (vec![content(&rocks)], vec![0]);
     let wal = files(folder.path(), "log").pop().unwrap();
     for number in 0..4 {

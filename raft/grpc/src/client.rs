@@ -1,0 +1,301 @@
+//! The client, with three connections to each peer: for small calls, for bulk data, and for duplex streams.
+//!
+//! So a heartbeat never waits behind a snapshot or a user's stream.
+
+use std::future::Future;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use seams::{
+    ByteStream, Handler, MESSAGE_BYTES_MAX, Network, NetworkError, Peer, RefusalCode, Strand,
+};
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
+use tonic::{Request, Response};
+
+use crate::codec::RawCodec;
+use crate::duplex;
+use crate::handler::Handlers;
+use crate::multiplex::Multiplexer;
+use crate::paths::{CALL_PATH, STREAM_PATH, path};
+use crate::service::PeerService;
+use crate::status::{cause, failure};
+use crate::warnings::Warnings;
+
+/// Bodies above this use the second connection.
+const BULK_BYTES: usize = 64 << 10;
+/// Bodies above this go by themselves: a stream's window is small beside them.
+const STREAMED_BYTES_MAX: usize = 1 << 20;
+/// Connections kept, three a peer. Members are few; the bound is for addresses that change.
+const CONNECTIONS_MAX: usize = 64;
+/// How long a connection may take to come up.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A connection with calls open is probed this often, and given up when the answer takes longer than this.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// HTTP/2's default of 64 KiB would cost a round trip for every so many bytes.
+const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+
+/// What a server shows and trusts, as PEM.
+#[derive(Clone)]
+pub struct PeerTls {
+    /// The cluster's authority.
+    pub ca: String,
+    /// This server's certificate, good for client and server use.
+    pub certificate: String,
+    pub key: String,
+}
+
+/// Calls other servers, and takes their calls through [`TonicNetwork::service`].
+pub struct TonicNetwork {
+    tls: ClientTlsConfig,
+    connections: Mutex<Vec<Arc<Connection>>>,
+    handlers: Handlers,
+    strand: Strand,
+    warnings: Warnings,
+}
+
+/// What a connection carries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Traffic {
+    Small,
+    Bulk,
+    Duplex,
+}
+
+/// To one peer, for one kind of traffic.
+struct Connection {
+    name: String,
+    address: String,
+    traffic: Traffic,
+    channel: Channel,
+    multiplexer: Multiplexer,
+}
+
+impl TonicNetwork {
+    /// Connections for small messages are tasks of this strand.
+    pub fn new(tls: PeerTls, strand: Strand) -> Self {
+        let tls = ClientTlsConfig::new()
+            .ca_certificate(Certificate::from_pem(tls.ca))
+            .identity(Identity::from_pem(tls.certificate, tls.key));
+        Self {
+            tls,
+            connections: Mutex::default(),
+            handlers: Arc::default(),
+            warnings: Warnings::default(),
+            strand,
+        }
+    }
+
+    /// What the listener mounts. It answers as soon as [`Network::serve`] has been called.
+    pub fn service(&self) -> PeerService {
+        PeerService {
+            handlers: self.handlers.clone(),
+        }
+    }
+
+    /// The connection to a peer, which is made when first used, and again whenever it broke.
+    fn connection(&self, to: &Peer, traffic: Traffic) -> Result<Arc<Connection>, NetworkError> {
+        let mut connections = self
+            .connections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let known = connections.iter().find(|known| {
+            known.traffic == traffic && known.address == to.address && known.name == to.name
+        });
+        if let Some(known) = known {
+            return Ok(known.clone());
+        }
+        let invalid = |error: tonic::transport::Error| NetworkError::Unreachable {
+            peer: to.to_string(),
+            reason: cause(&error),
+        };
+        let endpoint = Endpoint::from_shared(format!("https://{}", to.address))
+            .map_err(invalid)?
+            .tls_config(self.tls.clone().domain_name(&to.name))
+            .map_err(invalid)?
+            .connect_timeout(CONNECT_TIMEOUT)
+            .tcp_nodelay(true)
+            .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
+            .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        let channel = match traffic {
+            Traffic::Bulk | Traffic::Duplex => endpoint.connect_lazy(),
+            Traffic::Small => endpoint
+                .executor(Executor(self.strand.clone()))
+                .connect_lazy(),
+        };
+        if connections.len() >= CONNECTIONS_MAX {
+            connections.clear();
+        }
+        let connection = Arc::new(Connection {
+            name: to.name.clone(),
+            address: to.address.clone(),
+            traffic,
+            channel,
+            multiplexer: Multiplexer::new(self.strand.clone()),
+        });
+        connections.push(connection.clone());
+        Ok(connection)
+    }
+}
+
+/// Runs a connection's tasks in the task group.
+#[derive(Clone)]
+struct Executor(Strand);
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
+    fn execute(&self, task: F) {
+        self.0.spawn(task);
+    }
+}
+
+impl Connection {
+    async fn client(&self, to: &Peer) -> Result<tonic::client::Grpc<Channel>, NetworkError> {
+        let mut client = tonic::client::Grpc::new(self.channel.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        client
+            .ready()
+            .await
+            .map_err(|error| NetworkError::Unreachable {
+                peer: to.to_string(),
+                reason: cause(&error),
+            })?;
+        Ok(client)
+    }
+}
+
+#[async_trait]
+impl Network for TonicNetwork {
+    async fn call(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        body: Bytes,
+        deadline: Duration,
+    ) -> Result<Bytes, NetworkError> {
+        fits(to, &body)?;
+        let answer = async {
+            let traffic = match body.len() > BULK_BYTES {
+                true => Traffic::Bulk,
+                false => Traffic::Small,
+            };
+            let connection = self.connection(to, traffic)?;
+            if body.len() <= STREAMED_BYTES_MAX
+                && let Some(answer) = connection
+                    .multiplexer
+                    .call(to, method, &body, connection.client(to))
+                    .await?
+            {
+                return Ok(answer);
+            }
+            let mut client = connection.client(to).await?;
+            let answer = client
+                .unary(
+                    Request::new(body),
+                    path(CALL_PATH, method),
+                    RawCodec::<Bytes>::new(),
+                )
+                .await;
+            answer
+                .map(Response::into_inner)
+                .map_err(|status| failure(to, &status))
+        };
+        let answer = within(to, deadline, answer).await;
+        if let Err(error) = &answer {
+            self.warnings.failed(to, error);
+        }
+        answer
+    }
+
+    async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
+        let multiplexed =
+            |connection: Arc<Connection>| connection.multiplexer.notify(method, &body);
+        let small = body.len() <= BULK_BYTES;
+        if !(small && self.connection(to, Traffic::Small).is_ok_and(multiplexed)) {
+            drop(self.call(to, method, body, deadline).await);
+        }
+    }
+
+    async fn stream(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        body: Bytes,
+        deadline: Duration,
+    ) -> Result<ByteStream, NetworkError> {
+        fits(to, &body)?;
+        let opened = async {
+            let mut client = self.connection(to, Traffic::Bulk)?.client(to).await?;
+            let answer = client
+                .server_streaming(
+                    Request::new(body),
+                    path(STREAM_PATH, method),
+                    RawCodec::<Bytes>::new(),
+                )
+                .await;
+            let chunks = answer.map_err(|status| failure(to, &status))?.into_inner();
+            let to = to.clone();
+            let chunks = chunks.map(move |chunk| chunk.map_err(|status| failure(&to, &status)));
+            Ok(Box::pin(chunks) as ByteStream)
+        };
+        within(to, deadline, opened).await
+    }
+
+    async fn duplex(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        outgoing: BoxStream<'static, Bytes>,
+        deadline: Duration,
+    ) -> Result<ByteStream, NetworkError> {
+        let opened = async {
+            let connection = self.connection(to, Traffic::Duplex)?;
+            duplex::open(connection.client(to).await?, to, method, outgoing).await
+        };
+        within(to, deadline, opened).await
+    }
+
+    fn serve(&self, handler: Arc<dyn Handler>) {
+        *self
+            .handlers
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = Some(handler);
+    }
+}
+
+/// tonic would break the connection's stream in place of naming the reason.
+fn fits(to: &Peer, body: &Bytes) -> Result<(), NetworkError> {
+    if body.len() <= MESSAGE_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!(
+        "a message of {} bytes is above {MESSAGE_BYTES_MAX}",
+        body.len()
+    );
+    Err(NetworkError::Refused {
+        peer: to.to_string(),
+        code: RefusalCode::Invalid,
+        message,
+    })
+}
+
+async fn within<T>(
+    to: &Peer,
+    deadline: Duration,
+    answer: impl Future<Output = Result<T, NetworkError>>,
+) -> Result<T, NetworkError> {
+    match tokio::time::timeout(deadline, answer).await {
+        Ok(answer) => answer,
+        Err(_) => Err(NetworkError::TimedOut {
+            peer: to.to_string(),
+            after: deadline,
+        }),
+    }
+}

@@ -1,0 +1,33 @@
+//! The trailer of a small file: a CRC32C of the content, and a marker. Files of earlier releases have no trailer.
+
+use std::path::Path;
+
+use seams::DiskError;
+
+/// Ends a small file, behind its content's checksum. A file of before has neither.
+pub(super) const SEAL: [u8; 4] = *b"\nsum";
+
+pub(super) fn sum(content: &[u8]) -> [u8; 4] {
+    let sum = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, content);
+    (sum as u32).to_le_bytes()
+}
+
+/// A small file's content. One of the two being right tells that both were written.
+pub(super) fn unsealed(path: &Path, mut bytes: Vec<u8>) -> Result<Vec<u8>, DiskError> {
+    let Some((content, [sum_0, sum_1, sum_2, sum_3, seal @ ..])) = bytes.split_last_chunk::<8>()
+    else {
+        return Ok(bytes);
+    };
+    let sums = sum(content) == [*sum_0, *sum_1, *sum_2, *sum_3];
+    match (sums, *seal == SEAL) {
+        (true, true) => {
+            bytes.truncate(content.len());
+            Ok(bytes)
+        }
+        (false, false) => Ok(bytes),
+        (true, false) | (false, true) => Err(DiskError::corrupt(
+            format!("reading {}", path.display()),
+            "its checksum does not match",
+        )),
+    }
+}

@@ -1,0 +1,299 @@
+//! The data directory, and the databases that it opens, on real files.
+
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+
+use seams::contract;
+
+use super::lock::LOCK_FILE;
+use super::*;
+
+#[test]
+fn the_real_disks_keep_the_contract() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    contract::disk(&directory);
+    contract::directory(&directory);
+}
+
+#[test]
+fn nobody_but_the_owner_gets_in() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("server-1");
+    // One that is made, and one that stood open.
+    for before in [None, Some(0o755)] {
+        if let Some(mode) = before {
+            fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+        }
+        FileDirectory::open(&path).unwrap();
+        let mode = fs::metadata(&path).unwrap().mode() & 0o777;
+        assert_eq!(mode, 0o700, "{before:?}");
+    }
+}
+
+#[test]
+fn a_directory_in_use_names_who_has_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let held = FileDirectory::open(folder.path()).unwrap();
+    let refused = FileDirectory::open(folder.path()).unwrap_err();
+    assert!(
+        matches!(refused, DiskError::InUse { pid: Some(pid), .. } if pid == std::process::id()),
+        "{refused}"
+    );
+    drop(held);
+    FileDirectory::open(folder.path()).unwrap();
+}
+
+#[test]
+fn there_is_room_and_less_of_it_free() {
+    let folder = tempfile::tempdir().unwrap();
+    let room = FileDirectory::open(folder.path()).unwrap().room().unwrap();
+    assert!(room.free > 0 && room.free <= room.total, "{room:?}");
+}
+
+#[test]
+fn a_removal_cut_short_is_finished_at_the_next_start() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::create_dir(folder.path().join("state.removed")).unwrap();
+    fs::write(folder.path().join("node.unfinished"), "half").unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    assert_eq!(directory.names().unwrap(), [LOCK_FILE]);
+}
+
+#[test]
+fn a_small_file_with_a_flipped_bit_is_an_error_that_names_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    for content in [&b""[..], b"x", b"received-0123456789abcdef"] {
+        directory.write_file("node", content).unwrap();
+        assert_eq!(directory.read_file("node").unwrap().unwrap(), content);
+        let path = folder.path().join("node");
+        let good = fs::read(&path).unwrap();
+        for bit in 0..8 * good.len() {
+            let mut bad = good.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            fs::write(&path, bad).unwrap();
+            let error = directory.read_file("node").unwrap_err();
+            assert!(error.is_corrupt(), "bit {bit}: {error}");
+            assert!(error.to_string().contains("/node"), "bit {bit}: {error}");
+        }
+    }
+    // As it was written before there was a checksum.
+    for content in [&b""[..], b"x", b"received-0123456789abcdef"] {
+        fs::write(folder.path().join("node"), content).unwrap();
+        assert_eq!(directory.read_file("node").unwrap().unwrap(), content);
+    }
+}
+
+#[test]
+fn names_stay_inside_the_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    for name in ["", ".", "..", "../x", "a/b", "/etc"] {
+        assert!(directory.write_file(name, b"x").is_err(), "{name:?}");
+        assert!(directory.read_at("state", name, 0, 1).is_err(), "{name:?}");
+    }
+}
+
+#[test]
+fn every_synced_write_syncs_the_wal_and_no_other_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    let disk = directory.open("log", &DiskOptions::with_wal()).unwrap();
+    let write = |synced| {
+        let before = disk.statistics().wal_syncs;
+        let mut batch = seams::Batch::new();
+        batch.put(&b"key"[..], &b"value"[..]);
+        disk.write(batch, synced).unwrap();
+        disk.statistics().wal_syncs - before
+    };
+    assert_eq!(write(seams::Synced::No), 0);
+    assert_eq!(write(seams::Synced::Yes), 1);
+}
+
+#[test]
+fn who_flushes_comes_after_all_others() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    let disk = directory
+        .open("state", &DiskOptions::without_wal())
+        .unwrap();
+    let mut batch = seams::Batch::new();
+    batch.put(&b"key"[..], &b"value"[..]);
+    disk.write(batch, seams::Synced::Yes).unwrap();
+    let threads = fs::read_dir("/proc/self/task").unwrap();
+    // "tid (name) state …", and the priority is the 19th field.
+    let stats =
+        threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("stat")).ok());
+    let priorities: Vec<_> = stats
+        .filter_map(|stat| {
+            let (name, fields) = stat.split_once(") ")?;
+            let nice = fields.split(' ').nth(16)?.to_owned();
+            name.contains("(rocksdb:high").then_some(nice)
+        })
+        .collect();
+    assert!(priorities.iter().any(|nice| nice == "19"), "{priorities:?}");
+}
+
+#[test]
+fn what_only_a_checkpoint_still_holds_is_told() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    let options = DiskOptions::without_wal();
+    let disk = directory.open("state", &options).unwrap();
+    let mut batch = seams::Batch::new();
+    for number in 0..1_000_u32 {
+        batch.put(number.to_be_bytes().to_vec(), vec![number as u8; 1_000]);
+    }
+    disk.write(batch, seams::Synced::Yes).unwrap();
+    disk.checkpoint("before").unwrap();
+    assert_eq!(directory.held_alone("before").unwrap(), 0);
+    let files = directory.files("before").unwrap();
+    let shared = files
+        .iter()
+        .filter(|file| Path::new(&file.name).extension().is_some_and(is_shared));
+    let shared: u64 = shared.map(|file| file.len).sum();
+    assert!(shared > 0);
+
+    let mut batch = seams::Batch::new();
+    (0..1_000_u32).for_each(|number| batch.delete(number.to_be_bytes().to_vec()));
+    disk.write(batch, seams::Synced::Yes).unwrap();
+    disk.reclaim().unwrap();
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+    while directory.held_alone("before").unwrap() < shared {
+        assert!(std::time::Instant::now() < deadline);
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    disk.checkpoint("after").unwrap();
+    assert_eq!(directory.held_alone("after").unwrap(), 0);
+}
+
+#[test]
+fn a_damaged_file_is_an_error_that_names_it() {
+    // Values that lie beside their keys, and such that lie in a file of their own.
+    // And of those: a record, the beginning, a flag in it, the end.
+    for (value, suffix, at) in [
+        (100, ".sst", 40),
+        (1_000, ".blob", 700),
+        (1_000, ".blob", 0),
+        (1_000, ".blob", 20),
+        (1_000, ".blob", usize::MAX),
+        (100, "CURRENT", 0),
+        (100, "CURRENT", 12),
+        (100, "CURRENT", usize::MAX),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = FileDirectory::open(folder.path()).unwrap();
+        let options = DiskOptions::without_wal();
+        let disk = directory.open("state", &options).unwrap();
+        let mut batch = seams::Batch::new();
+        for number in 0..1_000_u32 {
+            batch.put(number.to_be_bytes().to_vec(), vec![number as u8; value]);
+        }
+        disk.write(batch, seams::Synced::Yes).unwrap();
+        drop(disk);
+        let file = directory
+            .files("state")
+            .unwrap()
+            .into_iter()
+            .find(|file| file.name.ends_with(suffix))
+            .unwrap();
+        let path = folder.path().join("state").join(&file.name);
+        let mut content = fs::read(&path).unwrap();
+        let at = at.min(content.len() - 1);
+        content[at] ^= 0x01;
+        fs::write(&path, content).unwrap();
+        let read = directory.open("state", &options).and_then(|disk| {
+            seams::Reader::scan(&*disk, &seams::Range::all(), seams::Order::Ascending, 100)
+        });
+        let error = read.unwrap_err();
+        assert!(matches!(error, DiskError::Corrupt { .. }), "{error}");
+        // RocksDB does not name a corrupt blob file, so the error names its database.
+        let named = match suffix {
+            ".blob" => folder.path().join("state").display().to_string(),
+            _ => file.name,
+        };
+        assert!(error.to_string().contains(&named), "{error}");
+        // Without the file that names the others it is no new database.
+        fs::remove_file(folder.path().join("state/CURRENT")).unwrap();
+        let error = directory.open("state", &options).err().unwrap();
+        assert!(error.is_corrupt(), "{error}");
+        assert!(error.to_string().contains("CURRENT is gone"), "{error}");
+    }
+}
+
+#[test]
+fn the_room_of_what_is_deleted_is_given_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    let disk = directory
+        .open("state", &DiskOptions::without_wal())
+        .unwrap();
+    // What can't be compressed; nine of ten go, so that no file goes by itself.
+    let mut random = 7_u64;
+    let mut value = || -> Vec<u8> {
+        std::iter::repeat_with(|| {
+            random = random
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            (random >> 56) as u8
+        })
+        .take(4 << 10)
+        .collect()
+    };
+    let (batches, each) = (16_u32, 100_u32);
+    for batch in 0..batches {
+        let mut writes = seams::Batch::new();
+        for number in 0..each {
+            writes.put((batch * each + number).to_be_bytes().to_vec(), value());
+        }
+        disk.write(writes, seams::Synced::Yes).unwrap();
+    }
+    let full = disk.size().unwrap();
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+    let mut number = 0;
+    while disk.size().unwrap() > full / 2 {
+        assert!(
+            std::time::Instant::now() < deadline,
+            "{} of {full} bytes are left",
+            disk.size().unwrap()
+        );
+        let mut deletes = seams::Batch::new();
+        for key in (number..batches * each)
+            .take(100)
+            .filter(|key| key % 10 > 0)
+        {
+            deletes.delete(key.to_be_bytes().to_vec());
+        }
+        number += 100;
+        // In the end nothing is deleted any more, and still something is written, as it always is.
+        deletes.put(&b"z"[..], number.to_be_bytes().to_vec());
+        disk.write(deletes, seams::Synced::Yes).unwrap();
+        disk.reclaim().unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+}
+
+#[test]
+fn a_database_that_notes_damage_reads_and_writes_as_before() {
+    use seams::{Batch, Damages, Synced, noting};
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    let options = DiskOptions::without_wal();
+    let (damages, disk) = (
+        Arc::new(Damages::default()),
+        directory.open("state", &options),
+    );
+    let disk = noting(disk.unwrap(), damages.clone());
+    let mut batch = Batch::new();
+    for number in 0..9_u8 {
+        batch.put(vec![number], vec![number; 600]);
+    }
+    disk.write(batch, Synced::Yes).unwrap();
+    assert_eq!(
+        contract::content(&*disk),
+        contract::content(&*disk.view().unwrap())
+    );
+    assert_eq!(contract::content(&*disk).len(), 9);
+    assert_eq!((damages.found(), damages.first()), (0, None));
+}

@@ -1,0 +1,215 @@
+//! Point reads, parallel multi-gets and range scans across column families, of the live database or of a snapshot.
+
+use std::panic::resume_unwind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rocksdb::{ColumnFamily, DB, IteratorMode, Snapshot};
+use seams::{DiskError, Order, Pair, Pairs, Range, Reader};
+use self_cell::self_cell;
+
+use super::RocksDb;
+use super::column_families::{self, ColumnFamilies, Handles};
+use super::error::translate;
+use super::options::{as_of, bounded};
+
+/// Who reads many keys at once: a disk that is asked for several pieces at a time gives many times as many.
+const READERS: usize = 8;
+/// Keys for which one more reader pays.
+const KEYS_OF_A_READER: usize = 64;
+
+impl RocksDb {
+    pub(super) fn now(&self) -> Reading<'_> {
+        Reading {
+            db: &self.db,
+            moment: None,
+            families: self.families.of(&self.db),
+            name: &self.name,
+            path: self.path(),
+        }
+    }
+}
+
+impl Reader for RocksDb {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+        self.now().get(key)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
+        let each = keys.len().div_ceil(READERS).max(KEYS_OF_A_READER);
+        if keys.len() <= each {
+            return self.now().multi_get(keys);
+        }
+        let read = std::thread::scope(|threads| {
+            let readers = keys.chunks(each).map(|part| {
+                let read = move || self.now().multi_get(part);
+                let reader = std::thread::Builder::new().name("read".to_owned());
+                // Who gets no thread reads here.
+                reader.spawn_scoped(threads, read).map_err(|_| read())
+            });
+            let readers: Vec<_> = readers.collect();
+            let parts = readers.into_iter().map(|reader| match reader {
+                Ok(reader) => reader.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                Err(read) => read,
+            });
+            parts.collect::<Result<Vec<_>, _>>()
+        })?;
+        Ok(read.into_iter().flatten().collect())
+    }
+
+    fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
+        Ok(self.now().iterate(range, order))
+    }
+}
+
+/// Reads of a database as it is now, or at one moment.
+pub(super) struct Reading<'a> {
+    db: &'a DB,
+    moment: Option<&'a Snapshot<'a>>,
+    families: Handles<'a>,
+    name: &'a str,
+    path: PathBuf,
+}
+
+impl<'a> Reading<'a> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+        for family in self.families.find(key) {
+            let value = self.db.get_cf_opt(family, key, &as_of(self.moment));
+            if let Some(value) = value.map_err(|error| self.unread(key, error))? {
+                return Ok(Some(value.into()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
+        let first = keys.iter().map(|key| (self.families.put(key), *key));
+        let values = self.db.multi_get_cf_opt(first, &as_of(self.moment));
+        keys.iter()
+            .zip(values)
+            .map(
+                |(key, value)| match value.map_err(|error| self.unread(key, error))? {
+                    Some(value) => Ok(Some(value.into())),
+                    None if self.families.find(key).count() > 1 => self.get(key),
+                    None => Ok(None),
+                },
+            )
+            .collect()
+    }
+
+    fn iterate(&self, range: &Range, order: Order) -> Pairs<'a> {
+        let families = self.families.span(range);
+        // What is read of several is read as of one moment.
+        let now = (self.moment.is_none() && families.len() > 1).then(|| self.db.snapshot());
+        let moment = self.moment.or(now.as_ref());
+        let lists = families
+            .into_iter()
+            .map(|family| self.pairs(family, range, order, moment));
+        column_families::merged(lists.collect(), order, now)
+    }
+
+    /// Of one family.
+    fn pairs(
+        &self,
+        family: &ColumnFamily,
+        range: &Range,
+        order: Order,
+        moment: Option<&Snapshot<'_>>,
+    ) -> Pairs<'a> {
+        let options = bounded(range, moment);
+        let pairs = self.db.iterator_cf_opt(family, options, mode(order));
+        let path = self.path.clone();
+        Box::new(pairs.map(move |pair| pair_of(pair, &path)))
+    }
+
+    pub(super) fn first(
+        &self,
+        family: &ColumnFamily,
+        range: &Range,
+    ) -> Result<Option<Pair>, DiskError> {
+        let mut pairs = self.pairs(family, range, Order::Ascending, self.moment);
+        pairs.next().transpose()
+    }
+
+    fn unread(&self, key: &[u8], error: rocksdb::Error) -> DiskError {
+        let what = format!("reading key {} of {}", key.escape_ascii(), self.name);
+        translate(&what, error)
+    }
+}
+
+self_cell! {
+    /// A snapshot together with the database that it borrows from.
+    struct Moment {
+        owner: Arc<DB>,
+        #[covariant]
+        dependent: Snapshot,
+    }
+}
+
+/// The database as it was at one moment.
+pub(super) struct View {
+    moment: Moment,
+    families: ColumnFamilies,
+    name: String,
+    path: PathBuf,
+}
+
+impl View {
+    pub(super) fn of(rocks: &RocksDb) -> Self {
+        Self {
+            moment: Moment::new(rocks.db.clone(), |db| db.snapshot()),
+            families: rocks.families.clone(),
+            name: rocks.name.clone(),
+            path: rocks.path(),
+        }
+    }
+
+    fn then(&self) -> Reading<'_> {
+        Reading {
+            db: self.moment.borrow_owner(),
+            moment: Some(self.moment.borrow_dependent()),
+            families: self.families.of(self.moment.borrow_owner()),
+            name: &self.name,
+            path: self.path.clone(),
+        }
+    }
+}
+
+impl Reader for View {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+        self.then().get(key)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
+        self.then().multi_get(keys)
+    }
+
+    fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
+        Ok(self.then().iterate(range, order))
+    }
+}
+
+fn mode(order: Order) -> IteratorMode<'static> {
+    match order {
+        Order::Ascending => IteratorMode::Start,
+        Order::Descending => IteratorMode::End,
+    }
+}
+
+type Raw = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
+
+fn pair_of(pair: Raw, path: &Path) -> Result<(Bytes, Bytes), DiskError> {
+    match pair {
+        Ok((key, value)) => Ok((Bytes::from(key), Bytes::from(value))),
+        Err(error) => {
+            let what = format!("reading a range of {}", name(path));
+            Err(translate(&what, error))
+        }
+    }
+}
+
+/// A database's name is its folder's.
+fn name(path: &Path) -> std::borrow::Cow<'_, str> {
+    path.file_name().unwrap_or_default().to_string_lossy()
+}

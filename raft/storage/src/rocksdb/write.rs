@@ -1,0 +1,75 @@
+//! Writes a [`Batch`] atomically, each operation to the column families that may hold its keys.
+
+use bytes::Bytes;
+use rocksdb::{WriteBatch, WriteOptions};
+use seams::{Batch, Disk, DiskError, Operation, Range, Synced};
+
+use super::RocksDb;
+
+/// What RocksDB puts before each key and value of a batch, at most, and before the batch.
+const OPERATION_BYTES: usize = 16;
+
+impl RocksDb {
+    pub(super) fn write_batch(&self, batch: &Batch, synced: Synced) -> Result<(), DiskError> {
+        let bytes = batch.bytes() + OPERATION_BYTES * (1 + batch.operations().len());
+        let families = self.families.of(&self.db);
+        let mut writes = WriteBatch::with_capacity_bytes(bytes);
+        let mut forgotten = Vec::new();
+        for operation in in_order(batch) {
+            match operation {
+                Operation::Put { key, value } => writes.put_cf(families.put(key), key, value),
+                Operation::Delete { key } => {
+                    for family in families.find(key) {
+                        writes.delete_cf(family, key);
+                    }
+                }
+                Operation::DeleteRange { from, to } => {
+                    let range = Range::new(from.clone(), to.clone());
+                    for family in families.span(&range) {
+                        writes.delete_range_cf(family, from, to);
+                    }
+                }
+                Operation::Forget { from, to } => {
+                    let range = Range::new(from.clone(), to.clone());
+                    let (apart, among) = families.forget(&range);
+                    forgotten.extend(apart.map(|letter| (letter, from, to)));
+                    // From where there is one: what was deleted before is not to be deleted again each time.
+                    if let Some(family) = among
+                        && let Some((first, _)) = self.now().first(family, &range)?
+                    {
+                        writes.delete_range_cf(family, &*first, &**to);
+                    }
+                }
+            }
+        }
+        let mut how = WriteOptions::default();
+        how.disable_wal(!self.wal);
+        how.set_sync(self.wal && synced == Synced::Yes);
+        self.db
+            .write_opt(writes, &how)
+            .map_err(|error| self.failed("writing to", error))?;
+        for (letter, from, to) in forgotten {
+            self.forgotten.put(letter, from.clone(), to.clone());
+        }
+        if !self.wal && synced == Synced::Yes {
+            self.flush()?;
+        }
+        Ok(())
+    }
+}
+
+/// By key, for RocksDB finds the place of what comes right behind what it inserted last without a search. Those of one key stay in
+/// their order; so does all of a batch with a range in it, which covers what came before it and not what comes after.
+fn in_order(batch: &Batch) -> Vec<&Operation> {
+    fn key(operation: &Operation) -> Option<&Bytes> {
+        match operation {
+            Operation::Put { key, .. } | Operation::Delete { key } => Some(key),
+            Operation::DeleteRange { .. } | Operation::Forget { .. } => None,
+        }
+    }
+    let mut operations: Vec<_> = batch.operations().iter().collect();
+    if operations.iter().all(|operation| key(operation).is_some()) {
+        operations.sort_by(|one, other| key(one).cmp(&key(other)));
+    }
+    operations
+}

@@ -1,0 +1,159 @@
+//! Appends records, rolls over to a new segment, and recycles the segments in which no key is live.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use seams::{Batch, DiskError, Operation, Synced};
+
+use super::segment::{SEGMENT_BYTES, Segment, Spare};
+use super::{Wal, Writer, lock, record};
+
+/// The oldest segments with no more than this alive together are emptied, by writing that again.
+const CARRIED_BYTES: u64 = SEGMENT_BYTES / 16;
+/// Files kept for the next segments: as many as a snapshot lets go of at once, which the log fills again before the next one: 64 MiB of entries
+/// and what came while it was made. A file that is new is written twice, or costs each record's sync a change to what the file system knows of it.
+pub(super) const SPARES: usize = 16;
+
+impl Wal {
+    pub(super) fn write_in_turn(
+        &self,
+        writer: &mut Writer,
+        batch: &Batch,
+        synced: Synced,
+    ) -> Result<(), DiskError> {
+        let before = writer.current().number;
+        if !batch.is_empty() {
+            self.append(writer, batch)?;
+        }
+        let rolled = writer.current().number != before;
+        // Where much has gone at once, what little is left would hold files that the next start reads.
+        let is_range = |operation: &Operation| matches!(operation, Operation::DeleteRange { .. });
+        if rolled || batch.operations().iter().any(is_range) {
+            self.carry(writer)?;
+        }
+        if synced == Synced::Yes {
+            self.sync(writer)?;
+        }
+        self.retire(writer)?;
+        if rolled {
+            self.fill_spare();
+        }
+        Ok(())
+    }
+
+    /// Writes a record behind the last.
+    fn append(&self, writer: &mut Writer, batch: &Batch) -> Result<(), DiskError> {
+        let len = record::len(batch) as u64;
+        if writer.at > 0 && writer.at + len > writer.current().len {
+            self.roll(writer, len)?;
+        }
+        let segment = writer.current().clone();
+        let (at, sequence, durable) = (writer.at, writer.sequence, writer.durable);
+        let image = &mut writer.image;
+        let (record, places) = image.record(&segment.stamps, sequence, durable, batch);
+        segment.write(record, at)?;
+        writer.at += len;
+        writer.sequence += 1;
+        self.record_bytes.fetch_add(len, Ordering::Relaxed);
+        let mut index = self.change_index();
+        for (operation, within) in batch.operations().iter().zip(places) {
+            index.publish(&segment, at, operation, within);
+        }
+        Ok(())
+    }
+
+    /// Goes on in another file.
+    fn roll(&self, writer: &mut Writer, len: u64) -> Result<(), DiskError> {
+        // Only in the last segment may anything be torn.
+        self.sync(writer)?;
+        let number = writer.current().number + 1;
+        let spare = if len <= SEGMENT_BYTES {
+            lock(&self.spares.ready).pop()
+        } else {
+            None
+        };
+        let next = match spare {
+            Some(spare) => Segment::reuse(&self.folder, number, &spare)?,
+            None => Segment::create(&self.folder, number, len.max(SEGMENT_BYTES))?,
+        };
+        writer.segments.push_back(Arc::new(next));
+        writer.at = 0;
+        Ok(())
+    }
+
+    fn sync(&self, writer: &mut Writer) -> Result<(), DiskError> {
+        if writer.durable < writer.sequence {
+            writer.current().sync()?;
+            writer.durable = writer.sequence;
+            self.syncs.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Gives up the oldest segments in which nothing lives.
+    fn retire(&self, writer: &mut Writer) -> Result<(), DiskError> {
+        loop {
+            let Some(oldest) = writer.segments.front() else {
+                return Ok(());
+            };
+            if writer.segments.len() == 1 || self.read_index().alive.contains_key(&oldest.number) {
+                return Ok(());
+            }
+            // Not before what deleted it is on the disk.
+            self.sync(writer)?;
+            if let Some(oldest) = writer.segments.pop_front() {
+                let mut ready = lock(&self.spares.ready);
+                // Whoever reads of it still must find what it was.
+                let keep = Arc::strong_count(&oldest) == 1 && ready.len() < SPARES;
+                ready.extend(oldest.retire(keep)?);
+            }
+        }
+    }
+
+    /// Writes again what lives in the oldest segments, where it is little.
+    fn carry(&self, writer: &mut Writer) -> Result<(), DiskError> {
+        let mut carried = Batch::new();
+        {
+            let index = self.read_index();
+            let mut bytes = 0;
+            let old = writer.segments.iter().take(writer.segments.len() - 1);
+            let little = old.map(|segment| segment.number).take_while(|number| {
+                bytes += index.alive.get(number).map_or(0, |alive| alive.bytes);
+                bytes <= CARRIED_BYTES
+            });
+            let Some(last) = little.last() else {
+                return Ok(());
+            };
+            for (key, stored) in &index.values {
+                if stored.segment.number <= last {
+                    carried.put(key.clone(), stored.read(&self.folder, key)?);
+                }
+            }
+        }
+        let room = writer.current().len - writer.at;
+        if !carried.is_empty() && record::len(&carried) as u64 <= room {
+            self.append(writer, &carried)?;
+        }
+        Ok(())
+    }
+
+    /// Has a file made for the next segment, while nobody waits for it.
+    pub(super) fn fill_spare(&self) {
+        let mut filler = lock(&self.filler);
+        let filling = filler.as_ref().is_some_and(|filler| !filler.is_finished());
+        if filling || !lock(&self.spares.ready).is_empty() {
+            return;
+        }
+        let (spares, folder) = (self.spares.clone(), self.folder.clone());
+        let fill = move || {
+            let stop = || spares.stop.load(Ordering::Relaxed) || !lock(&spares.ready).is_empty();
+            match Spare::fill(&folder, false, stop) {
+                Ok(spare) => lock(&spares.ready).extend(spare),
+                // The next segment grows as it is written, if there is room.
+                Err(error) => tracing::warn!(%error, "no file is ready for the next segment"),
+            }
+        };
+        let thread = std::thread::Builder::new().name("log-fill".to_owned());
+        *filler = thread.spawn(fill).ok();
+    }
+}
