@@ -64,10 +64,10 @@ pub(crate) fn entry_bytes(entry: &Entry) -> usize {
 
 pub(crate) fn decode_entry(bytes: &Bytes) -> io::Result<Entry> {
     let Some((head, _)) = bytes.split_first_chunk::<ENTRY_HEAD_BYTES>() else {
-        return Err(malformed("an entry shorter than its head"));
+        return Err(malformed("truncated entry header"));
     };
     if head[0] != VERSION {
-        return Err(malformed(format!("an entry of version {}", head[0])));
+        return Err(malformed(format!("unsupported entry version {}", head[0])));
     }
     let number = |at: usize| u64::from_be_bytes(std::array::from_fn(|offset| head[at + offset]));
     let position = Position {
@@ -79,7 +79,7 @@ pub(crate) fn decode_entry(bytes: &Bytes) -> io::Result<Entry> {
         KIND_BLANK => EntryPayload::Blank,
         KIND_PAYLOAD => EntryPayload::Normal(Payload(body)),
         KIND_MEMBERSHIP => EntryPayload::Membership(decode::<FlatMembership>(&body)?.try_into()?),
-        kind => return Err(malformed(format!("an entry of kind {kind}"))),
+        kind => return Err(malformed(format!("unknown entry kind {kind}"))),
     };
     Ok(Entry {
         log_id: LogId::from(position),
@@ -190,9 +190,8 @@ impl TryFrom<FlatStoredMembership> for StoredMembership {
 /// Any flat value, with the version in front.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
     let mut bytes = vec![VERSION];
-    bincode::serde::encode_into_std_write(value, &mut bytes, bincode::config::standard()).expect(
-        "flat values have nothing that can't be encoded, and memory doesn't fail to be written",
-    );
+    bincode::serde::encode_into_std_write(value, &mut bytes, bincode::config::standard())
+        .expect("encoding a flat value into memory cannot fail");
     Bytes::from(bytes)
 }
 
@@ -216,9 +215,7 @@ pub(crate) fn encode_with_entries<T: Serialize>(head: &T, entries: &[Entry]) -> 
 
 fn put<T: Serialize>(bytes: &mut BytesMut, value: &T) {
     bincode::serde::encode_into_std_write(value, &mut bytes.writer(), bincode::config::standard())
-        .expect(
-            "flat values have nothing that can't be encoded, and memory doesn't fail to be written",
-        );
+        .expect("encoding a flat value into memory cannot fail");
 }
 
 /// Such a struct's head and entries, which share the message's bytes.
@@ -232,14 +229,14 @@ pub(crate) fn decode_with_entries<T: DeserializeOwned>(
     for _ in 0..count {
         let len: u64 = take(&mut rest)?;
         if len > rest.len() as u64 {
-            return Err(malformed("an entry behind the end of a message"));
+            return Err(malformed("an entry extends past the end of the message"));
         }
         entries.push(decode_entry(&rest.split_to(len as usize))?);
     }
     if rest.is_empty() {
         Ok((head, entries))
     } else {
-        Err(malformed("bytes behind the end of a message"))
+        Err(malformed("trailing bytes after the message"))
     }
 }
 
@@ -255,9 +252,9 @@ fn take<T: DeserializeOwned>(bytes: &mut Bytes) -> io::Result<T> {
 fn body(bytes: &[u8]) -> io::Result<&[u8]> {
     let (version, body) = bytes
         .split_first()
-        .ok_or_else(|| malformed("an empty message"))?;
+        .ok_or_else(|| malformed("empty message"))?;
     if *version != VERSION {
-        return Err(malformed(format!("a message of version {version}")));
+        return Err(malformed(format!("unsupported message version {version}")));
     }
     Ok(body)
 }
@@ -270,7 +267,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     if read == body.len() {
         Ok(value)
     } else {
-        Err(malformed("bytes behind the end of a message"))
+        Err(malformed("trailing bytes after the message"))
     }
 }
 

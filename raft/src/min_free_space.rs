@@ -80,7 +80,7 @@ impl MinFreeSpace {
             return true;
         }
         let why = format!(
-            "it takes no more of the log, for its disk has {} MiB free, and {} MiB have to stay so",
+            "refusing log entries: the disk has {} MiB free, and {} MiB must stay free",
             free >> 20,
             floor >> 20
         );
@@ -98,7 +98,7 @@ impl MinFreeSpace {
             return Ok(());
         }
         let why = format!(
-            "a snapshot of {} MiB does not fit on its disk, which has {} MiB free, of which {} MiB have to stay so",
+            "a snapshot of {} MiB does not fit: the disk has {} MiB free, and {} MiB must stay free",
             bytes >> 20,
             free >> 20,
             floor >> 20
@@ -139,14 +139,17 @@ impl MinFreeSpace {
 impl State {
     fn refuses(&mut self, why: String, again: Duration) {
         if self.refused.is_none() {
-            tracing::warn!(why, "this server falls behind until there is room");
+            tracing::warn!(
+                why,
+                "low disk space; replication to this server is paused until space is freed"
+            );
         }
         self.refused = Some((why, Instant::now() + TRIES * again));
     }
 
     fn takes_again(&mut self) {
         if self.refused.take().is_some() {
-            tracing::info!("there is room again: this server catches up");
+            tracing::info!("disk space is available again; replication resumes");
         }
     }
 }

@@ -69,9 +69,11 @@ impl Offline {
 
     fn open_with(directory: Arc<dyn Directory>, options: &DiskOptions) -> io::Result<Self> {
         let Some(identity) = Identity::read(&*directory)? else {
-            return Err(refused("no server has been here: there is no file 'node'"));
+            return Err(refused(
+                "not a server's data directory: the file 'node' is missing",
+            ));
         };
-        let gone = || refused("the server's log is gone");
+        let gone = || refused("the server's Raft log is missing");
         if !directory.exists(LOG).map_err(io::Error::other)? {
             return Err(gone());
         }
@@ -123,7 +125,7 @@ impl Offline {
         let mut from = after.map_or(0, |after| after.index + 1);
         if self.purged.is_some_and(|purged| from <= purged.index) {
             return Err(refused(
-                "the log begins behind where the state stands: the state is not this log's",
+                "the Raft log starts after the last applied entry: the state does not belong to this log",
             )
             .into());
         }
@@ -179,7 +181,7 @@ impl Offline {
         let members = self.members(applied)?;
         let Some(me) = members.iter().find(|member| member.peer.id == id) else {
             return Err(refused(
-                "this server was no member any more, or not yet: recover from another",
+                "this server is not in the last known membership: recover from another server's disk",
             ));
         };
         // The name first: the other old servers must never take what comes then for their own cluster's.

@@ -40,7 +40,7 @@ pub enum ReadError {
     /// This server did not get there in time.
     #[error("this server did not apply entry {index} in time")]
     Behind { index: u64 },
-    #[error("more than {READS_MAX} reads wait")]
+    #[error("more than {READS_MAX} reads are waiting")]
     Full,
     #[error("this server is stopping")]
     Stopped,
@@ -87,7 +87,7 @@ impl ReadIndex {
     /// An index that covers all that was acknowledged before the call, and that is applied here.
     pub(crate) async fn read(&self) -> Result<u64, ReadError> {
         let mut index = None;
-        let mut unconfirmed = "no answer in time".to_owned();
+        let mut unconfirmed = "timed out".to_owned();
         let whole = async {
             let confirmed = loop {
                 match self.wait(&self.any, false).await {
@@ -187,7 +187,7 @@ impl ReadIndex {
             Some(leader) if as_leader || leader.id == self.id => self.confirm().await,
             None if as_leader => self.confirm().await,
             Some(leader) => self.ask(&leader).await,
-            None => Err(ReadError::NoLeader("none is known".to_owned())),
+            None => Err(ReadError::NoLeader("no leader is known".to_owned())),
         }
     }
 
@@ -219,9 +219,9 @@ impl ReadIndex {
         match self.raft.get_read_linearizer(confirmed).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::Fatal(_)) => Err(ReadError::Stopped),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => {
-                Err(ReadError::NoLeader("this server does not lead".to_owned()))
-            }
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => Err(
+                ReadError::NoLeader("this server is not the leader".to_owned()),
+            ),
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(quorum))) => {
                 let voters = self
                     .raft
@@ -232,7 +232,7 @@ impl ReadIndex {
                     .voter_ids()
                     .count();
                 Err(ReadError::NoLeader(format!(
-                    "{} of {voters} servers answered, which is no majority",
+                    "{} of {voters} servers answered, which is not a majority",
                     quorum.got.len()
                 )))
             }

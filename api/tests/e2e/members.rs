@@ -69,7 +69,7 @@ fn one_server_grows_to_three_under_load_and_a_dead_one_is_replaced() {
         &cluster,
         &["remove", "server-2"],
         REFUSED,
-        "without server-2 1 of 2 voting servers would answer",
+        "without server-2, 1 of 2 voting servers would answer",
     );
     check(
         &cluster,
@@ -243,17 +243,13 @@ fn what_can_not_be_is_refused_with_what_to_do() {
     });
     let free = format!("127.0.0.1:{}", cluster.port + 1);
     let rows: [(&[&str], bool, &str); 10] = [
-        (
-            &["remove", "server-1"],
-            REFUSED,
-            "the only server that votes",
-        ),
+        (&["remove", "server-1"], REFUSED, "the only voter"),
         (
             &["remove", "server-9"],
             REFUSED,
             "'reckon member list' shows who is",
         ),
-        (&["promote", "server-1"], REFUSED, "votes already"),
+        (&["promote", "server-1"], REFUSED, "is already a voter"),
         (&["transfer-leader"], REFUSED, "no other voting server"),
         (&["transfer-leader", "server-9"], REFUSED, "is no member"),
         (
@@ -322,9 +318,9 @@ fn a_wiped_server_is_refused_and_comes_back_as_it_is_told() {
     let folder = cluster.path("server-2");
     fs::remove_dir_all(&folder).unwrap();
     let (well, said) = Process::start_first(&cluster, 2, "server-2").end(60);
-    let way_out = "server 2 came back with another disk, without what it had promised: send it away with 'reckon member remove 2', add \
-                   it under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that says; where a \
-                   majority has lost its disks, begin with 'reckon server --recover-from-disk' on one that has not";
+    let way_out = "server 2 came back with another disk and has lost its votes and log: remove it with 'reckon member remove 2', add it \
+     under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that command describes; \
+     if a majority has lost its disks, first run 'reckon server --recover-from-disk' on a server that still has its disk";
     assert!(!well && said.contains(way_out), "{said}");
     fs::remove_dir_all(&folder).unwrap();
     let address = |number: u16| format!("127.0.0.1:{}", cluster.port + number - 1);

@@ -276,7 +276,7 @@ fn fits(to: &Peer, body: &Bytes) -> Result<(), NetworkError> {
         return Ok(());
     }
     let message = format!(
-        "a message of {} bytes is above {MESSAGE_BYTES_MAX}",
+        "a message of {} bytes exceeds the limit of {MESSAGE_BYTES_MAX}",
         body.len()
     );
     Err(NetworkError::Refused {

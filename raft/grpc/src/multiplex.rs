@@ -210,7 +210,7 @@ async fn dispatch_responses(
             Ok(None) => {
                 break NetworkError::Unreachable {
                     peer: from.to_string(),
-                    reason: "it ended the connection".to_owned(),
+                    reason: "the peer closed the connection".to_owned(),
                 };
             }
             Err(status) => break failure(&from, &status),
@@ -271,7 +271,7 @@ impl PendingCall {
             Ok(answer) => answer,
             Err(_) => Err(NetworkError::Unreachable {
                 peer: to.to_string(),
-                reason: "the connection has ended".to_owned(),
+                reason: "the connection was closed".to_owned(),
             }),
         }
     }
@@ -426,7 +426,7 @@ impl RawMessage for Frame {
     }
 
     fn take(from: &mut DecodeBuf<'_>) -> Result<Self, Status> {
-        let short = || Status::invalid_argument("a frame is cut short");
+        let short = || Status::invalid_argument("truncated frame");
         if from.remaining() < 9 {
             return Err(short());
         }

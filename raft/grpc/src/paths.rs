@@ -11,5 +11,5 @@ pub(crate) const DUPLEX_PATH: &str = "/reckon.peer.v1.PeerDuplex/";
 
 pub(crate) fn path(prefix: &str, method: &'static str) -> PathAndQuery {
     PathAndQuery::try_from(format!("{prefix}{method}"))
-        .expect("methods are constants of ours, made of letters, dots and dashes")
+        .expect("method names are constants of letters, dots and dashes")
 }

@@ -21,7 +21,7 @@ impl Damages {
         self.found.fetch_add(1, Ordering::Relaxed);
         let mut first = self.lock();
         if first.is_none() {
-            tracing::error!(damage = %what, "the disk has not kept what was written to it");
+            tracing::error!(damage = %what, "data corruption detected on disk");
             *first = Some(what.to_string());
         }
     }

@@ -85,7 +85,7 @@ impl MemoryNetwork {
             .handlers
             .get(&to.name)
             .cloned()
-            .ok_or_else(|| gone("not there"))?;
+            .ok_or_else(|| gone("not listening"))?;
         Ok((handler, wiring.delay))
     }
 

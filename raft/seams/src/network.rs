@@ -149,7 +149,7 @@ impl fmt::Display for RefusalCode {
         f.write_str(match self {
             Self::Unavailable => "unavailable",
             Self::Busy => "busy",
-            Self::NoRoom => "no room",
+            Self::NoRoom => "out of disk space",
             Self::Forbidden => "forbidden",
             Self::UnknownMethod => "unknown method",
             Self::Invalid => "invalid message",
@@ -162,7 +162,7 @@ impl fmt::Display for RefusalCode {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkError {
     /// No connection, or it broke. The call may have been carried out if it broke under way.
-    #[error("{peer} can't be reached: {reason}")]
+    #[error("{peer} is unreachable: {reason}")]
     Unreachable { peer: String, reason: String },
     /// The deadline passed. The call may have been carried out.
     #[error("{peer} did not answer within {} ms", .after.as_millis())]

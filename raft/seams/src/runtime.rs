@@ -36,12 +36,12 @@ pub trait Worker: Send + Sync + 'static {
 /// Why a job could not be handed over.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WorkerError {
-    #[error("thread {name} could not be started: {reason}")]
+    #[error("failed to start thread {name}: {reason}")]
     NotStarted { name: String, reason: String },
-    #[error("more than {WORKER_JOBS_MAX} jobs wait at this thread")]
+    #[error("the worker thread's queue is full ({WORKER_JOBS_MAX} jobs)")]
     Full,
     /// The thread is gone, or the job panicked before it had a result.
-    #[error("the thread has ended")]
+    #[error("the worker thread has exited")]
     Ended,
 }
 

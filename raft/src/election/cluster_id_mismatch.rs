@@ -29,7 +29,7 @@ impl ClusterIdMismatch {
     /// Another cluster refuses this server. True: and nothing is left of its own.
     pub(crate) fn refused(&self, why: &str) -> bool {
         let first = self.refused.get_or_init(|| {
-            tracing::warn!(why, "a member has become another cluster's");
+            tracing::warn!(why, "a former member has a different cluster id");
             Instant::now()
         });
         first.elapsed() >= LEADER_WAIT && self.blocks_election()

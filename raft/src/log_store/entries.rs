@@ -81,7 +81,7 @@ impl LogStore {
             None => Ok(entries),
             Some(missing) => Err(corrupt(
                 &entry_key(missing),
-                "it is neither in memory nor on the disk",
+                "the entry is missing from both memory and disk",
             )),
         }
     }
@@ -106,7 +106,7 @@ fn consecutive(entries: &[Entry]) -> io::Result<()> {
         None => Ok(()),
         Some(pair) => Err(corrupt(
             &entry_key(pair[0].log_id.index),
-            "the entry behind it is missing",
+            "the next entry is missing",
         )),
     }
 }

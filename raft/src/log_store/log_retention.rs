@@ -99,7 +99,7 @@ impl LogRetention {
             tracing::warn!(
                 follower,
                 bytes = after(need.has).bytes,
-                "the log is not kept any longer for a server that lags: it may need a snapshot"
+                "purging log entries that a lagging follower still needs; it may need a snapshot"
             );
         }
         Some(upto)

@@ -401,10 +401,7 @@ pub(crate) fn load(disk: &dyn Disk) -> io::Result<Log> {
         let entry = checked_entry(&key, &value)?;
         let expected = log.last.map_or(0, |id| id.index + 1);
         if entry.log_id.index != expected {
-            return Err(corrupt(
-                &key,
-                &format!("entry {expected} should come before it"),
-            ));
+            return Err(corrupt(&key, &format!("expected entry {expected}")));
         }
         log.add(entry);
         log.evict();

@@ -105,11 +105,11 @@ pub(crate) fn entry_value(entry: &Entry) -> Bytes {
 /// An entry, if it is what was written.
 pub(crate) fn checked_entry(key: &[u8], value: &Bytes) -> io::Result<Entry> {
     let Some((sum, _)) = value.split_first_chunk::<CHECKSUM_BYTES>() else {
-        return Err(corrupt(key, "shorter than its checksum"));
+        return Err(corrupt(key, "the entry is truncated"));
     };
     let bytes = value.slice(CHECKSUM_BYTES..);
     if u32::from_be_bytes(*sum) != checksum(key, &bytes) {
-        return Err(corrupt(key, "its checksum does not match"));
+        return Err(corrupt(key, "checksum mismatch"));
     }
     decode_entry(&bytes).map_err(|error| corrupt(key, &error.to_string()))
 }

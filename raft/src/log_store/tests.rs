@@ -103,11 +103,7 @@ async fn damage_is_named_when_the_log_is_opened() {
         "entry 3 of the Raft log",
     )
     .await;
-    check(
-        |batch| batch.delete(entry_key(2)),
-        "entry 2 should come before it",
-    )
-    .await;
+    check(|batch| batch.delete(entry_key(2)), "expected entry 2").await;
 }
 
 #[tokio::test]

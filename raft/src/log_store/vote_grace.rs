@@ -24,7 +24,7 @@ impl VoteGrace {
     /// Whether another election may begin, or why not.
     pub(crate) fn is_over(&self) -> Result<(), &'static str> {
         match *self.until.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some(until) if Instant::now() < until => Err("an election is under way"),
+            Some(until) if Instant::now() < until => Err("an election is in progress"),
             _ => Ok(()),
         }
     }

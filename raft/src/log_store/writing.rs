@@ -53,7 +53,7 @@ impl Shared {
         });
         receiver
             .await
-            .map_err(|_| io::Error::other("the log's thread has ended"))?
+            .map_err(|_| io::Error::other("the Raft log's writer thread has exited"))?
     }
 }
 

@@ -41,8 +41,9 @@ impl KnownPeers {
         if other.cluster != self.me.cluster {
             let recovered = self.me.cluster.contains(RECOVERED);
             let way_out = if recovered && is_of(&self.me.cluster, base(&other.cluster)) {
-                ": it was recovered from one server's disk, and the servers of before can't come back; add them anew with 'reckon \
-                 member add NAME HOST:PORT', with an empty directory. If that was a mistake, stop it and start them again"
+                ": it was recovered from one server's disk, so its former members cannot rejoin; add each again with 'reckon member add \
+                 NAME HOST:PORT' and an empty directory. If the recovery was a mistake, stop the recovered server and restart the former \
+                 members"
             } else {
                 ""
             };

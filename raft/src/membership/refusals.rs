@@ -23,15 +23,15 @@ pub fn is_removal(reason: &str) -> bool {
 
 pub(crate) fn removed(id: NodeId) -> String {
     format!(
-        "server {id} {REMOVED}; to have it back, add it under a new id with 'reckon member add NAME HOST:PORT' and start it with an empty \
-         directory"
+        "server {id} {REMOVED}; to rejoin, add it under a new id with 'reckon member add NAME HOST:PORT' and start it with an \
+         empty directory"
     )
 }
 
 pub(super) fn another_disk(id: NodeId) -> String {
     format!(
-        "server {id} came back with another disk, without what it had promised: {}; where a majority has lost its disks, begin with \
-         'reckon server --recover-from-disk' on one that has not",
+        "server {id} came back with another disk and has lost its votes and log: {}; if a majority has lost its disks, first run \
+         'reckon server --recover-from-disk' on a server that still has its disk",
         how_to_rebuild(id)
     )
 }
@@ -39,7 +39,7 @@ pub(super) fn another_disk(id: NodeId) -> String {
 /// How it is made anew from the others; `server` is its name or its id.
 pub fn how_to_rebuild(server: impl Display) -> String {
     format!(
-        "send it away with 'reckon member remove {server}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it \
-         with an empty directory as that says"
+        "remove it with 'reckon member remove {server}', add it under a new id with 'reckon member add NAME HOST:PORT', and start \
+         it with an empty directory as that command describes"
     )
 }

@@ -60,11 +60,11 @@ impl Standing {
         };
         let MemberStanding { name, .. } = member;
         if member.voter {
-            return Err(format!("{name} votes already"));
+            return Err(format!("{name} is already a voter"));
         }
         if !member.answers {
             return Err(format!(
-                "{name} does not answer: see to it that it runs and can be reached at {}",
+                "{name} does not answer: check that it is running and reachable at {}",
                 member.address
             ));
         }
@@ -78,13 +78,13 @@ impl Standing {
             ));
         }
         self.majority_of(|voter| voter.id == id || voter.voter)
-            .map_err(|why| format!("with {name} {why}"))
+            .map_err(|why| format!("with {name}, {why}"))
     }
 
     /// Whether a member may be sent away; why not.
     pub fn may_remove(&self, id: NodeId) -> Result<(), String> {
         let Some(member) = self.member(id) else {
-            return Err(format!("server {id} is no member"));
+            return Err(format!("server {id} is not a member"));
         };
         let MemberStanding { name, .. } = member;
         if !member.voter {
@@ -92,26 +92,28 @@ impl Standing {
         }
         if self.members.iter().filter(|other| other.voter).count() == 1 {
             return Err(format!(
-                "{name} is the only server that votes, and a cluster needs one: add another and promote it first"
+                "{name} is the only voter: add and promote another server first"
             ));
         }
         self.majority_of(|other| other.voter && other.id != id)
-            .map_err(|why| format!("without {name} {why}"))
+            .map_err(|why| format!("without {name}, {why}"))
     }
 
     /// Whether a member may lead; why not.
     pub fn may_lead(&self, id: NodeId) -> Result<(), String> {
         let Some(member) = self.member(id) else {
-            return Err(format!("server {id} is no member"));
+            return Err(format!("server {id} is not a member"));
         };
         let MemberStanding { name, .. } = member;
         if !member.voter {
             return Err(format!(
-                "{name} doesn't vote, and so can't lead: promote it first"
+                "{name} is a learner and cannot become the leader: promote it first"
             ));
         }
         if !member.answers {
-            return Err(format!("{name} does not answer, and so can't lead"));
+            return Err(format!(
+                "{name} does not answer and cannot become the leader"
+            ));
         }
         Ok(())
     }
@@ -133,8 +135,8 @@ impl Standing {
             return Ok(());
         }
         Err(format!(
-            "{answering} of {} voting servers would answer, which is no majority: nothing could be written any more; start {} again \
-             first, or remove what is dead before what lives",
+            "{answering} of {} voting servers would answer, which is not a majority, so writes would stop; restart {} first, or \
+             remove failed members before healthy ones",
             voters.len(),
             silent.join(" and ")
         ))
@@ -212,12 +214,12 @@ mod tests {
             ),
             (promote, "1L 2l+all", 2, "it has 0 of 5001"),
             (promote, "1L 2l-", 2, "does not answer"),
-            (promote, "1L 2v", 2, "votes already"),
+            (promote, "1L 2v", 2, "is already a voter"),
             (promote, "1L", 2, "has not joined yet"),
             (promote, "1L 2v 3v- 4l", 4, ""),
             (promote, "1L 2v- 3l", 3, ""),
-            (remove, "1L", 1, "the only server that votes"),
-            (remove, "1L 2l", 1, "the only server that votes"),
+            (remove, "1L", 1, "the only voter"),
+            (remove, "1L 2l", 1, "the only voter"),
             (remove, "1L 2l-", 2, ""),
             (remove, "1L 2v", 2, ""),
             (remove, "1L 2v 3v-", 3, ""),
@@ -225,18 +227,18 @@ mod tests {
                 remove,
                 "1L 2v 3v-",
                 2,
-                "without server-2 1 of 2 voting servers would answer",
+                "without server-2, 1 of 2 voting servers would answer",
             ),
             (
                 remove,
                 "1L 2v 3v 4v- 5v-",
                 3,
-                "start server-4 and server-5 again first",
+                "restart server-4 and server-5 first",
             ),
-            (remove, "1L 2v 3v", 7, "is no member"),
+            (remove, "1L 2v 3v", 7, "is not a member"),
             (lead, "1L 2v", 2, ""),
             (lead, "1L 2v-", 2, "does not answer"),
-            (lead, "1L 2l", 2, "doesn't vote"),
+            (lead, "1L 2l", 2, "is a learner"),
         ];
         for (may, members, id, expected) in rows {
             let said = may(&standing(members), id).err().unwrap_or_default();

@@ -28,19 +28,19 @@ const CONFIRMED_RETRY: Duration = Duration::from_millis(5);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// Nothing was appended. Ask the leader, if one is known.
-    #[error("this server does not lead; {}", match .leader { Some(leader) => format!("{leader} does"), None => "no leader is known".to_owned() })]
+    #[error("this server is not the leader; {}", match .leader { Some(leader) => format!("the leader is {leader}"), None => "no leader is known".to_owned() })]
     NotLeader { leader: Option<Peer> },
     /// Nothing was appended: the term that was asked for is over.
-    #[error("term {asked} is over; it is term {term} now")]
+    #[error("term {asked} has ended; the current term is {term}")]
     TermMoved { asked: u64, term: u64 },
     /// Nothing was appended: too much is under way already.
-    #[error("too many appends are under way")]
+    #[error("too many appends are in flight")]
     Full,
     /// Nothing was appended.
-    #[error("an entry of {bytes} bytes is above {ENTRY_BYTES_MAX}")]
+    #[error("an entry of {bytes} bytes exceeds the limit of {ENTRY_BYTES_MAX}")]
     TooLarge { bytes: usize },
     /// Leadership was lost while it was under way: it may be committed yet, or never.
-    #[error("leadership was lost while the entry was under way; its outcome is not known")]
+    #[error("leadership was lost while the entry was in flight; it may or may not be committed")]
     Unknown,
     #[error("this server is stopping")]
     Stopped,

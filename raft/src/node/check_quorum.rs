@@ -30,10 +30,13 @@ pub(crate) async fn watch(node: Weak<Inner>) {
         looks = 0;
         match node.transfer_leadership(None).await {
             Ok(leader) => {
-                tracing::warn!(leader, "this server reaches no majority: it leads no more")
+                tracing::warn!(
+                    leader,
+                    "transferred leadership because this server cannot reach a majority"
+                )
             }
             Err(error) => {
-                tracing::warn!(%error, "this server reaches no majority, and no other comes to lead");
+                tracing::warn!(%error, "failed to transfer leadership; this server cannot reach a majority");
             }
         }
     }

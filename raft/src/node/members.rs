@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Why the membership is as it was, or may be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    #[error("this server does not lead")]
+    #[error("this server is not the leader")]
     NotLeader { leader: Option<Peer> },
     /// It makes no sense, or another change is under way.
     #[error("{0}")]
@@ -102,7 +102,7 @@ impl Node {
                 Ok(())
             } else {
                 Err(ChangeError::Refused(format!(
-                    "server {} is {}",
+                    "id {} already belongs to {}",
                     peer.id, same.peer
                 )))
             };
@@ -110,7 +110,7 @@ impl Node {
         // One that was only ever taken in by a leader whose word did not last may be taken in again: with the disk that it was seen with.
         if self.is_gone(peer.id) {
             return Err(ChangeError::Refused(format!(
-                "the id {} has been used before",
+                "id {} has been used before; choose a new id",
                 peer.id
             )));
         }
@@ -137,7 +137,7 @@ impl Node {
         standing.may_remove(id).map_err(ChangeError::Refused)?;
         if id == self.id() {
             return Err(ChangeError::Refused(
-                "the leader has to hand over leadership before it is removed".to_owned(),
+                "the leader cannot be removed; transfer leadership first".to_owned(),
             ));
         }
         let ids = BTreeSet::from([id]);

@@ -193,13 +193,13 @@ impl Node {
             && let Err(error) = self.transfer_leadership(None).await
             && error != TransferError::NobodyElse
         {
-            tracing::warn!(%error, "stopping without handing leadership over");
+            tracing::warn!(%error, "failed to transfer leadership; stopping anyway");
         }
         self.end();
         self.inner.raft.shutdown().await.map_err(io::Error::other)?;
         self.inner.machine.with(|machine| machine.flush()).await?;
         if let Err(error) = self.shorten_log().await {
-            tracing::warn!(%error, "the log stays as long as it is");
+            tracing::warn!(%error, "failed to purge the Raft log; the next start will be slower");
         }
         self.inner.log.flush().await
     }

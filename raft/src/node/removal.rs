@@ -78,7 +78,7 @@ fn question(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<(Ask
 fn removal(answer: Result<Bytes, NetworkError>) -> Option<String> {
     match answer {
         Err(NetworkError::Refused { peer, message, .. }) if is_removal(&message) => {
-            Some(format!("{peer} refuses this server: {message}"))
+            Some(format!("{peer} refused this server: {message}"))
         }
         Ok(_) | Err(_) => None,
     }

@@ -282,7 +282,7 @@ impl RpcHandler {
         let is_shorter = last < answer.last_log_id;
         if !answer.vote_granted && is_shorter && self.transport.step_down.refused_shorter() {
             tracing::warn!(
-                "nobody leads, for only this server has all of the log: it stands for election, to pass the log on"
+                "no leader, and only this server has the whole log; campaigning in order to replicate it"
             );
             self.raft.trigger().elect(true).await.map_err(unavailable)?;
         }
@@ -297,7 +297,9 @@ impl RpcHandler {
         // From then on it appends nothing that would say so.
         self.transport.id_mismatch.heard_leader();
         if self.transport.step_down.is_active() {
-            return Err(unavailable("this server stands aside and does not lead"));
+            return Err(unavailable(
+                "this server is fenced or stopping and cannot become the leader",
+            ));
         }
         let request = TransferLeaderRequest::new(
             transfer.vote.into(),

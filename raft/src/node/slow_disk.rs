@@ -36,10 +36,13 @@ pub(crate) async fn watch(node: Weak<Inner>) {
         left = Some(now);
         match node.transfer_leadership(None).await {
             Ok(leader) => {
-                tracing::warn!(leader, "this server's disk is slow: it leads no more");
+                tracing::warn!(
+                    leader,
+                    "transferred leadership because this server's disk is slow"
+                );
             }
             Err(error) => {
-                tracing::warn!(%error, "this server's disk is slow, and no other comes to lead");
+                tracing::warn!(%error, "failed to transfer leadership; this server's disk is slow");
             }
         }
     }

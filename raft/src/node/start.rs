@@ -45,17 +45,17 @@ const BACKOFF: &str = "20ms 50ms 100ms ...500ms";
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("the Raft log: {0}")]
+    #[error("failed to open the Raft log: {0}")]
     Disk(#[from] DiskError),
     /// What is on the disk is damaged, or another server's.
-    #[error("the Raft log: {0}")]
+    #[error("failed to open the Raft log: {0}")]
     Log(#[from] io::Error),
-    #[error("the configuration: {0}")]
+    #[error("invalid Raft configuration: {0}")]
     Config(String),
-    #[error("starting: {0}")]
+    #[error("failed to start Raft: {0}")]
     Raft(String),
     /// The same, for what was read on the way is not what was written.
-    #[error("starting: {0}")]
+    #[error("failed to start Raft: {0}")]
     Damaged(String),
 }
 
@@ -227,7 +227,7 @@ fn transport(
 fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), StartError> {
     let is_among = |members: &Vec<Peer>| members.iter().any(|peer| peer.id == config.id);
     if !config.bootstrap.as_ref().is_none_or(is_among) {
-        let why = "the first members don't include this server";
+        let why = "the initial members do not include this server";
         return Err(StartError::Config(why.to_owned()));
     }
     let directory = &*seams.directory;
@@ -247,7 +247,7 @@ fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), 
         Some(identity) => identity,
         None if log.is_used() => {
             return Err(refused(&format!(
-                "there is a log here, and the file '{NODE_FILE}', which says whose it is, is gone: {}",
+                "the data directory has a Raft log, but its identity file '{NODE_FILE}' is missing: {}",
                 how_to_rebuild("NAME")
             ))
             .into());
@@ -264,7 +264,7 @@ fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), 
 fn log_is_gone(id: NodeId) -> StartError {
     let how = how_to_rebuild(id);
     refused(&format!(
-        "this server has been here before, but its log is gone: {how}"
+        "this server has used the data directory before, but its Raft log is missing: {how}"
     ))
     .into()
 }
@@ -307,7 +307,7 @@ async fn form(raft: Raft, id: NodeId, members: Vec<Peer>) {
     match raft.initialize(nodes).await {
         // Another has, or it was long ago.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-        Err(error) => tracing::error!(%error, "the cluster can't be formed"),
+        Err(error) => tracing::error!(%error, "failed to bootstrap the cluster"),
     }
 }
 

@@ -32,17 +32,17 @@ const DEADLINE: Duration = Duration::from_secs(4);
 /// Why leadership stayed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    #[error("this server does not lead")]
+    #[error("this server is not the leader")]
     NotLeader,
-    #[error("there is no other voting member to lead")]
+    #[error("there is no other voting member to transfer leadership to")]
     NobodyElse,
     /// Nothing was done.
-    #[error("whoever is to lead is fenced or stopping, and so can't")]
+    #[error("the transfer target is fenced or stopping")]
     Aside,
     /// Nothing was done.
-    #[error("whoever is to lead does not answer")]
+    #[error("the transfer target does not answer")]
     NoAnswer,
-    #[error("the other did not take over in time")]
+    #[error("the transfer target did not become the leader in time")]
     TimedOut,
     #[error("this server is stopping")]
     Stopped,
@@ -184,7 +184,7 @@ impl OutgoingLeader {
         // Or it would be refused for the sake of the one who leads.
         request.leadership_transfer = true;
         if let Err(error) = self.raft.vote(request).await {
-            tracing::warn!(%error, "leadership can't be given up");
+            tracing::warn!(%error, "failed to step down after a failed leadership transfer");
         }
         true
     }

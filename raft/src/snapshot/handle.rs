@@ -90,5 +90,5 @@ impl Drop for Checkpoint {
 
 /// Until the next start, which removes it.
 pub(super) fn warn_not_removed(error: impl Display) {
-    tracing::warn!(%error, "an old snapshot stays");
+    tracing::warn!(%error, "failed to remove an old snapshot; the next start will remove it");
 }

@@ -28,7 +28,7 @@ impl IncomingSnapshot {
             )))
         };
         let Some(len) = self.expected.get(&chunk.file) else {
-            return refuse("no file of this snapshot");
+            return refuse("not a file of this snapshot");
         };
         if digest(&chunk.content) != chunk.sha256 {
             return refuse("its SHA-256 does not match");
@@ -43,7 +43,7 @@ impl IncomingSnapshot {
             let (name, len) = (self.snapshot.name(), chunk.content.len());
             let there = directory.read_at(name, &chunk.file, chunk.offset, len);
             if there.map_err(io::Error::other)? != chunk.content {
-                return refuse("something else is there");
+                return refuse("differs from the chunk already received");
             }
             return Ok(());
         }

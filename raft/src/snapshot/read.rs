@@ -13,7 +13,7 @@ impl Snapshots {
     pub(crate) fn verify(&self, snapshot: &Snapshot) -> Result<(), DiskError> {
         if snapshot.is_damaged() {
             let what = format!("snapshot {}", snapshot.name());
-            return Err(DiskError::corrupt(what, "it was found so before"));
+            return Err(DiskError::corrupt(what, "an earlier verification failed"));
         }
         let verified = snapshot.directory().verify(snapshot.name());
         verified.inspect_err(|error| {

@@ -27,7 +27,7 @@ impl Snapshots {
     ) -> io::Result<()> {
         if files.len() > FILES_MAX {
             return Err(io::Error::other(format!(
-                "{} files are too many for a snapshot",
+                "a snapshot of {} files exceeds the limit of {FILES_MAX}",
                 files.len()
             )));
         }
@@ -38,7 +38,7 @@ impl Snapshots {
         }
         if state.begun.contains(&name) {
             return Err(io::Error::other(format!(
-                "snapshot transfer {transfer:016x} has ended here"
+                "snapshot transfer {transfer:016x} has already ended"
             )));
         }
         let before = state.incoming.take();
@@ -101,6 +101,6 @@ impl State {
 
 fn unknown(transfer: u64) -> io::Error {
     io::Error::other(format!(
-        "snapshot transfer {transfer:016x} is not under way here"
+        "snapshot transfer {transfer:016x} is not in progress"
     ))
 }

@@ -60,14 +60,14 @@ fn a_chunk_that_is_not_what_was_announced_is_refused_and_named() {
     let far = chunk("b.blob", u64::MAX, b"abc");
     refused(far, "longer than announced");
     for name in ["c.sst", "../state", ""] {
-        refused(chunk(name, 0, b"0"), "no file of this snapshot");
+        refused(chunk(name, 0, b"0"), "not a file of this snapshot");
     }
     let mut unknown = chunk("a.sst", 0, b"0123");
     unknown.transfer += 1;
-    refused(unknown, "is not under way here");
+    refused(unknown, "is not in progress");
     refused(
         chunk("a.sst", 4, b"4567"),
-        "0 bytes are there, and 4 should be",
+        "the file has 0 bytes, expected 4",
     );
 
     // What was refused has left nothing. One file is whole, the other half, and then both are.
@@ -98,7 +98,10 @@ fn a_chunk_that_comes_again_changes_nothing() {
     }
     for other in [chunk("a.sst", 0, b"0124"), chunk("a.sst", 3, b"3467")] {
         let error = snapshots.chunk(&other).unwrap_err().to_string();
-        assert!(error.ends_with("something else is there"), "{error}");
+        assert!(
+            error.ends_with("differs from the chunk already received"),
+            "{error}"
+        );
     }
     let (_, received) = snapshots.received(TRANSFER).unwrap();
     let whole = folder.path().join(received.name()).join("a.sst");
@@ -119,7 +122,10 @@ fn one_of_a_billion_events_is_received_and_the_most_files_fit_into_a_message() {
     snapshots.receive(1, meta(), files(200_000), fits).unwrap();
     let refused = snapshots.receive(2, meta(), files(FILES_MAX + 1), fits);
     let error = refused.unwrap_err().to_string();
-    assert_eq!(error, "500001 files are too many for a snapshot");
+    assert_eq!(
+        error,
+        "a snapshot of 500001 files exceeds the limit of 500000"
+    );
 }
 
 #[test]
@@ -167,7 +173,10 @@ fn a_transfer_begins_once_however_often_it_is_said() {
     let database = folder.path().join(&name);
     let late = |snapshots: &Snapshots| {
         let error = begin(snapshots, TRANSFER).unwrap_err().to_string();
-        assert_eq!(error, "snapshot transfer 0000000000000007 has ended here");
+        assert_eq!(
+            error,
+            "snapshot transfer 0000000000000007 has already ended"
+        );
         // Another takes the place of whatever was under way.
         begin(snapshots, TRANSFER + 1).unwrap();
         begin(snapshots, TRANSFER + 2).unwrap();

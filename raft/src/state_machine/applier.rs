@@ -140,7 +140,7 @@ impl MachineHandle {
         };
         let result = match seams::run(&*self.worker, job).await {
             Ok(result) => result,
-            Err(error) => Err(MachineError(format!("applying: {error}"))),
+            Err(error) => Err(MachineError(format!("failed to apply entries: {error}"))),
         };
         result.map_err(|error| self.has_failed(error))
     }
@@ -191,10 +191,11 @@ impl MachineHandle {
             Ok(mut machine) if machine.takes_at_once() => {
                 // A panic is told as that of the thread is.
                 let result = catch_unwind(AssertUnwindSafe(|| work(&mut **machine)));
-                Ok(
-                    result
-                        .unwrap_or_else(|_| Err(MachineError("applying: it panicked".to_owned()))),
-                )
+                Ok(result.unwrap_or_else(|_| {
+                    Err(MachineError(
+                        "failed to apply entries: the state machine panicked".to_owned(),
+                    ))
+                }))
             }
             Ok(_) | Err(_) => Err(work),
         }
@@ -206,7 +207,9 @@ impl MachineHandle {
         let job = move || (0..FLUSHES_AHEAD).try_for_each(|_| flush());
         let flushed = seams::run(&*self.ahead, job).await;
         flushed
-            .unwrap_or_else(|error| Err(MachineError(format!("flushing: {error}"))))
+            .unwrap_or_else(|error| {
+                Err(MachineError(format!("failed to flush the state: {error}")))
+            })
             .map_err(|error| self.has_failed(error))
     }
 
@@ -248,8 +251,9 @@ fn remember_who_left(
     }
     let mut before = ids(&stored_membership(&machine.applied()?)?);
     for membership in changes {
-        let membership = decode_membership(membership)
-            .map_err(|error| MachineError(format!("the membership committed: {error}")))?;
+        let membership = decode_membership(membership).map_err(|error| {
+            MachineError(format!("failed to decode a committed membership: {error}"))
+        })?;
         let now = ids(&membership);
         before
             .difference(&now)
@@ -265,7 +269,7 @@ fn ids(membership: &StoredMembership) -> BTreeSet<NodeId> {
 
 fn stored_membership(applied: &Applied) -> Result<StoredMembership, MachineError> {
     decode_membership(&applied.membership)
-        .map_err(|error| MachineError(format!("the membership kept: {error}")))
+        .map_err(|error| MachineError(format!("failed to decode the stored membership: {error}")))
 }
 
 /// An entry as the machine is handed it.
@@ -354,7 +358,7 @@ impl RaftStateMachine<Types> for Applier {
                 if stands != expected {
                     let name = snapshot.name();
                     return Err(MachineError(format!(
-                        "snapshot {name} holds {stands:?} in place of {expected:?}"
+                        "snapshot {name} is at position {stands:?}, expected {expected:?}"
                     )));
                 }
                 clock.store(machine.clock_ms(), Ordering::Release);

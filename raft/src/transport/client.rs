@@ -95,7 +95,7 @@ impl PeerClient {
             .ask_sealed(&self.to, method, message, deadline)
             .await
             .map_err(|error| {
-                tracing::debug!(%error, method, "no answer");
+                tracing::debug!(%error, method, "failed to call peer");
                 Unreachable::new(&error)
             })
     }
@@ -160,7 +160,7 @@ impl RaftNetworkV2<Types> for PeerClient {
                 self.full = true;
                 // openraft would be back in a moment with all of them. Heartbeats go another way.
                 sleep(ENTRIES_EVERY).await;
-                let full = format!("{} has no room for the log", self.to);
+                let full = format!("{} has no disk space for the Raft log", self.to);
                 return Err(Unreachable::from_string(full).into());
             }
         })

@@ -60,7 +60,7 @@ impl PeerClient {
                     ..
                 } = &error
                 {
-                    tracing::warn!(%error, "a snapshot is sent later");
+                    tracing::warn!(%error, "failed to send a snapshot: the follower is out of disk space; retrying later");
                     sleep(SNAPSHOT_EVERY).await;
                 }
                 return Err(Unreachable::new(&error).into());
@@ -129,7 +129,7 @@ impl PeerClient {
                 Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. })
                     if begun.elapsed() < CHUNK_PATIENCE => {}
                 Err(error) => {
-                    tracing::warn!(%error, "a snapshot broke off on its way: it is sent anew");
+                    tracing::warn!(%error, "failed to send a snapshot chunk; restarting the transfer");
                     return Err(Unreachable::new(&error));
                 }
             }

@@ -134,7 +134,7 @@ impl TransportShared {
             message,
         }) = &answer
         {
-            let reason = format!("{peer} refuses this server: {message}");
+            let reason = format!("{peer} refused this server: {message}");
             if !is_of_another_cluster(message) || self.id_mismatch.refused(&reason) {
                 self.is_refused(reason);
             }
@@ -151,7 +151,9 @@ impl TransportShared {
         // votes is not the other's.
         if answer.from.id != to.id {
             let (other, id) = (answer.from.id, to.id);
-            return Err(wrong(format!("server {other} answers there, not {id}")));
+            return Err(wrong(format!(
+                "expected server {id} at this address, found server {other}"
+            )));
         }
         Ok(answer.body)
     }

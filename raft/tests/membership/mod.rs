@@ -126,7 +126,7 @@ async fn what_would_stop_the_cluster_is_refused() {
         Some(node.remove_member(others[1]).await.unwrap_err())
     })
     .await;
-    assert!(refused.to_string().contains("no majority"), "{refused}");
+    assert!(refused.to_string().contains("not a majority"), "{refused}");
     // Its id was used, and another disk may not have it.
     let node = cluster.node(leader);
     node.remove_member(others[0]).await.unwrap();
@@ -165,15 +165,16 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
     assert_ne!(status.role, Role::Leader);
     // What to do is said to whoever started it. If it stood for election before the leader called it, who refused is said too.
     let what_to_do = format!(
-        "server {wiped} came back with another disk, without what it had promised: send it away with 'reckon member remove {wiped}', \
-         add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that says; where a \
-         majority has lost its disks, begin with 'reckon server --recover-from-disk' on one that has not"
+        "server {wiped} came back with another disk and has lost its votes and log: remove it with 'reckon member remove \
+         {wiped}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that \
+         command describes; if a majority has lost its disks, first run 'reckon server --recover-from-disk' on a server that \
+         still has its disk"
     );
     let failed = status.failed.unwrap();
     let refusal = failed.strip_suffix(&what_to_do).expect(&failed);
     let others = (1..=3).filter(|id| *id != wiped);
     let refusals: Vec<_> = others
-        .map(|id| format!("{} refuses this server: ", peer(id)))
+        .map(|id| format!("{} refused this server: ", peer(id)))
         .collect();
     assert!(
         refusal.is_empty() || refusals.iter().any(|of| of == refusal),
@@ -200,8 +201,9 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
         assert_eq!(
             refused.to_string(),
             format!(
-                "the Raft log: this server has been here before, but its log is gone: send it away with 'reckon member remove {wiped}', \
-                 add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that says"
+                "failed to open the Raft log: this server has used the data directory before, but its Raft log is missing: remove it with \
+                 'reckon member remove {wiped}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an \
+                 empty directory as that command describes"
             ),
             "emptied: {emptied}"
         );

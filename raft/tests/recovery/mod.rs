@@ -117,7 +117,7 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
     for id in &others {
         let failed = eventually(async || cluster.node(*id).status().failed).await;
         assert!(failed.contains(RECOVERED), "{failed}");
-        assert!(failed.contains("stop it"), "{failed}");
+        assert!(failed.contains("stop the recovered server"), "{failed}");
         assert!(!cluster.node(*id).status().leads());
     }
     // What they are told brings them back.
@@ -164,7 +164,8 @@ async fn a_cluster_founded_again_ends_when_one_of_before_returns() {
         })
         .await;
         assert!(wiped.contains(&id), "server {id}: {failed}");
-        let begin = "begin with 'reckon server --recover-from-disk' on one that has not";
+        let begin =
+            "first run 'reckon server --recover-from-disk' on a server that still has its disk";
         assert!(failed.contains(begin), "{failed}");
         cluster.kill(id);
     }

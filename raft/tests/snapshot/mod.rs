@@ -190,7 +190,7 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     let status = cluster.node(full).status();
     assert_eq!((status.last_log, status.failed), (stands, None));
     let why = cluster.node(full).lags_for_room().unwrap();
-    assert!(why.contains("takes no more of the log"), "{why}");
+    assert!(why.contains("refusing log entries"), "{why}");
     sent.lock()
         .unwrap()
         .retain(|(to, ..)| *to == peer(full).name);

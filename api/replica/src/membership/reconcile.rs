@@ -277,14 +277,14 @@ mod tests {
                 "1gone",
                 "1v 2v",
                 2,
-                "with server-1 gone, server-2 is the only server that votes",
+                "with server-1 gone, server-2 is the only voter",
             ),
             ("1gone", "1v 2v 3v", 2, ""),
             (
                 "1gone",
                 "1v 2v 3v-",
                 2,
-                "with server-1 gone, without server-2 0 of 1 voting servers would answer",
+                "with server-1 gone, without server-2, 0 of 1 voting servers would answer",
             ),
             ("3gone", "1v 2v 3v-", 2, ""),
         ];

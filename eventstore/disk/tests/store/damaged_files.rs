@@ -62,15 +62,15 @@ fn files(folder: &Path, name: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Whether an error says where the damage is. RocksDB does not name a corrupt blob file, so the error names its database: by path
-/// when opening it, and by name when reading from it.
-fn locates(error: &str, file: &Path) -> bool {
-    if file.extension().is_none_or(|ending| ending != "blob") {
-        return error.contains(&file.display().to_string());
-    }
-    let database = file.parent().unwrap();
-    let name = database.file_name().unwrap().display();
-    error.contains(&database.display().to_string()) || error.contains(&format!("database {name}: "))
+/// The path that an error about this file gives. RocksDB does not name a corrupt blob file, so that is its database.
+fn reported(file: &Path) -> String {
+    let is_blob = file.extension().is_some_and(|ending| ending == "blob");
+    let path = if is_blob {
+        file.parent().unwrap()
+    } else {
+        file
+    };
+    path.display().to_string()
 }
 
 fn damaged(name: &str) {
@@ -105,7 +105,7 @@ fn damaged(name: &str) {
                 Err(error) => {
                     let kind = file_name.split(['-', '.']).next_back().unwrap();
                     *refused.entry(kind.to_owned()).or_default() += 1;
-                    let named = locates(&error, &path);
+                    let named = error.contains(&reported(&path));
                     // What a table says of itself has no checksum when it is opened, and RocksDB only sees that it makes no sense.
                     let by_sense = file_name.ends_with(".sst") && error.contains("properties");
                     assert!(named || by_sense, "{what}: {error}");
@@ -173,7 +173,7 @@ fn what_can_not_be_read_of_the_past_is_named_by_file_and_revision() {
                 for error in [event.err(), object.err()].into_iter().flatten() {
                     let error = error.to_string();
                     let what = format!("{file_name} flipped at {at}, revision {revision}: {error}");
-                    assert!(locates(&error, &path), "{what}");
+                    assert!(error.contains(&reported(&path)), "{what}");
                     // Its own, or that of the version before, which an event shows too.
                     let before = revision - revision.min(4);
                     let of = |revision: u64| error.contains(&format!("revision {revision}:"));

@@ -66,8 +66,8 @@ fn node_removed(folder: &Path) {
 #[tokio::test]
 async fn a_server_starts_on_a_disk_that_is_new_or_whole() {
     type Step = fn(&Path);
-    const LOG_GONE: &str = "has been here before, but its log is gone";
-    const NODE_GONE: &str = "the file 'node', which says whose it is, is gone";
+    const LOG_GONE: &str = "has used the data directory before, but its Raft log is missing";
+    const NODE_GONE: &str = "its identity file 'node' is missing";
     // What has happened to the disk, and a part of why it does not start; "" where it does.
     let rows: [(&[Step], &str); 9] = [
         (&[], ""),

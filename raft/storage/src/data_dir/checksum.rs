@@ -27,7 +27,7 @@ pub(super) fn unsealed(path: &Path, mut bytes: Vec<u8>) -> Result<Vec<u8>, DiskE
         (false, false) => Ok(bytes),
         (true, false) | (false, true) => Err(DiskError::corrupt(
             format!("reading {}", path.display()),
-            "its checksum does not match",
+            "checksum mismatch",
         )),
     }
 }

@@ -45,7 +45,7 @@ impl FileDirectory {
             .map_err(|error| DiskError::io(format!("creating {}", path.display()), error))?;
         if let Err(error) = lock::restrict_to_owner(&path) {
             // A volume's may be another's, who gives us access by its group.
-            tracing::warn!(folder = %path.display(), %error, "other users may be able to read the data");
+            tracing::warn!(folder = %path.display(), %error, "failed to restrict the data directory's permissions; other users may be able to read it");
         }
         // A long log has hundreds open, and is opened before any database.
         open_files::allowed();
@@ -243,7 +243,7 @@ impl Directory for FileDirectory {
             let len = file.metadata()?.len();
             if len != offset {
                 return Err(io::Error::other(format!(
-                    "{len} bytes are there, and {offset} should be"
+                    "the file has {len} bytes, expected {offset}"
                 )));
             }
             file.write_all(content)

@@ -218,7 +218,7 @@ fn a_damaged_file_is_an_error_that_names_it() {
         fs::remove_file(folder.path().join("state/CURRENT")).unwrap();
         let error = directory.open("state", &options).err().unwrap();
         assert!(error.is_corrupt(), "{error}");
-        assert!(error.to_string().contains("CURRENT is gone"), "{error}");
+        assert!(error.to_string().contains("CURRENT is missing"), "{error}");
     }
 }
 

@@ -61,8 +61,7 @@ pub(super) fn open(
         .collect();
     if !unknown.is_empty() {
         let what = format!(
-            "it has column families that this program does not know, {}: a later release has written it; start that release here, or \
-             one after it",
+            "unknown column families {}: a newer release wrote this database; run that release or a later one",
             unknown.join(" and ")
         );
         return Err(DiskError::io(
@@ -112,7 +111,7 @@ impl ColumnFamilies {
     pub fn of<'a>(&'a self, db: &'a DB) -> Handles<'a> {
         let handle = |name: &str| {
             db.cf_handle(name)
-                .expect("a family is there from the opening on")
+                .expect("column families are created when the database is opened")
         };
         let families = self.0.iter();
         Handles {
@@ -386,8 +385,8 @@ mod tests {
         drop(DB::open_cf(&options, &path, later).unwrap());
         let error = open().err().unwrap().to_string();
         let wanted = format!(
-            "opening {}: it has column families that this program does not know, letter-0065 and sealed: a later release has written \
-             it; start that release here, or one after it",
+            "opening {}: unknown column families letter-0065 and sealed: a newer release wrote this database; run that release or a \
+             later one",
             path.display()
         );
         assert_eq!(error, wanted);

@@ -46,7 +46,7 @@ impl RocksDb {
             if self.sum(&[IN_MEMORY])? > free {
                 return Err(DiskError::Full {
                     what: format!(
-                        "flushing {}, before files of it can go",
+                        "flushing {} before deleting pruned files",
                         self.path().display()
                     ),
                 });
@@ -56,7 +56,7 @@ impl RocksDb {
             // Inclusive, so not up to where what is left begins.
             self.db
                 .delete_file_in_range_cf(&family, &*from, &last)
-                .map_err(|error| self.failed("dropping files of", error))?;
+                .map_err(|error| self.failed("deleting files of", error))?;
         }
         Ok(())
     }
@@ -86,7 +86,7 @@ impl RocksDb {
 
     fn views(&self) -> Result<u64, DiskError> {
         let views = self.db.property_int_value(c"rocksdb.num-snapshots");
-        let views = views.map_err(|error| self.failed("asking who reads", error))?;
+        let views = views.map_err(|error| self.failed("counting the snapshots of", error))?;
         Ok(views.unwrap_or(0))
     }
 }

@@ -50,14 +50,14 @@ fn current(database: &Path) -> io::Result<Option<String>> {
                 let path = file.path();
                 path.extension().is_some_and(|kind| kind == "sst")
             });
-            return Ok(has_tables.then(|| format!("{} is gone", path.display())));
+            return Ok(has_tables.then(|| format!("{} is missing", path.display())));
         }
         Err(error) => return Err(error),
     };
     let named = says.strip_suffix('\n');
     let named = named.filter(|name| name.starts_with("MANIFEST-"));
     let is_there = named.is_some_and(|name| database.join(name).is_file());
-    Ok((!is_there).then(|| format!("{}: it names no MANIFEST that is there", path.display())))
+    Ok((!is_there).then(|| format!("{} does not name an existing MANIFEST", path.display())))
 }
 
 /// Where a record begins that is neither whole nor torn.

@@ -152,11 +152,11 @@ impl Disk for RocksDb {
     }
 
     fn checkpoint(&self, into: &str) -> Result<(), DiskError> {
-        let checkpoint =
-            Checkpoint::new(&self.db).map_err(|error| self.failed("copying", error))?;
+        let checkpoint = Checkpoint::new(&self.db)
+            .map_err(|error| self.failed("creating a checkpoint of", error))?;
         checkpoint
             .create_checkpoint(self.parent.join(into))
-            .map_err(|error| self.failed("copying", error))?;
+            .map_err(|error| self.failed("creating a checkpoint of", error))?;
         sync_folder(&self.parent)
     }
 
@@ -165,7 +165,7 @@ impl Disk for RocksDb {
         self.delete_files_in_ranges(free)?;
         self.reclaim
             .begin(&self.db, &self.path(), free)
-            .map_err(|error| self.failed("reclaiming the room of", error))
+            .map_err(|error| self.failed("reclaiming disk space in", error))
     }
 
     fn prefetch(&self, newest_bytes: u64) {

@@ -25,7 +25,6 @@ impl RocksDb {
             db: &self.db,
             moment: None,
             families: self.families.of(&self.db),
-            name: &self.name,
             path: self.path(),
         }
     }
@@ -68,7 +67,6 @@ pub(super) struct Reading<'a> {
     db: &'a DB,
     moment: Option<&'a Snapshot<'a>>,
     families: Handles<'a>,
-    name: &'a str,
     path: PathBuf,
 }
 
@@ -133,7 +131,11 @@ impl<'a> Reading<'a> {
     }
 
     fn unread(&self, key: &[u8], error: rocksdb::Error) -> DiskError {
-        let what = format!("reading key {} of {}", key.escape_ascii(), self.name);
+        let what = format!(
+            "reading key {} of {}",
+            key.escape_ascii(),
+            self.path.display()
+        );
         translate(&what, error)
     }
 }
@@ -151,7 +153,6 @@ self_cell! {
 pub(super) struct View {
     moment: Moment,
     families: ColumnFamilies,
-    name: String,
     path: PathBuf,
 }
 
@@ -160,7 +161,6 @@ impl View {
         Self {
             moment: Moment::new(rocks.db.clone(), |db| db.snapshot()),
             families: rocks.families.clone(),
-            name: rocks.name.clone(),
             path: rocks.path(),
         }
     }
@@ -170,7 +170,6 @@ impl View {
             db: self.moment.borrow_owner(),
             moment: Some(self.moment.borrow_dependent()),
             families: self.families.of(self.moment.borrow_owner()),
-            name: &self.name,
             path: self.path.clone(),
         }
     }
@@ -203,13 +202,8 @@ fn pair_of(pair: Raw, path: &Path) -> Result<(Bytes, Bytes), DiskError> {
     match pair {
         Ok((key, value)) => Ok((Bytes::from(key), Bytes::from(value))),
         Err(error) => {
-            let what = format!("reading a range of {}", name(path));
+            let what = format!("reading a range of {}", path.display());
             Err(translate(&what, error))
         }
     }
-}
-
-/// A database's name is its folder's.
-fn name(path: &Path) -> std::borrow::Cow<'_, str> {
-    path.file_name().unwrap_or_default().to_string_lossy()
 }

@@ -38,7 +38,7 @@ impl Reclaim {
         let tables = db.property_int_value(c"rocksdb.live-sst-files-size")?;
         let tables = tables.unwrap_or(0);
         let Some(part) = movable(free, tables, &values(folder), many_deletions) else {
-            tracing::debug!(free, "there is too little room to give any back");
+            tracing::debug!(free, "skipping compaction: not enough free disk space");
             return Ok(());
         };
         // Families have no large values apart.
@@ -54,7 +54,7 @@ impl Reclaim {
             db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &how);
             // Or any later compaction would move as many large values, whatever room there is by then.
             if let Err(error) = db.set_options(&[("enable_blob_garbage_collection", "false")]) {
-                tracing::warn!(%error, "compactions go on moving large values");
+                tracing::warn!(%error, "failed to disable blob garbage collection");
             }
         };
         match thread::Builder::new()
@@ -62,7 +62,9 @@ impl Reclaim {
             .spawn(compact)
         {
             Ok(thread) => *running = Some(thread),
-            Err(error) => tracing::warn!(%error, "the room of what is deleted is given back later"),
+            Err(error) => {
+                tracing::warn!(%error, "failed to start the compaction thread; retrying later")
+            }
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ pub(super) fn from_rocksdb(parent: &Path, name: &str) -> Result<(), DiskError> {
         return Ok(());
     }
     if is_due(&folder)? {
-        tracing::info!(log = %folder.display(), "turning a log that RocksDB held into segments");
+        tracing::info!(log = %folder.display(), "migrating the Raft log from RocksDB to segment files");
         copy(parent, name)?;
     }
     remove(&folder)
@@ -41,7 +41,7 @@ fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
     let rocks = RocksDb::open(parent, name, &DiskOptions::with_wal())?;
     let folder = parent.join(name);
     let beside = folder.join(BESIDE);
-    let failed = |error| segment::failed("making", &beside, error);
+    let failed = |error| segment::failed("creating", &beside, error);
     if beside.exists() {
         fs::remove_dir_all(&beside).map_err(failed)?;
     }
@@ -68,7 +68,8 @@ fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
     segment.sync()?;
     drop(rocks);
     let place = folder.join(segment.path.file_name().unwrap_or_default());
-    fs::rename(&segment.path, &place).map_err(|error| segment::failed("naming", &place, error))?;
+    fs::rename(&segment.path, &place)
+        .map_err(|error| segment::failed("renaming to", &place, error))?;
     sync_folder(&folder)
 }
 
@@ -95,6 +96,6 @@ fn remove(folder: &Path) -> Result<(), DiskError> {
         }
         marks.into_iter().try_for_each(fs::remove_file)
     };
-    gone().map_err(|error| segment::failed("emptying", folder, error))?;
+    gone().map_err(|error| segment::failed("removing RocksDB's files from", folder, error))?;
     sync_folder(folder)
 }

@@ -157,7 +157,7 @@ impl Wal {
         let writer = lock(&self.writer);
         if writer.failed {
             return Err(DiskError::Closed {
-                what: format!("{}, since a write failed", self.folder.display()),
+                what: format!("{} (after a failed write)", self.folder.display()),
             });
         }
         Ok(writer)

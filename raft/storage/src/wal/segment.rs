@@ -87,7 +87,7 @@ impl Segment {
         let path = folder.join(named(number));
         let file = fs::rename(&spare.path, &path)
             .and_then(|()| opened(&path))
-            .map_err(|error| failed("using again", &spare.path, error))?;
+            .map_err(|error| failed("reusing", &spare.path, error))?;
         // Before anything is in it: under its old name it would be of no segment.
         sync_folder(folder)?;
         Ok(Self::new(number, path, SEGMENT_BYTES, file))
@@ -189,7 +189,7 @@ impl Segment {
                 segment = %self.path.display(),
                 at = end,
                 sectors = torn.len(),
-                "a write that a crash tore is taken back"
+                "discarding an incomplete write left by a crash"
             );
             for at in torn {
                 self.write_cached(&[0; SECTOR], at as u64)?;
@@ -270,7 +270,7 @@ impl Spare {
             // On a full disk others need the room. What is left of it goes with the next start.
             drop(fs::remove_file(&unfinished));
         }
-        let filled = filled.map_err(|error| failed("filling", &unfinished, error))?;
+        let filled = filled.map_err(|error| failed("preallocating", &unfinished, error))?;
         Ok(filled.then_some(spare))
     }
 

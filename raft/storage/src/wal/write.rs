@@ -150,7 +150,9 @@ impl Wal {
             match Spare::fill(&folder, false, stop) {
                 Ok(spare) => lock(&spares.ready).extend(spare),
                 // The next segment grows as it is written, if there is room.
-                Err(error) => tracing::warn!(%error, "no file is ready for the next segment"),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to preallocate the next Raft log segment")
+                }
             }
         };
         let thread = std::thread::Builder::new().name("log-fill".to_owned());
