@@ -1,12 +1,10 @@
-//! What each kind is, as data, and the engine that reads it. Pure: JSON values in, JSON values out.
+//! Kinds as data, and the engines that read that data. Pure: JSON values in, JSON values out; time and randomness come in `Context`.
 //!
-//! `resources/` is the table of kinds, a file a group: names, scope, columns, hooks where Kubernetes has code.
-//! `schema/` reads the kinds' schemas: types, unknown fields, defaults, list types, merge keys, OpenAPI documents.
-//! `patch/` has the patches, `table/` what `kubectl get` prints, `discovery/` what there is.
-//! A built-in kind is a custom resource that we ship: nothing outside `resources/` may name a kind.
-//! This crate must never read a store, a clock or randomness: what it needs of them comes in `Context`.
+//! `kind/` defines a resource with its versions, strategy and conversion, `resources/` has the built-in ones, and `catalog/` is the set
+//! that a cluster serves. `schema/`, `patch/`, `table/`, `discovery/` and `openapi/` treat built-in and custom kinds alike.
 
 pub mod age;
+pub mod catalog;
 pub mod discovery;
 pub mod error;
 pub mod kind;

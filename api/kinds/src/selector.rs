@@ -49,11 +49,11 @@ impl FieldSelector {
     pub fn check(&self, kind: &Kind) -> Result<(), StatusError> {
         let known = |field: &str| {
             matches!(field, "metadata.name" | "metadata.namespace")
-                || kind.selectable.contains(&field)
+                || kind.selectable().iter().any(|own| own == field)
         };
         match self.terms.iter().find(|term| !known(&term.field)) {
             None => Ok(()),
-            Some(term) if kind.selectable.is_empty() => Err(StatusError::bad_request(format!(
+            Some(term) if kind.selectable().is_empty() => Err(StatusError::bad_request(format!(
                 "{} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"",
                 crate::error::go_quote(&term.field)
             ))),

@@ -1,6 +1,7 @@
 //! The documents against those of a recorded kube-apiserver, restricted to what the table has.
 
 use super::*;
+use crate::catalog::Catalog;
 use crate::resources::recorded;
 
 /// Subresources that the reference has and we don't serve yet.
@@ -25,6 +26,8 @@ fn resource_lists_are_like_the_recorded() {
     let Some(others) = recorded::exchanges("discovery/group-versions.json") else {
         return;
     };
+    let catalog = Catalog::builtin();
+    let discovery = catalog.discovery();
     let mut compared = 0;
     for step in core["steps"]
         .as_array()
@@ -39,11 +42,11 @@ fn resource_lists_are_like_the_recorded() {
         let (group, version) = group_version
             .rsplit_once('/')
             .unwrap_or(("", group_version));
-        let Some(ours) = resources(group, version) else {
+        let Some(ours) = discovery.resources(group, version) else {
             continue;
         };
         assert_eq!(ours["apiVersion"], theirs["apiVersion"], "{group_version}");
-        let served = names(&ours);
+        let served = names(ours);
         for line in theirs["resources"].as_array().unwrap() {
             let name = line["name"].as_str().unwrap();
             if is_served_line(name, &served) {
@@ -75,10 +78,12 @@ fn aggregated_documents_are_like_the_reference() {
     let Some(others) = recorded::reference("discovery/aggregated-apis.json") else {
         return;
     };
+    let catalog = Catalog::builtin();
+    let discovery = catalog.discovery();
     let mut compared = 0;
     for (ours, theirs) in [
-        (aggregated_core(Aggregated::V2), core),
-        (aggregated_groups(Aggregated::V2), others),
+        (discovery.aggregated_core(Aggregated::V2), core),
+        (discovery.aggregated_groups(Aggregated::V2), others),
     ] {
         assert_eq!(ours["apiVersion"], theirs["apiVersion"]);
         for group in ours["items"].as_array().unwrap() {
@@ -135,15 +140,17 @@ fn groups_are_like_the_recorded() {
     let Some(recorded) = recorded::exchanges("discovery/legacy-roots.json") else {
         return;
     };
+    let catalog = Catalog::builtin();
+    let discovery = catalog.discovery();
     for step in recorded["steps"].as_array().unwrap() {
         let theirs = &step["expect"]["body"];
         match step["id"].as_str().unwrap() {
             "api" => assert_eq!(core_versions("<address>"), *theirs),
-            "group-apps" => assert_eq!(group("apps").as_ref(), Some(theirs)),
-            "group-unknown" => assert!(group("nothing.example.com").is_none()),
-            "version-unknown" => assert!(resources("apps", "v9").is_none()),
+            "group-apps" => assert_eq!(discovery.group("apps"), Some(theirs)),
+            "group-unknown" => assert!(discovery.group("nothing.example.com").is_none()),
+            "version-unknown" => assert!(discovery.resources("apps", "v9").is_none()),
             "apis" => {
-                let ours = groups();
+                let ours = discovery.groups();
                 let all = theirs["groups"].as_array().unwrap();
                 let mut last = 0;
                 for entry in ours["groups"].as_array().unwrap() {

@@ -10,9 +10,12 @@ mod tests;
 
 use super::fields::{Element, Set, path_text};
 use super::managed::{self, Entry, Id, Managers};
+use super::prune::prune;
 use super::typed::Node;
 use super::typed::{check, compare, merge as merging, paths};
+use super::versions::Changes;
 use crate::error::{StatusError, go_quote};
+use crate::kind::Kind;
 use crate::schema::decode::{Converted, FieldValidation, convert, empty};
 use crate::schema::walk::name_of;
 use crate::schema::{Schema, yaml};
@@ -32,14 +35,15 @@ pub struct Apply<'a> {
     pub validation: FieldValidation,
 }
 
-/// Applies a body, YAML or JSON, to the object as it is stored, or to nothing. Gives the object in canonical form, before
+/// Applies a body, YAML or JSON, to the live object in `kind`'s version, or to nothing. Gives the object in canonical form, before
 /// defaults, with its `managedFields`, and warnings. Where all is as it was, what comes out equals what went in.
 pub fn apply(
-    schema: &Schema,
+    kind: &Kind,
     live: Option<&Value>,
     body: &[u8],
     apply: Apply<'_>,
 ) -> Result<(Value, Vec<String>), StatusError> {
+    let schema = kind.schema();
     let (config, repeated) = yaml::parse(body)
         .map_err(|error| StatusError::bad_request(format!("error decoding YAML: {error}")))?;
     check_kind(schema, &config)?;
@@ -66,23 +70,16 @@ pub fn apply(
         StatusError::unknown(format!("failed to decode managed fields: {error}"))
     })?;
     if managers.entries.is_empty() && live.is_some() {
-        managers = before_first_apply(schema, &object, apply);
+        managers = before_first_apply(kind, &object, apply);
     }
-    let mut outcome = merge(
-        schema,
-        &object,
-        &config,
-        managers.clone(),
-        apply,
-        apply.force,
-    );
+    let mut outcome = merge(kind, &object, &config, managers.clone(), apply, apply.force)?;
     if let (Err(conflicts), "kubectl") = (&outcome, apply.manager)
-        && let Some(own) = last_applied(schema, &object)
+        && let Some(own) = last_applied(kind, &object)
     {
         let foreign = conflicts.iter().filter(|conflict| !own.has(&conflict.path));
         let foreign: Vec<Conflict> = foreign.cloned().collect();
         outcome = if foreign.is_empty() {
-            merge(schema, &object, &config, managers, apply, true)
+            merge(kind, &object, &config, managers, apply, true)?
         } else {
             Err(foreign)
         };
@@ -98,8 +95,8 @@ pub fn apply(
         ))
     };
     let Converted { mut value, .. } = convert(schema, merged).map_err(failed)?;
-    value["apiVersion"] = json!(managed::api_version(schema));
-    value["kind"] = json!(schema.gvk.as_ref().map_or("", |gvk| gvk.2.as_str()));
+    value["apiVersion"] = json!(kind.api_version());
+    value["kind"] = json!(kind.kind);
     managers.write(&mut value);
     match apply.validation {
         FieldValidation::Strict if !repeated.is_empty() => Err(StatusError::bad_request(format!(
@@ -161,10 +158,10 @@ fn title(schema: &Schema, config: &Value) -> String {
 }
 
 /// An object that was never tracked: what it has belongs to a manager made up for it.
-fn before_first_apply(schema: &Schema, object: &Value, apply: Apply<'_>) -> Managers {
+fn before_first_apply(kind: &Kind, object: &Value, apply: Apply<'_>) -> Managers {
     let mut tracked = object.clone();
     managed::update(
-        schema,
+        kind,
         None,
         &mut tracked,
         "before-first-apply",
@@ -174,42 +171,52 @@ fn before_first_apply(schema: &Schema, object: &Value, apply: Apply<'_>) -> Mana
     Managers::decode(tracked.pointer("/metadata/managedFields")).unwrap_or_default()
 }
 
-/// The merged object and who owns it then, or the conflicts.
+/// The merged object and its owners, or the conflicts.
+type Outcome = Result<(Value, Managers), Vec<Conflict>>;
+
+/// Fails if the object cannot be converted to the version of one of its managers.
 fn merge(
-    schema: &Schema,
+    kind: &Kind,
     live: &Value,
     config: &Value,
     mut managers: Managers,
     apply: Apply<'_>,
     force: bool,
-) -> Result<(Value, Managers), Vec<Conflict>> {
+) -> Result<Outcome, StatusError> {
+    let schema = kind.schema();
     let (node, id) = (
         Node::root(schema),
         Id::apply(apply.manager, apply.subresource),
     );
-    managers
-        .entries
-        .retain(|_, entry| managed::is_known(schema, &entry.api_version));
+    managers.forget_unknown_versions(kind);
     let reset = managed::reset_fields(schema, apply.subresource);
     let set = paths::field_set(node, config).recursive_difference(&reset);
     let last = managers.entries.get(&id).cloned();
     let own = Entry {
         set,
-        api_version: managed::api_version(schema),
+        api_version: kind.api_version(),
         time: last.as_ref().and_then(|entry| entry.time.clone()),
     };
     managers.entries.insert(id.clone(), own);
     let mut merged = merging::merge(node, live, config);
     if let Some(last) = last.filter(|last| !last.set.is_empty()) {
-        merged = prune(node, merged, &managers, &last.set);
+        merged = prune(kind, &merged, &managers, &last)?;
     }
-    let comparison = compare::compare(node, live, &merged).without(&reset);
-    let changed = comparison.modified.union(&comparison.added);
+    let relevant = |comparison: compare::Comparison| comparison.without(&reset);
+    let mut changes = Changes::new(relevant(compare::compare(node, live, &merged)));
+    changes.compare_in(managers.api_versions(), kind, (live, &merged), relevant)?;
     let contested: Vec<(Id, Set)> = managers
         .entries
         .iter()
         .filter(|(owner, _)| **owner != id)
-        .map(|(owner, entry)| (owner.clone(), entry.set.intersection(&changed)))
+        .map(|(owner, entry)| {
+            (
+                owner.clone(),
+                entry
+                    .set
+                    .intersection(&changes.seen_in(&entry.api_version).changed),
+            )
+        })
         .filter(|(_, set)| !set.is_empty())
         .collect();
     if !force && !contested.is_empty() {
@@ -219,14 +226,11 @@ fn merge(
                 path,
             })
         };
-        return Err(contested.into_iter().flat_map(conflicts).collect());
+        return Ok(Err(contested.into_iter().flat_map(conflicts).collect()));
     }
     for (owner, entry) in &mut managers.entries {
         if *owner != id {
-            entry.set = entry
-                .set
-                .difference(&changed)
-                .difference(&comparison.removed);
+            entry.set = changes.seen_in(&entry.api_version).taken_from(&entry.set);
         }
     }
     if let Some(own) = managers.entries.get_mut(&id) {
@@ -236,33 +240,17 @@ fn merge(
         }
     }
     managers.entries.retain(|_, entry| !entry.set.is_empty());
-    Ok((merged, managers))
-}
-
-/// Takes out what the manager applied last time and no longer does, but what another owns, or what lies in something that it never owned.
-fn prune(node: Node, merged: Value, managers: &Managers, last: &Set) -> Value {
-    let named = |set: &Set| paths::with_named_parents(set, node);
-    let (last, all) = (named(last), named(&paths::field_set(node, &merged)));
-    let pruned = merging::remove(node, &merged, &last);
-    let owned = managers
-        .entries
-        .values()
-        .fold(Set::default(), |owned, entry| owned.union(&entry.set));
-    let left = named(&paths::field_set(node, &pruned)).union(&named(&owned));
-    let pruned = merging::remove(node, &merged, &all.difference(&left));
-    let left = named(&paths::field_set(node, &pruned));
-    merging::remove(node, &merged, &all.difference(&left).intersection(&last))
+    Ok(Ok((merged, managers)))
 }
 
 /// What kubectl's client-side apply put there and is still as it was.
-fn last_applied(schema: &Schema, live: &Value) -> Option<Set> {
+fn last_applied(kind: &Kind, live: &Value) -> Option<Set> {
     let text = live["metadata"]["annotations"][LAST_APPLIED]
         .as_str()
         .filter(|text| !text.is_empty())?;
     let config = crate::schema::json::parse(text.as_bytes()).ok()?.value;
-    let node = Node::root(schema);
-    if config["apiVersion"] != managed::api_version(schema).as_str()
-        || check::misfit(node, &config).is_some()
+    let node = Node::root(kind.schema());
+    if config["apiVersion"] != kind.api_version().as_str() || check::misfit(node, &config).is_some()
     {
         return None;
     }

@@ -131,13 +131,14 @@ fn check(patch: &Value) -> Result<Vec<String>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::SchemaSet;
     use serde_json::json;
 
     type Row<'a> = (&'a str, Result<Value, (u16, &'a str)>);
 
     #[test]
     fn json_patches_change_what_they_name_or_are_refused() {
-        let schema = Schema::of_kind("", "v1", "ConfigMap").unwrap();
+        let schema = SchemaSet::builtin().of_kind("", "v1", "ConfigMap").unwrap();
         let current = json!({"metadata": {"name": "c", "annotations": {"x/y": "z", "w": "v"}}, "data": {"a": "1", "b": "2"}});
         let many = Value::Array(vec![
             json!({"op": "test", "path": "/data/a", "value": "1"});

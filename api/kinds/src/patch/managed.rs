@@ -11,6 +11,8 @@ mod tests;
 use super::fields::{FieldsError, Set};
 use super::typed::Node;
 use super::typed::compare::{self, Comparison};
+use super::versions::Changes;
+use crate::kind::Kind;
 use crate::schema::Schema;
 use crate::schema::decode::empty;
 use serde_json::{Map, Value, json};
@@ -44,21 +46,25 @@ pub fn manager_name(field_manager: &str, user_agent: &str) -> String {
 }
 
 /// Books a create (`old` is None), an update or a patch in `new`, which holds what the client sent, decoded and defaulted.
-/// `subresource` is empty for the object itself; `now` is RFC 3339.
+/// Both objects are in `kind`'s version. `subresource` is empty for the object itself; `now` is RFC 3339.
 pub fn update(
-    schema: &Schema,
+    kind: &Kind,
     old: Option<&Value>,
     new: &mut Value,
     manager: &str,
     subresource: &str,
     now: &str,
 ) {
+    let schema = kind.schema();
     let stored = old.and_then(|old| old.pointer("/metadata/managedFields"));
     let sent = take(new).filter(|sent| subresource.is_empty() && Some(sent) != stored);
     let base = old.map_or_else(|| Cow::Owned(empty(schema)), Cow::Borrowed);
-    let changes = compare::compare(Node::root(schema), &base, new)
-        .without(&reset_fields(schema, subresource))
-        .except(&stripped());
+    let relevant = |comparison: Comparison| {
+        comparison
+            .without(&reset_fields(schema, subresource))
+            .except(&stripped())
+    };
+    let changes = relevant(compare::compare(Node::root(schema), &base, new));
     if let (Some(stored), None, true) = (stored, &sent, changes.is_empty()) {
         new["metadata"]["managedFields"] = stored.clone();
         return;
@@ -74,8 +80,11 @@ pub fn update(
     // An object that nobody owns a field of, and that is not new, is not tracked.
     let uid = old.and_then(|old| old["metadata"]["uid"].as_str());
     if !managers.entries.is_empty() || uid.is_none_or(str::is_empty) {
-        let id = Id::update(schema, manager, subresource);
-        managers.update(schema, &changes, &id, now);
+        managers.forget_unknown_versions(kind);
+        let mut changes = Changes::new(changes);
+        // As in Kubernetes, a failure to track ownership does not fail the write.
+        let _ = changes.compare_in(managers.api_versions(), kind, (&base, new), relevant);
+        managers.update(&changes, &Id::update(kind, manager, subresource), now);
         managers.cap();
     }
     managers.write(new);
@@ -139,7 +148,7 @@ pub struct Entry {
 }
 
 impl Id {
-    pub fn update(schema: &Schema, manager: &str, subresource: &str) -> Self {
+    pub fn update(kind: &Kind, manager: &str, subresource: &str) -> Self {
         let manager = if manager.is_empty() {
             "unknown"
         } else {
@@ -148,7 +157,7 @@ impl Id {
         Self {
             manager: manager.to_owned(),
             applies: false,
-            api_version: api_version(schema),
+            api_version: kind.api_version(),
             subresource: subresource.to_owned(),
         }
     }
@@ -254,13 +263,23 @@ impl Managers {
         }
     }
 
-    /// Gives a manager what it changed, and takes it from the others.
-    fn update(&mut self, schema: &Schema, changes: &Comparison, id: &Id, now: &str) {
+    /// Drops the entries of versions that the resource no longer has.
+    pub(super) fn forget_unknown_versions(&mut self, kind: &Kind) {
         self.entries
-            .retain(|_, entry| is_known(schema, &entry.api_version));
-        let changed = changes.modified.union(&changes.added);
+            .retain(|_, entry| kind.in_api_version(&entry.api_version).is_some());
+    }
+
+    pub(super) fn api_versions(&self) -> impl Iterator<Item = &str> {
+        self.entries
+            .values()
+            .map(|entry| entry.api_version.as_str())
+    }
+
+    /// Gives a manager what it changed, and takes it from the others.
+    fn update(&mut self, changes: &Changes, id: &Id, now: &str) {
+        let changed = &changes.own.changed;
         for entry in self.entries.values_mut() {
-            entry.set = entry.set.difference(&changed).difference(&changes.removed);
+            entry.set = changes.seen_in(&entry.api_version).taken_from(&entry.set);
         }
         self.entries.retain(|_, entry| !entry.set.is_empty());
         if !changed.is_empty() {
@@ -268,7 +287,7 @@ impl Managers {
             let set = changed.union(&before.unwrap_or_default());
             let entry = Entry {
                 set,
-                api_version: api_version(schema),
+                api_version: id.api_version.clone(),
                 time: Some(now.to_owned()),
             };
             self.entries.insert(id.clone(), entry);
@@ -346,27 +365,6 @@ fn is_reset(entries: &[Value]) -> bool {
         [one] => blank(one),
         _ => false,
     }
-}
-
-pub(super) fn api_version(schema: &Schema) -> String {
-    schema
-        .gvk
-        .as_ref()
-        .map_or(String::new(), |(group, version, _)| {
-            if group.is_empty() {
-                version.clone()
-            } else {
-                format!("{group}/{version}")
-            }
-        })
-}
-
-/// Whether the kind is still served at this version: what was owned at another is forgotten.
-pub(super) fn is_known(schema: &Schema, api_version: &str) -> bool {
-    let (group, version) = api_version.rsplit_once('/').unwrap_or(("", api_version));
-    schema.gvk.as_ref().is_some_and(|(own, _, kind)| {
-        own == group && Schema::of_kind(group, version, kind).is_some()
-    })
 }
 
 /// What this path of writing can't change, and so does not own.

@@ -34,13 +34,14 @@ pub fn patch(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::SchemaSet;
     use serde_json::json;
 
     type Row<'a> = (&'a str, Result<Value, (u16, &'a str)>);
 
     #[test]
     fn merge_patches_merge_remove_and_replace() {
-        let schema = Schema::of_kind("", "v1", "Pod").unwrap();
+        let schema = SchemaSet::builtin().of_kind("", "v1", "Pod").unwrap();
         let current = json!({"metadata": {"name": "p", "labels": {"l1": "a", "l2": "b"}}, "spec": {"containers": [{"name": "a"}, {"name": "b"}]}});
         let rows: [Row<'_>; 5] = [
             (

@@ -9,10 +9,12 @@ pub mod fields;
 pub mod json;
 pub mod managed;
 pub mod merge;
+mod prune;
 #[cfg(test)]
 mod recorded;
 pub mod strategic;
 pub mod typed;
+mod versions;
 
 use crate::error::StatusError;
 use crate::schema::Schema;

@@ -3,12 +3,13 @@
 
 use super::apply::{Apply, apply};
 use super::{PatchType, managed, patch};
+use crate::catalog::Catalog;
 use crate::error::StatusError;
 use crate::kind::Kind;
 use crate::resources::recorded::{context, exchanges};
-use crate::resources::{by_plural, strategy};
+use crate::resources::strategy;
 use crate::schema::decode::{Body, FieldValidation, decode};
-use crate::schema::{Schema, defaults};
+use crate::schema::defaults;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -55,6 +56,7 @@ fn replay(what: &str, step: &Value, objects: &mut BTreeMap<String, Value>) -> bo
     let Some((kind, path, status)) = place(step["path"].as_str().unwrap()) else {
         return false;
     };
+    let kind = &kind;
     let dry = step["query"]["dryRun"] == "All";
     // The version is the server's to compare, and the parameters its to read.
     if step["body"]["metadata"].get("resourceVersion").is_some()
@@ -68,7 +70,7 @@ fn replay(what: &str, step: &Value, objects: &mut BTreeMap<String, Value>) -> bo
             .clone()
             .map(|object| (object, Vec::new()))
             .ok_or_else(|| {
-                StatusError::not_found(kind.group, kind.plural, path.rsplit('/').next().unwrap())
+                StatusError::not_found(&kind.group, &kind.plural, path.rsplit('/').next().unwrap())
             }),
         "POST" => create(kind, step),
         "PATCH" => match PatchType::of(step["headers"]["Content-Type"].as_str().unwrap()) {
@@ -100,10 +102,6 @@ fn replay(what: &str, step: &Value, objects: &mut BTreeMap<String, Value>) -> bo
 
 type Answer = Result<(Value, Vec<String>), StatusError>;
 
-fn schema_of(kind: &Kind) -> &'static Schema {
-    Schema::of(kind.schema).unwrap()
-}
-
 fn manager(step: &Value) -> String {
     let agent = step["headers"]["User-Agent"].as_str().unwrap_or(AGENT);
     managed::manager_name(
@@ -129,38 +127,32 @@ fn body(step: &Value) -> String {
 }
 
 fn with_defaults(kind: &Kind, object: &mut Value) {
-    defaults::default(schema_of(kind), object);
-    (kind.hooks.default)(object);
+    defaults::default(kind.schema(), object);
+    kind.strategy.default(object);
 }
 
-fn made(kind: &'static Kind, mut object: Value, warnings: Vec<String>) -> Answer {
+fn made(kind: &Kind, mut object: Value, warnings: Vec<String>) -> Answer {
     object["metadata"]["namespace"] = json!("kx-ns");
     strategy::create(kind, &mut object, &context())?;
     object["metadata"]["uid"] = json!("u");
-    crate::schema::decode::canonicalise(schema_of(kind), &mut object);
+    crate::schema::decode::canonicalise(kind.schema(), &mut object);
     Ok((object, warnings))
 }
 
-fn create(kind: &'static Kind, step: &Value) -> Answer {
+fn create(kind: &Kind, step: &Value) -> Answer {
     let (mut object, warnings) = decode(
-        schema_of(kind),
+        kind.schema(),
         Body::Json(body(step).as_bytes()),
         validation(step),
     )?;
     with_defaults(kind, &mut object);
-    managed::update(schema_of(kind), None, &mut object, &manager(step), "", NOW);
+    managed::update(kind, None, &mut object, &manager(step), "", NOW);
     made(kind, object, warnings)
 }
 
-fn change(
-    kind: &'static Kind,
-    how: PatchType,
-    live: Option<&Value>,
-    step: &Value,
-    status: bool,
-) -> Answer {
+fn change(kind: &Kind, how: PatchType, live: Option<&Value>, step: &Value, status: bool) -> Answer {
     let (schema, manager, part) = (
-        schema_of(kind),
+        kind.schema(),
         manager(step),
         if status { "status" } else { "" },
     );
@@ -174,7 +166,7 @@ fn change(
                 now: NOW,
                 validation: validation(step),
             };
-            let (mut object, warnings) = apply(schema, live, body(step).as_bytes(), asked)?;
+            let (mut object, warnings) = apply(kind, live, body(step).as_bytes(), asked)?;
             with_defaults(kind, &mut object);
             if live.is_none() {
                 return made(kind, object, warnings);
@@ -185,10 +177,10 @@ fn change(
             let (mut object, warnings) =
                 patch(schema, how, live, body(step).as_bytes(), validation(step))?;
             with_defaults(kind, &mut object);
-            managed::update(schema, Some(live), &mut object, &manager, part, NOW);
+            managed::update(kind, Some(live), &mut object, &manager, part, NOW);
             (object, warnings)
         }
-        (_, None) => return Err(StatusError::not_found(kind.group, kind.plural, "")),
+        (_, None) => return Err(StatusError::not_found(&kind.group, &kind.plural, "")),
     };
     let old = live.unwrap();
     if status {
@@ -306,7 +298,7 @@ fn owners(object: &Value) -> Vec<String> {
 }
 
 /// (kind, path of the object or the list, whether it is the status) where the kind is one of ours.
-fn place(path: &str) -> Option<(&'static Kind, String, bool)> {
+fn place(path: &str) -> Option<(Kind, String, bool)> {
     let (path, status) = path
         .strip_suffix("/status")
         .map_or((path, false), |path| (path, true));
@@ -319,5 +311,11 @@ fn place(path: &str) -> Option<(&'static Kind, String, bool)> {
     let ["namespaces", _, plural, ..] = rest else {
         return None;
     };
-    Some((by_plural(group, version, plural)?, path.to_owned(), status))
+    Some((
+        Catalog::builtin()
+            .by_plural(group, version, plural)?
+            .clone(),
+        path.to_owned(),
+        status,
+    ))
 }

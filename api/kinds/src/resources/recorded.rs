@@ -1,12 +1,13 @@
 //! For tests alone: what a real kube-apiserver answered, where its recordings lie beside the checkout, held against what the
 //! rows and hooks make of the same bodies. And what tests of hooks share.
 
-use super::{KINDS, by_plural, strategy};
+use super::{ROWS, strategy};
+use crate::catalog::Catalog;
 use crate::error::{FieldError, StatusError};
 use crate::kind::{Claim, Context, Kind, Want};
 use crate::patch::{PatchType, patch};
 use crate::schema::decode::FieldValidation;
-use crate::schema::{Schema, decode, defaults};
+use crate::schema::{SchemaSet, decode, defaults};
 use crate::table::{IncludeObject, single_metadata, table};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -23,10 +24,10 @@ pub fn context() -> Context {
 
 /// The object as it comes out of decoding: canonical, with the schema's defaults and the kind's own.
 pub fn decoded(kind: &Kind, mut object: Value) -> Value {
-    let schema = Schema::of(kind.schema).unwrap();
+    let schema = kind.schema();
     decode::canonicalise(schema, &mut object);
     defaults::default(schema, &mut object);
-    (kind.hooks.default)(&mut object);
+    kind.strategy.default(&mut object);
     object
 }
 
@@ -134,6 +135,7 @@ fn writes_and_tables_are_as_recorded() {
 fn replay(step: &Value, made: &mut BTreeMap<String, Value>) -> Option<Vec<String>> {
     let path = step["path"].as_str()?;
     let (kind, object_path, status) = place(path)?;
+    let kind = &kind;
     let shown_otherwise = step["headers"]["Accept"]
         .as_str()
         .is_some_and(|accept| accept.contains("as="));
@@ -173,7 +175,7 @@ fn replay(step: &Value, made: &mut BTreeMap<String, Value>) -> Option<Vec<String
 }
 
 /// (kind, the object's path or "", whether it is its status) of a path that ends there.
-fn place(path: &str) -> Option<(&'static Kind, &str, bool)> {
+fn place(path: &str) -> Option<(Kind, &str, bool)> {
     let (object_path, status) = match path.strip_suffix("/status") {
         Some(object_path) => (object_path, true),
         None => (path, false),
@@ -186,11 +188,13 @@ fn place(path: &str) -> Option<(&'static Kind, &str, bool)> {
     };
     match *rest {
         ["namespaces", _, plural, _] | [plural, _] if plural != "namespaces" || rest.len() == 2 => {
-            by_plural(group, version, plural).map(|kind| (kind, object_path, status))
+            Catalog::builtin()
+                .by_plural(group, version, plural)
+                .map(|kind| (kind.clone(), object_path, status))
         }
-        ["namespaces", _, plural] | [plural] => {
-            by_plural(group, version, plural).map(|kind| (kind, "", status))
-        }
+        ["namespaces", _, plural] | [plural] => Catalog::builtin()
+            .by_plural(group, version, plural)
+            .map(|kind| (kind.clone(), "", status)),
         _ => None,
     }
 }
@@ -223,7 +227,7 @@ fn replay_table(kind: &Kind, step: &Value, object: &Value) -> Option<Vec<String>
 
 type Replayed = (Option<Value>, Vec<String>);
 
-fn replay_create(kind: &'static Kind, path: &str, step: &Value) -> Option<Replayed> {
+fn replay_create(kind: &Kind, path: &str, step: &Value) -> Option<Replayed> {
     let mut object = typed(kind, step["body"].clone())?;
     if let Some((_, rest)) = path.split_once("/namespaces/").filter(|_| kind.namespaced) {
         object
@@ -245,12 +249,12 @@ fn replay_create(kind: &'static Kind, path: &str, step: &Value) -> Option<Replay
 }
 
 fn replay_update(
-    kind: &'static Kind,
+    kind: &Kind,
     step: &Value,
     old: &Value,
     status: bool,
 ) -> Option<(Value, Vec<String>)> {
-    let schema = Schema::of(kind.schema)?;
+    let schema = kind.schema();
     let mut new = match step["method"].as_str()? {
         "PUT" => typed(kind, step["body"].clone())?,
         _ => {
@@ -383,7 +387,9 @@ fn admit(kind: &Kind, object: &mut Value) {
 
 /// Gives each want something.
 fn give(kind: &Kind, object: &mut Value) {
-    let grants: Vec<Claim> = (kind.hooks.wants)(object, &[false])
+    let grants: Vec<Claim> = kind
+        .strategy
+        .wants(object, &[false])
         .into_iter()
         .map(|want| match want {
             Want::ServiceAddress { fixed, .. } => {
@@ -392,7 +398,7 @@ fn give(kind: &Kind, object: &mut Value) {
             Want::NodePort { fixed, .. } => Claim::NodePort(fixed.unwrap_or(30000)),
         })
         .collect();
-    (kind.hooks.grant)(object, &grants);
+    kind.strategy.grant(object, &grants);
 }
 
 fn remove(object: &mut Value, path: &str) {
@@ -486,8 +492,10 @@ fn compare(path: &str, expected: &Value, ours: &Value, found: &mut Vec<String>) 
 
 #[test]
 fn every_row_has_a_schema() {
-    for kind in KINDS {
-        let schema = Schema::of(kind.schema).unwrap_or_else(|| panic!("{} has none", kind.schema));
+    for kind in ROWS {
+        let schema = SchemaSet::builtin()
+            .get(kind.schema)
+            .unwrap_or_else(|| panic!("{} has none", kind.schema));
         assert_eq!(
             schema.gvk,
             Some((

@@ -13,7 +13,6 @@ mod set;
 pub(crate) mod walk;
 pub mod yaml;
 
-pub use crate::openapi;
 pub use custom::SchemaError;
 pub use set::{Reference, SchemaSet};
 
@@ -104,14 +103,6 @@ pub enum Type {
 }
 
 impl Schema {
-    pub fn of(name: &str) -> Option<&'static Schema> {
-        SchemaSet::builtin().get(name)
-    }
-
-    pub fn of_kind(group: &str, version: &str, kind: &str) -> Option<&'static Schema> {
-        SchemaSet::builtin().of_kind(group, version, kind)
-    }
-
     /// The OpenAPI schema that a custom kind was built from.
     pub(crate) fn source(&self) -> Option<&Value> {
         self.row.get("source")

@@ -4,11 +4,12 @@
 
 use crate::age::since;
 use crate::error::StatusError;
-use crate::kind::{Column, Kind};
+use crate::kind::Kind;
 use serde_json::{Map, Value, json};
-use std::borrow::Cow;
 use types::json::{entries, items};
 use types::selector::LabelSelector;
+
+pub use crate::kind::column::{AGE, NAME, NAME_AND_AGE, column, name_column};
 
 /// How much of an object rides along in a row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,7 +82,7 @@ pub fn partial_list<'a>(objects: impl IntoIterator<Item = &'a Value>, metadata: 
 }
 
 fn columns(kind: &Kind) -> Value {
-    kind.columns
+    kind.columns()
         .iter()
         .map(|column| {
             json!({
@@ -108,50 +109,7 @@ fn row(kind: &Kind, object: &Value, include: IncludeObject, now_ms: i64) -> Valu
             whole
         }
     };
-    json!({"cells": (kind.hooks.cells)(object, now_ms), "object": shown})
-}
-
-pub const fn column(
-    name: &'static str,
-    type_: &'static str,
-    priority: i32,
-    description: &'static str,
-) -> Column {
-    Column {
-        name: Cow::Borrowed(name),
-        type_: Cow::Borrowed(type_),
-        format: Cow::Borrowed(""),
-        description: Cow::Borrowed(description),
-        priority,
-    }
-}
-
-pub const NAME: Column = name_column(0);
-
-pub const fn name_column(priority: i32) -> Column {
-    Column {
-        name: Cow::Borrowed("Name"),
-        type_: Cow::Borrowed("string"),
-        format: Cow::Borrowed("name"),
-        description: Cow::Borrowed(
-            "Name must be unique within a namespace. Is required when creating resources, although some resources may allow a client to request the generation of an appropriate name automatically. Name is primarily intended for creation idempotence and configuration definition. Cannot be updated. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names#names",
-        ),
-        priority,
-    }
-}
-
-pub const AGE: Column = column(
-    "Age",
-    "string",
-    0,
-    "CreationTimestamp is a timestamp representing the server time when this object was created. It is not guaranteed to be set in happens-before order across separate operations. Clients may not set this value. It is represented in RFC3339 form and is in UTC.\n\nPopulated by the system. Read-only. Null for lists. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata",
-);
-
-/// For a kind of which there is nothing more to say.
-pub const NAME_AND_AGE: &[Column] = &[NAME, AGE];
-
-pub fn name_and_age(object: &Value, now_ms: i64) -> Vec<Value> {
-    vec![name(object), age(object, now_ms)]
+    json!({"cells": kind.strategy.cells(object, now_ms), "object": shown})
 }
 
 pub fn name(object: &Value) -> Value {
@@ -226,7 +184,7 @@ mod tests {
 
     #[test]
     fn rows_carry_as_much_of_the_object_as_asked() {
-        let kind = crate::resources::by_resource("configmaps").unwrap();
+        let kind = &crate::kind::example::builtin("configmaps");
         let object = json!({"metadata": {"name": "a", "resourceVersion": "7"}, "data": {"k": "v"}});
         let rows = [
             ("None", Value::Null),

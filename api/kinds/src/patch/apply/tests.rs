@@ -1,6 +1,7 @@
 //! Rows and short stories: who owns what after which apply.
 
 use super::*;
+use crate::kind::example::builtin;
 
 fn applied(
     live: Option<&Value>,
@@ -9,8 +10,7 @@ fn applied(
     config: &Value,
 ) -> Result<Value, StatusError> {
     let kind = config["kind"].as_str().unwrap();
-    let group = if kind == "Deployment" { "apps" } else { "" };
-    let schema = Schema::of_kind(group, "v1", kind).unwrap();
+    let kind = &builtin(kind);
     let asked = Apply {
         manager,
         force,
@@ -18,7 +18,7 @@ fn applied(
         now: "2024-01-01T00:00:00Z",
         validation: FieldValidation::Strict,
     };
-    apply(schema, live, config.to_string().as_bytes(), asked).map(|(mut value, _)| {
+    apply(kind, live, config.to_string().as_bytes(), asked).map(|(mut value, _)| {
         value["metadata"]["uid"] = json!("u");
         value
     })
@@ -151,11 +151,11 @@ fn lists_are_owned_by_item() {
 
 #[test]
 fn kubectl_takes_over_from_its_client_side_self() {
-    let schema = Schema::of_kind("", "v1", "ConfigMap").unwrap();
+    let kind = &builtin("ConfigMap");
     let last = "{\"apiVersion\":\"v1\",\"data\":{\"a\":\"1\",\"b\":\"2\"},\"kind\":\"ConfigMap\",\"metadata\":{\"annotations\":{},\"name\":\"c\"}}\n";
     let mut live = json!({"metadata": {"name": "c", "uid": "u", "annotations": {LAST_APPLIED: last}}, "data": {"a": "1", "b": "2"}});
     managed::update(
-        schema,
+        kind,
         None,
         &mut live,
         "kubectl-client-side-apply",
@@ -209,7 +209,7 @@ fn what_does_not_fit_is_refused() {
             "failed to create typed patch object (/c; /v1, Kind=ConfigMap): .data.a: expected string, got &value.valueUnstructured{Value:1}",
         ),
     ];
-    let schema = Schema::of_kind("", "v1", "ConfigMap").unwrap();
+    let kind = &builtin("ConfigMap");
     let asked = Apply {
         manager: "m",
         force: false,
@@ -218,7 +218,7 @@ fn what_does_not_fit_is_refused() {
         validation: FieldValidation::Warn,
     };
     for (body, code, message) in rows {
-        let error = apply(schema, None, body.as_bytes(), asked).unwrap_err();
+        let error = apply(kind, None, body.as_bytes(), asked).unwrap_err();
         assert!(
             error.code == code && error.message.starts_with(message),
             "{body}: {error}"

@@ -1,6 +1,7 @@
 //! Rows: whom a write makes the owner of what.
 
 use super::*;
+use crate::kind::example::builtin;
 
 const NOW: &str = "2024-01-01T00:00:00Z";
 const LATER: &str = "2024-01-01T00:01:00Z";
@@ -22,23 +23,23 @@ fn owners(object: &Value) -> Value {
 
 #[test]
 fn writers_own_what_they_change() {
-    let schema = Schema::of_kind("", "v1", "ConfigMap").unwrap();
+    let kind = &builtin("ConfigMap");
     let mut first = json!({"metadata": {"name": "c", "uid": "u"}, "data": {"a": "1"}});
-    update(schema, None, &mut first, "robot", "", NOW);
+    update(kind, None, &mut first, "robot", "", NOW);
     assert_eq!(
         owners(&first),
         json!([["robot", "Update", "", {"f:data": {".": {}, "f:a": {}}}, NOW]])
     );
 
     let mut second = json!({"metadata": {"name": "c", "uid": "u"}, "data": {"a": "1", "b": "2"}});
-    update(schema, Some(&first), &mut second, "robot2", "", LATER);
+    update(kind, Some(&first), &mut second, "robot2", "", LATER);
     assert_eq!(
         owners(&second),
         json!([["robot", "Update", "", {"f:data": {".": {}, "f:a": {}}}, NOW], ["robot2", "Update", "", {"f:data": {"f:b": {}}}, LATER]])
     );
 
     let mut third = json!({"metadata": {"name": "c", "uid": "u"}, "data": {"b": "3"}});
-    update(schema, Some(&second), &mut third, "robot", "", LATER);
+    update(kind, Some(&second), &mut third, "robot", "", LATER);
     assert_eq!(
         owners(&third),
         json!([["robot", "Update", "", {"f:data": {".": {}, "f:b": {}}}, LATER]])
@@ -46,7 +47,7 @@ fn writers_own_what_they_change() {
 
     let mut same = third.clone();
     update(
-        schema,
+        kind,
         Some(&third),
         &mut same,
         "other",
@@ -57,16 +58,16 @@ fn writers_own_what_they_change() {
 
     let mut forgotten = third.clone();
     forgotten["metadata"]["managedFields"] = json!([{}]);
-    update(schema, Some(&third), &mut forgotten, "robot", "", LATER);
+    update(kind, Some(&third), &mut forgotten, "robot", "", LATER);
     assert_eq!(owners(&forgotten), Value::Null, "an empty entry resets");
 }
 
 #[test]
 fn a_subresource_has_its_own_entry_and_no_more() {
-    let schema = Schema::of_kind("", "v1", "Pod").unwrap();
+    let kind = &builtin("Pod");
     let old = json!({"metadata": {"name": "p", "uid": "u", "managedFields": [{"manager": "a", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": {"f:spec": {"f:nodeName": {}}}}]}, "spec": {"nodeName": "n"}, "status": {}});
     let mut new = json!({"metadata": {"name": "p", "uid": "u"}, "spec": {"nodeName": "other"}, "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True", "lastProbeTime": null, "lastTransitionTime": null}]}});
-    update(schema, Some(&old), &mut new, "node", "status", NOW);
+    update(kind, Some(&old), &mut new, "node", "status", NOW);
     assert_eq!(
         owners(&new),
         json!([["a", "Update", "", {"f:spec": {"f:nodeName": {}}}, null],
@@ -76,7 +77,7 @@ fn a_subresource_has_its_own_entry_and_no_more() {
 
 #[test]
 fn the_oldest_updaters_become_one() {
-    let schema = Schema::of_kind("", "v1", "ConfigMap").unwrap();
+    let kind = &builtin("ConfigMap");
     let mut object = json!({"metadata": {"name": "c"}, "data": {}});
     for n in 0..13 {
         let mut next = object.clone();
@@ -84,7 +85,7 @@ fn the_oldest_updaters_become_one() {
         next["data"][format!("k{n:02}")] = json!("v");
         let old = (n > 0).then_some(&object);
         update(
-            schema,
+            kind,
             old,
             &mut next,
             &format!("m{n:02}"),

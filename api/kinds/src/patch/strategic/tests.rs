@@ -1,6 +1,7 @@
 //! Rows: lists merged by key, directives, refusals.
 
 use super::*;
+use crate::schema::SchemaSet;
 use serde_json::json;
 
 fn containers(patch: Value) -> Value {
@@ -9,7 +10,9 @@ fn containers(patch: Value) -> Value {
 
 #[test]
 fn lists_merge_by_key_and_keep_their_order() {
-    let schema = Schema::of_kind("apps", "v1", "Deployment").unwrap();
+    let schema = SchemaSet::builtin()
+        .of_kind("apps", "v1", "Deployment")
+        .unwrap();
     let current = json!({"metadata": {"name": "d", "finalizers": ["a/a", "b/b"]}, "spec": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1}}, "template": {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [
         {"name": "a", "image": "1", "env": [{"name": "X", "value": "1"}, {"name": "Y", "value": "2"}]}, {"name": "b", "image": "1"}]}}}});
     let names = |value: &Value| -> Vec<String> {
@@ -86,7 +89,9 @@ fn lists_merge_by_key_and_keep_their_order() {
 
 #[test]
 fn directives_do_what_they_say() {
-    let schema = Schema::of_kind("apps", "v1", "Deployment").unwrap();
+    let schema = SchemaSet::builtin()
+        .of_kind("apps", "v1", "Deployment")
+        .unwrap();
     let current = json!({"metadata": {"name": "d", "labels": {"a": "1"}, "finalizers": ["a/a", "b/b"]}, "spec": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1}}, "template": {"spec": {"containers": [
         {"name": "a", "env": [{"name": "X", "value": "1"}, {"name": "Y", "value": "2"}]}]}}}});
     let rows = [
@@ -153,7 +158,9 @@ fn directives_do_what_they_say() {
 
 #[test]
 fn patches_that_can_not_be_applied_are_refused() {
-    let schema = Schema::of_kind("apps", "v1", "Deployment").unwrap();
+    let schema = SchemaSet::builtin()
+        .of_kind("apps", "v1", "Deployment")
+        .unwrap();
     let current = json!({"metadata": {"name": "d"}, "spec": {"strategy": {"type": "RollingUpdate"}, "replicas": 1, "template": {"spec": {"containers": [{"name": "a"}]}}}});
     let rows = [
         (
