@@ -3,6 +3,8 @@
 //! `router` ▸ `filters` (authentication, authorization) ▸ `handlers` ▸ `registry` ▸ a proposal. The packages above add routes, readiness
 //! checks, metrics and the way to nodes through [`Extensions`].
 
+pub mod catalogs;
+pub mod conversion;
 pub mod filters;
 pub mod handlers;
 mod metrics;

@@ -1,5 +1,6 @@
 //! From an HTTP request to its response: parse the path, authenticate, authorize, read the body, and call the handler.
 
+use crate::catalogs::Catalogs;
 use crate::filters::actor::actor;
 use crate::filters::authentication;
 use crate::filters::authorization::{self, Attributes};
@@ -20,9 +21,9 @@ use crate::state::{ApiState, ReadinessCheck, Settings};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, Response, header};
+use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::Subresource;
-use kinds::resources;
 use prometheus_client::collector::Collector;
 use replica::{AUDIT_ID, Replica};
 use std::sync::Arc;
@@ -47,9 +48,15 @@ pub struct Extensions {
 }
 
 impl Api {
-    pub fn new(replica: Replica, settings: Settings, extensions: Extensions) -> Self {
+    pub fn new(
+        replica: Replica,
+        catalogs: Catalogs,
+        settings: Settings,
+        extensions: Extensions,
+    ) -> Self {
         let state = Arc::new(ApiState {
             replica,
+            catalogs,
             settings,
             node_streams: extensions.node_streams,
             readiness: extensions.readiness,
@@ -57,6 +64,10 @@ impl Api {
         });
         let routes = extensions.routes;
         Self(Arc::new(Inner { state, routes }))
+    }
+
+    pub fn catalogs(&self) -> &Catalogs {
+        self.0.state.catalogs()
     }
 
     /// Answers one request. Never fails: what goes wrong is a `Status`.
@@ -87,6 +98,7 @@ impl Api {
         if audit_id.is_empty() {
             audit_id = opened.audit_id.to_string();
         }
+        let catalog = state.catalogs.current();
         let answer = async {
             let user = user?;
             authorization::authorize(&user, &Attributes::of(&info))?;
@@ -102,6 +114,7 @@ impl Api {
             };
             let call = RequestContext {
                 api: state.clone(),
+                catalog: catalog.clone(),
                 info: info.clone(),
                 query,
                 headers: parts.headers.clone(),
@@ -112,7 +125,7 @@ impl Api {
             };
             match unread {
                 Some(request) => Box::pin(connect::serve(&call, request)).await,
-                None => self.route(&call).await,
+                None => self.route(call).await,
             }
         };
         let answer = answer.await;
@@ -123,7 +136,7 @@ impl Api {
         let took = (!info.long_running()).then(|| started.elapsed());
         state
             .metrics
-            .answered(info.verb, resource_label(&info), reply.code, took);
+            .answered(info.verb, resource_label(&catalog, &info), reply.code, took);
         let reply = if pretty { reply.indented() } else { reply };
         let mut response = reply.into_response(&audit_id, gzip);
         if let Some(seconds) = retry_after {
@@ -132,7 +145,7 @@ impl Api {
         response
     }
 
-    async fn route(&self, call: &RequestContext) -> Result<Reply, StatusError> {
+    async fn route(&self, mut call: RequestContext) -> Result<Reply, StatusError> {
         let moment = match call.info.at.clone() {
             None => None,
             Some(_) if call.info.verb == "watch" => {
@@ -147,6 +160,10 @@ impl Api {
             }
             Some(at) => Some(Moment::named(call.replica(), &at, call.deadline).await?),
         };
+        if let Some(moment) = &moment {
+            call.catalog = self.catalogs().at(moment.revision());
+        }
+        let call = &call;
         match call.info.resource.clone() {
             Some(path) => resource(call, path, moment).await,
             None => match routes::find(&self.0.routes, &call.info.path) {
@@ -162,10 +179,16 @@ async fn resource(
     path: ResourcePath,
     moment: Option<Moment>,
 ) -> Result<Reply, StatusError> {
-    if let Some(kind) = resources::virtual_by_plural(&path.group, &path.version, &path.resource) {
+    if let Some(kind) = call
+        .catalog
+        .virtual_by_plural(&path.group, &path.version, &path.resource)
+    {
         return virtual_kinds::serve(call, kind, &path).await;
     }
-    let Some(kind) = resources::by_plural(&path.group, &path.version, &path.resource) else {
+    let Some(kind) = call
+        .catalog
+        .by_plural(&path.group, &path.version, &path.resource)
+    else {
         return discovery::unknown(call, &path);
     };
     if path.too_long
@@ -179,13 +202,13 @@ async fn resource(
         String::new()
     };
     let target = Target {
-        kind,
+        kind: kind.clone(),
         namespace,
         name: path.name,
     };
     if !path.subresource.is_empty() {
         let found = kind
-            .subresources
+            .subresources()
             .iter()
             .copied()
             .find(|subresource: &Subresource| subresource.name() == path.subresource);
@@ -209,7 +232,7 @@ async fn resource(
         "update" if !target.name.is_empty() => update::serve(call, &target).await,
         "patch" if !target.name.is_empty() => patch::serve(call, &target).await,
         "delete" => delete::serve(call, &target).await,
-        "deletecollection" if kind.verbs.contains(&"deletecollection") && !across => {
+        "deletecollection" if kind.allows("deletecollection") && !across => {
             delete_collection::serve(call, &target).await
         }
         _ => Err(StatusError::method_not_allowed()),
@@ -217,9 +240,8 @@ async fn resource(
 }
 
 /// Only a known resource becomes a metric label, because a client can ask for any path.
-fn resource_label(info: &RequestInfo) -> String {
+fn resource_label(catalog: &Catalog, info: &RequestInfo) -> String {
     let path = info.resource.as_ref();
-    let kind =
-        path.and_then(|path| resources::by_plural(&path.group, &path.version, &path.resource));
+    let kind = path.and_then(|path| catalog.by_plural(&path.group, &path.version, &path.resource));
     kind.map(|kind| kind.resource()).unwrap_or_default()
 }

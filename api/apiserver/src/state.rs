@@ -1,5 +1,6 @@
-//! What all requests of one server share: its replica, its settings, and the parts that the server hands in.
+//! What all requests of one server share: its replica, its catalogs, its settings, and the parts that the server hands in.
 
+use crate::catalogs::Catalogs;
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
 use replica::Replica;
@@ -26,6 +27,7 @@ pub struct ReadinessCheck {
 
 pub struct ApiState {
     pub replica: Replica,
+    pub(crate) catalogs: Catalogs,
     pub(crate) settings: Settings,
     pub(crate) node_streams: Arc<dyn NodeStreams>,
     pub(crate) readiness: Vec<ReadinessCheck>,
@@ -35,6 +37,10 @@ pub struct ApiState {
 impl ApiState {
     pub fn replica(&self) -> &Replica {
         &self.replica
+    }
+
+    pub fn catalogs(&self) -> &Catalogs {
+        &self.catalogs
     }
 
     pub fn settings(&self) -> &Settings {

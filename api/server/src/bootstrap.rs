@@ -87,12 +87,13 @@ async fn found(replica: &Replica, config: &Config) -> Result<(), ProposeError> {
 
 /// The Service `kubernetes` with its address, unless it is there, or can't be.
 fn service_draft(view: &View, config: &Config) -> Option<Draft> {
-    let key = Key::new(service::KIND.resource(), NAMESPACES[0], SERVICE);
+    let kind = service::KIND.to_kind();
+    let key = Key::new(kind.resource(), NAMESPACES[0], SERVICE);
     if view.get(&key).is_some() {
         return None;
     }
     let range = &config.service_cidr;
-    let (address, claims) = match service_ips::allocate_first(view, &service::KIND, &key, range) {
+    let (address, claims) = match service_ips::allocate_first(view, &kind, &key, range) {
         Ok(Some(allocated)) => allocated,
         Ok(None) => {
             tracing::warn!(range, "another Service has the address of the API's own");

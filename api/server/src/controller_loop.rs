@@ -4,9 +4,9 @@
 //! applied; apply rejects a decision of another term. A round runs on a thread of its own over an immutable world. This file decides
 //! nothing: it says when, and carries proposals.
 
+use apiserver::catalogs::Catalogs;
 use eventstore::{Act, Actor, Cause, Event, Intent, Proposal, ProposalId, Round, Time};
 use eventstore_disk::Events;
-use kinds::resources::KINDS;
 use reconcilers::{
     Config, Due, LOGIC, Limits, Reconcilers, RoundOutcome, ServedKind, Waiting, World, run_round,
 };
@@ -91,11 +91,6 @@ pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> 
         root_ca_pem,
         cluster_cidr: server.cluster_cidr.parse().ok(),
         service_cidr: server.service_cidr.parse().ok(),
-        kinds: Vec::from_iter(KINDS.iter().map(|kind| ServedKind {
-            api_version: kind.api_version(),
-            kind: kind.kind.to_owned(),
-            namespaced: kind.namespaced,
-        })),
         load_balancer: server.load_balancer,
         server_port: Some(server.listen.port()),
         ..Config::default()
@@ -105,9 +100,15 @@ pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> 
 /// Runs until the task is aborted.
 pub async fn run(
     replica: Replica,
-    config: Config,
+    catalogs: Catalogs,
+    mut config: Config,
     broken: BrokenDecisions,
 ) -> Result<(), LeaderError> {
+    config.kinds = Vec::from_iter(catalogs.current().served().iter().map(|kind| ServedKind {
+        api_version: kind.api_version(),
+        kind: kind.kind.clone(),
+        namespaced: kind.namespaced,
+    }));
     let worker = replica.seams().runtime.worker("rounds")?;
     let view = replica.view();
     let mut events = replica.store().all_events(view.revision)?;

@@ -10,6 +10,7 @@ use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::tls::{self, TlsError};
 use crate::{Config, bootstrap};
+use apiserver::catalogs::Catalogs;
 use apiserver::{Api, Extensions, Settings};
 use history::archive;
 use history::archive::restore::{BeginError, begin};
@@ -214,7 +215,12 @@ impl Parts {
             tamper,
         };
         let replica = Replica::start(replica, seams).await?;
-        let hub = Hub::start(replica.clone(), Duration::from_secs(config.node_grace_s));
+        let catalogs = Catalogs::default();
+        let hub = Hub::start(
+            replica.clone(),
+            catalogs.clone(),
+            Duration::from_secs(config.node_grace_s),
+        );
         let archiving = archive::begun(config.archive.as_deref());
         Peers::listen(&replica, &hub, archiving.clone());
         // A server that is asked to remove itself learns from the list of members that it is done.
@@ -240,7 +246,7 @@ impl Parts {
             readiness: vec![bootstrap::READINESS],
             collectors: vec![Box::new(collector)],
         };
-        let api = Api::new(replica.clone(), settings, extensions);
+        let api = Api::new(replica.clone(), catalogs.clone(), settings, extensions);
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
         let mut beside = vec![
             tokio::spawn(bootstrap::run(replica.clone(), config.clone())).abort_handle(),
@@ -258,6 +264,7 @@ impl Parts {
         }
         let leading = tokio::spawn(controller_loop::run(
             replica.clone(),
+            catalogs,
             reconcilers,
             broken.clone(),
         ));

@@ -30,7 +30,6 @@ pub(crate) async fn apply(
         return Err(options_invalid("PatchOptions", &[error]));
     }
     let force = call.query.flag("force");
-    let schema = write::schema_of(target.kind);
     let configure =
         |live: Option<&Value>, now: &str| -> Result<(Value, Vec<String>), StatusError> {
             let how = Apply {
@@ -40,7 +39,7 @@ pub(crate) async fn apply(
                 now,
                 validation: options.validation,
             };
-            let (mut object, warnings) = merge(schema, live, &call.body, how)?;
+            let (mut object, warnings) = merge(&target.kind, live, &call.body, how)?;
             if live.is_none() {
                 write::put_in_namespace(target, &mut object)?;
             }
@@ -60,7 +59,7 @@ pub(crate) async fn apply(
             options,
             |old, now| {
                 let (mut new, warnings) = configure(Some(old), now)?;
-                write::default(target.kind, &mut new);
+                write::default(&target.kind, &mut new);
                 Ok(Made {
                     new,
                     intent: intent.clone(),
@@ -77,10 +76,15 @@ pub(crate) async fn apply(
                     && part == Part::Whole => {}
             changed => {
                 let (shown, warnings) = changed?;
-                return Ok(
-                    Reply::object(accept, target.kind, 200, &shown, include, call.now_ms())
-                        .with_warnings(warnings),
-                );
+                return Ok(Reply::object(
+                    accept,
+                    &target.kind,
+                    200,
+                    &shown,
+                    include,
+                    call.now_ms(),
+                )
+                .with_warnings(warnings));
             }
         }
         let (object, mut warnings) = configure(None, &call.replica().now().to_string())?;
@@ -89,10 +93,15 @@ pub(crate) async fn apply(
             made => {
                 let (shown, more) = made?;
                 warnings.extend(more);
-                return Ok(
-                    Reply::object(accept, target.kind, 201, &shown, include, call.now_ms())
-                        .with_warnings(warnings),
-                );
+                return Ok(Reply::object(
+                    accept,
+                    &target.kind,
+                    201,
+                    &shown,
+                    include,
+                    call.now_ms(),
+                )
+                .with_warnings(warnings));
             }
         }
     }

@@ -15,9 +15,9 @@ use crate::response::{Body, Reply};
 use agent_protocol::proto::{PortForward, RemoteCommand, TunnelRequest, tunnel_request};
 use http::Request;
 use http_body_util::{BodyExt, Limited};
+use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::Subresource;
-use kinds::resources;
 use serde_json::Value;
 
 /// As much of an agent's refusal as is passed on.
@@ -28,7 +28,9 @@ pub(crate) async fn serve(
     request: Request<Body>,
 ) -> Result<Reply, StatusError> {
     let path = call.info.resource.as_ref();
-    let (target, subresource) = path.and_then(route).ok_or_else(StatusError::no_such_path)?;
+    let (target, subresource) = path
+        .and_then(|path| route(&call.catalog, path))
+        .ok_or_else(StatusError::no_such_path)?;
     if call.info.at.is_some() {
         return Err(StatusError::bad_request(format!(
             "{} connects to a running pod and is not available under /at/",
@@ -43,12 +45,12 @@ pub(crate) async fn serve(
     }
 }
 
-fn route(path: &ResourcePath) -> Option<(Target, Subresource)> {
-    let kind = resources::by_plural(&path.group, &path.version, &path.resource)?;
-    let mut subresources = kind.subresources.iter().copied();
+fn route(catalog: &Catalog, path: &ResourcePath) -> Option<(Target, Subresource)> {
+    let kind = catalog.by_plural(&path.group, &path.version, &path.resource)?;
+    let mut subresources = kind.subresources().iter().copied();
     let subresource = subresources.find(|one| one.name() == path.subresource)?;
     let target = Target {
-        kind,
+        kind: kind.clone(),
         namespace: path.namespace.clone(),
         name: path.name.clone(),
     };

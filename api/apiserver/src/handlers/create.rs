@@ -20,7 +20,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let include = call.include()?;
     let options = WriteOptions::read(call, "CreateOptions")?;
     let (mut object, mut warnings) =
-        write::decode_body(call, write::schema_of(target.kind), options.validation)?;
+        write::decode_body(call, target.kind.schema(), options.validation)?;
     let version = object["metadata"]["resourceVersion"]
         .as_str()
         .unwrap_or_default();
@@ -44,7 +44,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     .await?;
     warnings.extend(more);
     Ok(
-        Reply::object(accept, target.kind, 201, &shown, include, call.now_ms())
+        Reply::object(accept, &target.kind, 201, &shown, include, call.now_ms())
             .with_warnings(warnings),
     )
 }
@@ -58,7 +58,7 @@ pub(crate) async fn create(
     intent: Intent,
     booked: Option<Manager<'_>>,
 ) -> Result<(ResponseObject, Vec<String>), StatusError> {
-    let kind = target.kind;
+    let kind = &target.kind;
     write::default(kind, &mut object);
     admission::wait_for_service_account(call, target, &object).await;
     let generated = object["metadata"]["name"]
@@ -117,7 +117,7 @@ pub(crate) async fn create(
 }
 
 fn exists(target: &Target, name: &str, living: bool, generated: bool) -> StatusError {
-    let (group, plural) = (target.kind.group, target.kind.plural);
+    let (group, plural) = (&target.kind.group, &target.kind.plural);
     match (generated, living) {
         (true, _) => StatusError::generate_name_conflict(group, plural, name, 1),
         (false, true) => StatusError::already_exists(group, plural, name),

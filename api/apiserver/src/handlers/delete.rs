@@ -13,7 +13,7 @@ use eventstore::{Change, Deletion, Event, Expected, Intent, Object, View, What};
 use kinds::error::{FieldError, StatusError};
 use kinds::kind::{Propagation, Subresource};
 use kinds::resources::strategy;
-use kinds::schema::{Schema, json as json_schema, protobuf, yaml};
+use kinds::schema::{SchemaSet, json as json_schema, protobuf, yaml};
 use replica::Draft;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let options = DeleteOptions::read(call)?;
     let deleted = delete(call, target, &options, &|| options.intent(target)).await?;
     Ok(match deleted.shown(target) {
-        Some(shown) => Reply::object(accept, target.kind, 200, &shown, include, call.now_ms()),
+        Some(shown) => Reply::object(accept, &target.kind, 200, &shown, include, call.now_ms()),
         None => Reply::value(accept, 200, &deleted.success(target)),
     })
 }
@@ -178,7 +178,7 @@ fn removal(
             what,
         })
         .collect();
-    service_ips::release_all(view, target.kind, &key, &current.to_value())
+    service_ips::release_all(view, &target.kind, &key, &current.to_value())
         .join(&mut expectations, &mut changes);
     Draft::objects(intent, expectations, changes)
 }
@@ -240,7 +240,7 @@ impl Decision {
 
 /// No grace in it is above `MOST_GRACE_S`, whatever was asked for.
 fn decide(target: &Target, current: &Arc<Object>, options: &DeleteOptions) -> Decision {
-    let kind = target.kind;
+    let kind = &target.kind;
     let mut object = current.to_value();
     if let Some(deletion) = current.stamps.deletion {
         let hurried = options
@@ -264,7 +264,7 @@ fn decide(target: &Target, current: &Arc<Object>, options: &DeleteOptions) -> De
             Some(grace_s) => Decision::Mark { object, grace_s },
         };
     }
-    let grace = (kind.hooks.delete_grace)(&object, options.grace_s);
+    let grace = kind.strategy.delete_grace(&object, options.grace_s);
     let grace = grace.map(|grace_s| grace_s.min(MOST_GRACE_S));
     // What waits for its content has no other order of going, and no grace.
     let waits_for_content = kind.has(Subresource::Finalize);
@@ -359,7 +359,11 @@ fn check_preconditions(
     current: &Object,
     options: &DeleteOptions,
 ) -> Result<(), StatusError> {
-    let (group, plural, name) = (target.kind.group, target.kind.plural, target.name.as_str());
+    let (group, plural, name) = (
+        &target.kind.group,
+        &target.kind.plural,
+        target.name.as_str(),
+    );
     if let Some(uid) = &options.uid
         && *uid != current.uid().to_string()
     {
@@ -473,7 +477,8 @@ impl DeleteOptions {
 /// A DELETE's body, whatever kind it calls itself.
 fn read_body(call: &RequestContext) -> Result<Value, StatusError> {
     if crate::request::negotiate::is_protobuf(&call.content_type()) {
-        let schema = Schema::of(DELETE_OPTIONS)
+        let schema = SchemaSet::builtin()
+            .get(DELETE_OPTIONS)
             .expect("the schema table has the options of a DELETE: a test reads them");
         let read = protobuf::open(&call.body)
             .and_then(|envelope| protobuf::read(schema, envelope.message));
@@ -502,7 +507,7 @@ mod tests {
     #[test]
     fn options_are_read_from_protobuf() {
         let message = [&[0x08, 30, 0x2a, 3][..], b"All"].concat();
-        let options = protobuf::read(Schema::of(DELETE_OPTIONS).unwrap(), &message);
+        let options = protobuf::read(SchemaSet::builtin().get(DELETE_OPTIONS).unwrap(), &message);
         assert_eq!(
             options,
             Ok(json!({"gracePeriodSeconds": 30, "dryRun": ["All"]}))

@@ -22,11 +22,11 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let options = DeleteOptions::read(call)?;
     let selection = Selection::read(&call.query, target)?;
     let moment = Moment::now(read::view(call, None).await?);
-    let objects = read::select(&moment, target, &selection)?;
+    let objects = read::select(&moment, target, &selection).await?;
     let request = call.request();
     let deletions = (0..).zip(&objects).map(|(number, object)| {
         let one = Target {
-            kind: target.kind,
+            kind: target.kind.clone(),
             namespace: target.namespace.clone(),
             name: object.key.name.to_string(),
         };
@@ -49,9 +49,9 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let deleted: Vec<Value> = deleted.into_iter().flatten().collect();
     let metadata = read::list_metadata(call.replica().view().revision);
     let list = match accept.form {
-        Form::Whole => list_value(target.kind, metadata, deleted),
+        Form::Whole => list_value(&target.kind, metadata, deleted),
         Form::Table => table::table(
-            target.kind,
+            &target.kind,
             &deleted,
             metadata,
             include,
@@ -61,7 +61,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         Form::Partial => {
             let partial: Vec<Value> = deleted
                 .iter()
-                .map(|object| in_form(Form::Partial, target.kind, object, include, 0))
+                .map(|object| in_form(Form::Partial, &target.kind, object, include, 0))
                 .collect();
             table::partial_list(&partial, metadata)
         }

@@ -1,25 +1,16 @@
 //! What is no resource: discovery, OpenAPI, version, health, metrics.
 
-use super::openapi_protobuf;
 use crate::request::RequestContext;
-use crate::request::negotiate::Accept;
+use crate::request::negotiate::{Accept, Encoding};
 use crate::request::request_info::ResourcePath;
 use crate::response::Reply;
 use bytes::Bytes;
 use kinds::discovery::{self, version};
 use kinds::error::StatusError;
-use kinds::resources::{self, KINDS};
-use kinds::schema::openapi;
+use kinds::openapi::protobuf;
 use serde_json::{Value, json};
-use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Rendered once: they are the same for the same table of kinds.
-static OPENAPI_INDEX: LazyLock<Bytes> = LazyLock::new(|| openapi::index(KINDS).to_string().into());
-static OPENAPI_V2: LazyLock<Bytes> = LazyLock::new(|| openapi::swagger(KINDS).to_string().into());
-static OPENAPI_V2_PROTOBUF: LazyLock<Bytes> =
-    LazyLock::new(|| openapi_protobuf::document(&openapi::swagger(KINDS)).into());
 
 /// Less than those who probe wait for an answer.
 const READY_WAIT: Duration = Duration::from_secs(2);
@@ -38,33 +29,46 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     if call.info.verb != "get" && known {
         return Err(StatusError::method_not_allowed());
     }
+    let catalog = &call.catalog;
     match parts.as_slice() {
         ["api"] => Ok(match Accept::aggregated(&call.accept_header()) {
-            Some(form) => aggregated(&discovery::aggregated_core(form), &form.content_type()),
+            Some(form) => aggregated(
+                catalog.discovery().aggregated_core(form),
+                &form.content_type(),
+            ),
             None => document(
                 call,
                 &discovery::core_versions(&call.api.settings().advertise),
             )?,
         }),
         ["apis"] => Ok(match Accept::aggregated(&call.accept_header()) {
-            Some(form) => aggregated(&discovery::aggregated_groups(form), &form.content_type()),
-            None => document(call, &discovery::groups())?,
+            Some(form) => aggregated(
+                catalog.discovery().aggregated_groups(form),
+                &form.content_type(),
+            ),
+            None => document(call, catalog.discovery().groups())?,
         }),
-        ["api", version] => found(call, discovery::resources("", version)),
-        ["apis", group] => discovery::group(group)
-            .map_or_else(|| Ok(not_found_page()), |group| document(call, &group)),
-        ["apis", group, version] if discovery::group(group).is_some() => {
-            found(call, discovery::resources(group, version))
+        ["api", version] => found(call, catalog.discovery().resources("", version)),
+        ["apis", group] => catalog
+            .discovery()
+            .group(group)
+            .map_or_else(|| Ok(not_found_page()), |group| document(call, group)),
+        ["apis", group, version] if catalog.discovery().group(group).is_some() => {
+            found(call, catalog.discovery().resources(group, version))
         }
-        ["openapi", "v3"] => Ok(Reply::new(200, TEXT, OPENAPI_INDEX.clone())),
-        ["openapi", "v3", rest @ ..] => {
-            found(call, openapi::document_by_name(KINDS, &rest.join("/")))
+        ["openapi", "v3"] => Ok(Reply::new(200, TEXT, catalog.openapi().v3_index())),
+        ["openapi", "v3", rest @ ..] => openapi_v3(
+            call,
+            catalog
+                .openapi()
+                .v3(&rest.join("/"))
+                .ok_or_else(StatusError::no_such_path)?,
+        ),
+        ["openapi", "v2"] if protobuf::is_preferred(&call.accept_header()) => {
+            let document = catalog.openapi().v2_protobuf();
+            Ok(Reply::new(200, protobuf::CONTENT_TYPE, document))
         }
-        ["openapi", "v2"] if openapi_protobuf::is_preferred(&call.accept_header()) => {
-            let document = OPENAPI_V2_PROTOBUF.clone();
-            Ok(Reply::new(200, openapi_protobuf::CONTENT_TYPE, document))
-        }
-        ["openapi", "v2"] => Ok(Reply::new(200, "application/json", OPENAPI_V2.clone())),
+        ["openapi", "v2"] => Ok(Reply::new(200, "application/json", catalog.openapi().v2())),
         ["version"] => document(
             call,
             &version::document(env!("CARGO_PKG_VERSION"), &platform()),
@@ -79,7 +83,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     }
 }
 
-/// A resource's path that the table of kinds does not know.
+/// Answers a resource path that is not in the catalog.
 pub(crate) fn unknown(call: &RequestContext, path: &ResourcePath) -> Result<Reply, StatusError> {
     // kubectl lists these before it reports an unknown kind, and reports only its failure if it cannot.
     let is_crds = (&*path.group, &*path.version, &*path.resource)
@@ -91,8 +95,10 @@ pub(crate) fn unknown(call: &RequestContext, path: &ResourcePath) -> Result<Repl
         });
         return document(call, &empty);
     }
-    let group_known = path.group.is_empty() || discovery::group(&path.group).is_some();
-    if group_known && (resources::is_served(&path.group, &path.version) || !path.group.is_empty()) {
+    let group_known =
+        path.group.is_empty() || call.catalog.discovery().group(&path.group).is_some();
+    if group_known && (call.catalog.is_served(&path.group, &path.version) || !path.group.is_empty())
+    {
         return Err(StatusError::no_such_path());
     }
     Ok(not_found_page())
@@ -102,14 +108,24 @@ fn not_found_page() -> Reply {
     Reply::text(404, "404 page not found\n")
 }
 
-fn found(call: &RequestContext, document_found: Option<Value>) -> Result<Reply, StatusError> {
-    document(call, &document_found.ok_or_else(StatusError::no_such_path)?)
+fn found(call: &RequestContext, document_found: Option<&Value>) -> Result<Reply, StatusError> {
+    document(call, document_found.ok_or_else(StatusError::no_such_path)?)
 }
 
 /// These documents have one form; who asks for tables of them gets them as they are.
 fn document(call: &RequestContext, value: &Value) -> Result<Reply, StatusError> {
     let accept = call.accept().unwrap_or(Accept::JSON);
     Ok(Reply::value(accept, 200, value))
+}
+
+/// The cached JSON, unless the client asks for YAML.
+fn openapi_v3(call: &RequestContext, json: Bytes) -> Result<Reply, StatusError> {
+    if call.accept().unwrap_or(Accept::JSON).encoding == Encoding::Json {
+        return Ok(Reply::new(200, Encoding::Json.content_type(), json));
+    }
+    let value =
+        serde_json::from_slice(&json).map_err(|error| StatusError::internal(&error.to_string()))?;
+    document(call, &value)
 }
 
 fn aggregated(value: &Value, content_type: &str) -> Reply {

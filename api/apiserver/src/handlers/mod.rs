@@ -7,7 +7,6 @@ pub mod delete;
 pub(crate) mod delete_collection;
 pub(crate) mod discovery;
 pub(crate) mod log;
-pub(crate) mod openapi_protobuf;
 pub(crate) mod patch;
 pub(crate) mod read;
 pub(crate) mod subresources;

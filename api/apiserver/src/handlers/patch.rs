@@ -31,7 +31,7 @@ pub(crate) async fn change(
         name: &options.manager,
         subresource: part.subresource(),
     };
-    let schema = write::schema_of(target.kind);
+    let schema = target.kind.schema();
     if how == PatchType::Apply {
         return apply::apply(call, target, part, &options).await;
     }
@@ -51,7 +51,7 @@ pub(crate) async fn change(
             let (mut new, warnings) =
                 patch::patch(schema, how, old, &call.body, options.validation)?;
             check_place(target, &new)?;
-            write::default(target.kind, &mut new);
+            write::default(&target.kind, &mut new);
             Ok(Made {
                 new,
                 intent: intent.clone(),
@@ -62,7 +62,7 @@ pub(crate) async fn change(
     )
     .await?;
     Ok(
-        Reply::object(accept, target.kind, 200, &shown, include, call.now_ms())
+        Reply::object(accept, &target.kind, 200, &shown, include, call.now_ms())
             .with_warnings(warnings),
     )
 }

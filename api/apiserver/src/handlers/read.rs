@@ -3,6 +3,7 @@
 //! A read without `resourceVersion` sees everything that was acknowledged before it, on whichever server. `resourceVersion=0` takes
 //! this server's fold as it stands. A continue token names the revision of its first page, and every later page reads at it.
 
+use crate::conversion;
 use crate::registry::read_at::{Moment, Place};
 use crate::request::negotiate::{Accept, Form};
 use crate::request::query::options_invalid;
@@ -33,7 +34,7 @@ pub(crate) async fn get(
     let object = find(call, target, moment).await?;
     Ok(Reply::object(
         accept,
-        target.kind,
+        &target.kind,
         200,
         &ResponseObject::Stored(object),
         include,
@@ -54,7 +55,7 @@ fn now_ms(
     Ok(time.map_or_else(|| call.now_ms(), Time::ms))
 }
 
-/// The one object that the path names.
+/// The object that the path names, in the path's version.
 pub(crate) async fn find(
     call: &RequestContext,
     target: &Target,
@@ -64,7 +65,10 @@ pub(crate) async fn find(
         Some(moment) => moment,
         None => Moment::now(view(call, revision(call)?).await?),
     };
-    moment.get(&target.key())?.ok_or_else(|| target.not_found())
+    let stored = moment
+        .get(&target.key())?
+        .ok_or_else(|| target.not_found())?;
+    conversion::one_to_served(&target.kind, stored).await
 }
 
 pub(crate) async fn list(
@@ -97,7 +101,8 @@ pub(crate) async fn list(
         &selection,
         after,
         usize::try_from(limit).unwrap_or(usize::MAX),
-    )?;
+    )
+    .await?;
     let mut metadata = json!({"resourceVersion": moment.revision().to_string()});
     if let Some(last) = page.more_after {
         metadata["continue"] = json!(
@@ -112,17 +117,24 @@ pub(crate) async fn list(
             metadata["remainingItemCount"] = json!(remaining);
         }
     }
-    let reply = Reply::list(accept, target.kind, metadata, page.objects, include, now_ms);
+    let reply = Reply::list(
+        accept,
+        &target.kind,
+        metadata,
+        page.objects,
+        include,
+        now_ms,
+    );
     Ok(reply)
 }
 
 /// Every object that a selection names, as of a moment.
-pub(crate) fn select(
+pub(crate) async fn select(
     moment: &Moment,
     target: &Target,
     selection: &Selection,
 ) -> Result<Vec<Arc<Object>>, StatusError> {
-    Ok(page(moment, target, selection, None, 0)?.objects)
+    Ok(page(moment, target, selection, None, 0).await?.objects)
 }
 
 struct Page {
@@ -133,8 +145,51 @@ struct Page {
     remaining: Option<usize>,
 }
 
-/// `limit` 0 means all.
-fn page(
+/// One page in the target's version. `limit` 0 means all.
+async fn page(
+    moment: &Moment,
+    target: &Target,
+    selection: &Selection,
+    mut after: Option<Place>,
+    limit: usize,
+) -> Result<Page, StatusError> {
+    if !selection.depends_on_version() {
+        let mut page = stored_page(moment, target, selection, after, limit)?;
+        page.objects = conversion::to_served(&target.kind, page.objects).await?;
+        return Ok(page);
+    }
+    let (by_key, mut objects) = (selection.by_key(), Vec::new());
+    loop {
+        let candidates = stored_page(moment, target, &by_key, after, CHUNK)?;
+        let served = conversion::to_served(&target.kind, candidates.objects).await?;
+        through(served.len(), || {
+            objects.extend(
+                served
+                    .into_iter()
+                    .filter(|object| selection.matches(object)),
+            )
+        });
+        after = candidates
+            .more_after
+            .map(|(namespace, name)| (namespace.as_str().into(), name.as_str().into()));
+        let is_full = limit > 0 && objects.len() > limit;
+        if is_full {
+            objects.truncate(limit);
+        }
+        if is_full || after.is_none() {
+            let last = objects.last().filter(|_| is_full).map(|object| &object.key);
+            let more_after = last.map(|key| (key.namespace.to_string(), key.name.to_string()));
+            return Ok(Page {
+                objects,
+                more_after,
+                remaining: None,
+            });
+        }
+    }
+}
+
+/// One page of objects as they are stored.
+fn stored_page(
     moment: &Moment,
     target: &Target,
     selection: &Selection,

@@ -15,7 +15,7 @@ use kinds::error::{FieldError, StatusError};
 use kinds::kind::Subresource;
 use kinds::resources::apps::scale;
 use kinds::resources::core::pod::binding;
-use kinds::schema::Schema;
+use kinds::schema::{Schema, SchemaSet};
 use serde_json::{Value, json};
 
 /// A token's shortest life (Kubernetes: 10 minutes).
@@ -220,7 +220,8 @@ async fn token(call: &RequestContext, target: &Target) -> Result<Reply, StatusEr
     ))
 }
 
-fn schema(group: &str, version: &str, kind: &str) -> Result<&'static Schema, StatusError> {
-    Schema::of_kind(group, version, kind)
+fn schema<'a>(group: &str, version: &str, kind: &str) -> Result<&'a Schema, StatusError> {
+    SchemaSet::builtin()
+        .of_kind(group, version, kind)
         .ok_or_else(|| StatusError::internal(&format!("there is no schema of {kind}")))
 }

@@ -44,10 +44,10 @@ pub(crate) async fn replace(
     let include = call.include()?;
     let options = WriteOptions::read(call, "UpdateOptions")?;
     let (mut object, mut warnings) =
-        write::decode_body(call, write::schema_of(target.kind), options.validation)?;
+        write::decode_body(call, target.kind.schema(), options.validation)?;
     write::put_in_namespace(target, &mut object)?;
     write::check_name(target, &object)?;
-    write::default(target.kind, &mut object);
+    write::default(&target.kind, &mut object);
     let manager = Manager {
         name: &options.manager,
         subresource: part.subresource(),
@@ -74,8 +74,8 @@ pub(crate) async fn replace(
                     "must be specified for an update",
                 );
                 return Err(StatusError::invalid(
-                    target.kind.group,
-                    target.kind.plural,
+                    &target.kind.group,
+                    &target.kind.plural,
                     &target.name,
                     &[error],
                 ));
@@ -111,7 +111,7 @@ pub(crate) async fn replace(
     };
     warnings.extend(more);
     Ok(
-        Reply::object(accept, target.kind, code, &shown, include, call.now_ms())
+        Reply::object(accept, &target.kind, code, &shown, include, call.now_ms())
             .with_warnings(warnings),
     )
 }
@@ -154,7 +154,7 @@ pub(crate) async fn change(
     mut make: impl FnMut(&Value, &str) -> Result<Made, StatusError>,
     booked: Option<Manager<'_>>,
 ) -> Result<(ResponseObject, Vec<String>), StatusError> {
-    let (kind, key) = (target.kind, target.key());
+    let (kind, key) = (&target.kind, target.key());
     let (event, (shown, warnings)) = write::settle(call, |view| {
         let current = view.get(&key).ok_or_else(|| target.not_found())?;
         let old = current.to_value();
@@ -267,7 +267,12 @@ fn check_preconditions(
                 version.as_str(),
                 format!("strconv.ParseUint: parsing {version:?}: invalid syntax"),
             );
-            StatusError::invalid(target.kind.group, target.kind.kind, &target.name, &[error])
+            StatusError::invalid(
+                &target.kind.group,
+                &target.kind.kind,
+                &target.name,
+                &[error],
+            )
         })?;
         if revision != current.revision() {
             return Err(target.conflict());
@@ -292,7 +297,7 @@ pub(crate) fn uid_conflict(target: &Target, uid: &str, current: &Object) -> Stat
         target.kind.plural,
         current.uid()
     );
-    StatusError::conflict(target.kind.group, target.kind.plural, &target.name, &text)
+    StatusError::conflict(&target.kind.group, &target.kind.plural, &target.name, &text)
 }
 
 /// Metadata as a body is cut: what is nothing is not there.

@@ -9,13 +9,12 @@ use crate::request::{RequestContext, Target, User};
 use crate::response::Reply;
 use kinds::error::{FieldError, StatusError};
 use kinds::kind::VirtualKind;
-use kinds::resources;
-use kinds::schema::Schema;
+use kinds::schema::SchemaSet;
 use serde_json::{Map, Value, json};
 
 pub(crate) async fn serve(
     call: &RequestContext,
-    kind: &'static VirtualKind,
+    kind: &VirtualKind,
     path: &ResourcePath,
 ) -> Result<Reply, StatusError> {
     if call.info.verb != "create"
@@ -26,7 +25,8 @@ pub(crate) async fn serve(
     }
     let accept = call.accept()?;
     let options = WriteOptions::read(call, "CreateOptions")?;
-    let schema = Schema::of_kind(kind.group, kind.version, kind.kind)
+    let schema = SchemaSet::builtin()
+        .of_kind(kind.group, kind.version, kind.kind)
         .ok_or_else(|| StatusError::internal(&format!("there is no schema of {}", kind.kind)))?;
     let (mut object, warnings) = write::decode_body(call, schema, options.validation)?;
     let status = match kind.kind {
@@ -65,7 +65,11 @@ async fn bind(
     path: &ResourcePath,
     binding: &Value,
 ) -> Result<Reply, StatusError> {
-    let pods = resources::by_resource("pods").ok_or_else(StatusError::no_such_path)?;
+    let pods = call
+        .catalog
+        .by_resource("pods")
+        .cloned()
+        .ok_or_else(StatusError::no_such_path)?;
     let name = binding["metadata"]["name"]
         .as_str()
         .unwrap_or_default()

@@ -4,6 +4,8 @@
 //! DELETED as it was last seen, at the revision of the change. A slow client is waited for: it holds one batch, and reads on from history.
 
 use super::read;
+use crate::catalogs::Catalogs;
+use crate::conversion;
 use crate::metrics::OpenWatch;
 use crate::request::negotiate::{Accept, Form};
 use crate::request::query::options_invalid;
@@ -17,6 +19,7 @@ use futures::stream;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use kinds::error::{FieldError, StatusError};
+use kinds::kind::Kind;
 use kinds::table::{self, IncludeObject};
 use replica::Replica;
 use serde_json::{Value, json};
@@ -38,6 +41,9 @@ const BATCH_CHANGES: usize = 256;
 const FRAME_BYTES: usize = 64 << 10;
 /// What an event has besides its object, at most.
 const AROUND_BYTES: usize = 32;
+
+/// How often a watch of a removed resource checks whether it has delivered all changes from before the removal.
+const DRAIN_POLL: Duration = Duration::from_millis(10);
 
 pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
@@ -80,15 +86,24 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             let initial = plan
                 .initial
                 .then(|| what_there_is(&view, target, namespace));
+            let initial = conversion::to_served(&target.kind, initial.unwrap_or_default()).await?;
+            let catalogs = call.api.catalogs().clone();
             let feed = Feed {
                 watch,
                 selection,
                 printer,
-                initial: initial.unwrap_or_default().into_iter(),
+                initial: initial.into_iter(),
                 initial_ends: plan.marks_end.then_some(view.revision),
                 taken: Vec::new().into_iter(),
+                converted: Vec::new().into_iter(),
+                removed_at: None,
                 bookmark: plan.bookmarks.then(|| Box::pin(sleep(BOOKMARK_EVERY))),
-                ends: Box::pin(ends(call.replica().clone(), until)),
+                ends: Box::pin(ends(
+                    call.replica().clone(),
+                    catalogs,
+                    target.kind.clone(),
+                    until,
+                )),
                 over: false,
                 replica: call.replica().clone(),
                 _open: call.api.metrics().watch_opened(),
@@ -111,11 +126,20 @@ fn what_there_is(view: &View, target: &Target, namespace: Option<&str>) -> Vec<A
         .collect()
 }
 
-/// A watch's time is up, or this server serves nobody any more.
-async fn ends(replica: Replica, until: Instant) {
+/// Why a watch ends.
+enum End {
+    /// Its time is up, or this server has stopped serving.
+    Now,
+    /// Its resource left the catalog at this revision. The changes up to it are still delivered.
+    Removed(u64),
+}
+
+async fn ends(replica: Replica, catalogs: Catalogs, kind: Kind, until: Instant) -> End {
     tokio::select! {
-        () = sleep_until(until) => {}
-        () = replica.fence().stands() => {}
+        biased;
+        () = sleep_until(until) => End::Now,
+        () = replica.fence().stands() => End::Now,
+        revision = catalogs.removed(&kind) => End::Removed(revision),
     }
 }
 
@@ -186,9 +210,13 @@ struct Feed {
     initial_ends: Option<u64>,
     /// Taken from the store, and not yet sent.
     taken: std::vec::IntoIter<Arc<Change>>,
+    /// Takes the place of `taken` for a resource with several versions.
+    converted: std::vec::IntoIter<Event>,
+    /// The revision at which the resource left the catalog. `ends` has completed then.
+    removed_at: Option<u64>,
     /// When the next bookmark is due, for those who want them.
     bookmark: Option<Pin<Box<Sleep>>>,
-    ends: Pin<Box<dyn Future<Output = ()> + Send>>,
+    ends: Pin<Box<dyn Future<Output = End> + Send>>,
     /// Its last word is said.
     over: bool,
     replica: Replica,
@@ -211,11 +239,24 @@ impl Feed {
             if !bytes.is_empty() {
                 return Some(bytes);
             }
+            if let Some(revision) = self.removed_at
+                && self.watch.bookmark().unwrap_or(self.watch.cursor()) >= revision
+            {
+                return None;
+            }
             tokio::select! {
                 biased;
-                () = &mut self.ends => return None,
+                end = &mut self.ends, if self.removed_at.is_none() => match end {
+                    End::Now => return None,
+                    End::Removed(revision) => self.removed_at = Some(revision),
+                },
                 batch = self.watch.next_batch(BATCH_CHANGES) => match batch {
-                    Ok(batch) => self.taken = batch.changes.into_iter(),
+                    Ok(batch) => {
+                        if let Err(error) = self.take(batch.changes).await {
+                            self.over = true;
+                            return Some(error_frame(&error));
+                        }
+                    }
                     Err(error) => {
                         self.over = true;
                         return Some(error_frame(&match &error {
@@ -224,6 +265,7 @@ impl Feed {
                         }));
                     }
                 },
+                () = drain_poll(self.removed_at.is_some()) => {}
                 () = due(&mut self.bookmark) => {
                     self.bookmark = Some(Box::pin(sleep(BOOKMARK_EVERY)));
                     if let Some(revision) = self.watch.bookmark() {
@@ -232,6 +274,22 @@ impl Feed {
                 }
             }
         }
+    }
+
+    /// Queues a batch for sending, in the watch's version.
+    async fn take(&mut self, mut changes: Vec<Arc<Change>>) -> Result<(), StatusError> {
+        if let Some(revision) = self.removed_at {
+            changes.retain(|change| change.revision <= revision);
+        }
+        let kind = &self.printer.target.kind;
+        if kind.versions.len() == 1 {
+            self.taken = changes.into_iter();
+        } else {
+            self.converted = Box::pin(converted_events(kind, &self.selection, &changes))
+                .await?
+                .into_iter();
+        }
+        Ok(())
     }
 
     /// How long the next frame will be, where that is known: one that grows is copied each time.
@@ -261,10 +319,15 @@ impl Feed {
             } else if let Some(revision) = self.initial_ends.take() {
                 pending.extend_from_slice(&self.printer.bookmark(revision, true));
             } else if let Some(change) = self.taken.next() {
-                if let Some((what, object)) = seen(&self.selection, &change) {
+                if let Some((what, object)) =
+                    seen(&self.selection, &change, &change.before, &change.after)
+                {
                     self.printer
                         .event(&mut pending, what, &object, &self.replica);
                 }
+            } else if let Some((what, object)) = self.converted.next() {
+                self.printer
+                    .event(&mut pending, what, &object, &self.replica);
             } else {
                 break;
             }
@@ -281,22 +344,70 @@ async fn due(bookmark: &mut Option<Pin<Box<Sleep>>>) {
     }
 }
 
-/// What a change looks like through a selection.
-fn seen(selection: &Selection, change: &Change) -> Option<(&'static str, Arc<Object>)> {
+async fn drain_poll(draining: bool) {
+    match draining {
+        true => Box::pin(sleep(DRAIN_POLL)).await,
+        false => std::future::pending().await,
+    }
+}
+
+/// A watch event: its type and its object.
+type Event = (&'static str, Arc<Object>);
+
+/// The event that a watcher with this selection sees. `before` and `after` are the change's own, or their conversions.
+fn seen(
+    selection: &Selection,
+    change: &Change,
+    before: &Option<Arc<Object>>,
+    after: &Option<Arc<Object>>,
+) -> Option<Event> {
     let matches = |version: &Option<Arc<Object>>| {
         version
             .as_ref()
             .filter(|object| selection.is_empty() || selection.matches(object))
             .cloned()
     };
-    match (matches(&change.before), matches(&change.after)) {
+    let is_stored = |object| {
+        change
+            .before
+            .as_ref()
+            .is_some_and(|stored| Arc::ptr_eq(stored, object))
+    };
+    match (matches(before), matches(after)) {
         (None, Some(after)) => Some(("ADDED", after)),
         (Some(_), Some(after)) => Some(("MODIFIED", after)),
-        // It went: all who watch share the one copy.
-        (Some(_), None) if change.after.is_none() => Some(("DELETED", change.object().clone())),
+        // All watchers of the stored version share one copy of a deleted object.
+        (Some(before), None) if after.is_none() && is_stored(&before) => {
+            Some(("DELETED", change.object().clone()))
+        }
         (Some(before), None) => Some(("DELETED", Arc::new(before.at_revision(change.revision)))),
         (None, None) => None,
     }
+}
+
+/// The events of a batch in `kind`'s version, with one conversion call.
+async fn converted_events(
+    kind: &Kind,
+    selection: &Selection,
+    changes: &[Arc<Change>],
+) -> Result<Vec<Event>, StatusError> {
+    // The old version of an updated object is only read by selectors.
+    let reads_before = |change: &Change| change.after.is_none() || selection.depends_on_version();
+    let stored = changes.iter().flat_map(|change| {
+        let before = change.before.iter().filter(|_| reads_before(change));
+        before.chain(&change.after).cloned()
+    });
+    let stored = Vec::from_iter(stored);
+    let mut served = conversion::to_served(kind, stored).await?.into_iter();
+    let event = |change: &Arc<Change>| {
+        let before = match &change.before {
+            Some(_) if reads_before(change) => served.next(),
+            before => before.clone(),
+        };
+        let after = change.after.as_ref().and_then(|_| served.next());
+        seen(selection, change, &before, &after)
+    };
+    Ok(changes.iter().filter_map(event).collect())
 }
 
 struct Printer {
@@ -309,7 +420,7 @@ struct Printer {
 
 impl Printer {
     fn event(&mut self, into: &mut BytesMut, what: &str, object: &Object, replica: &Replica) {
-        let kind = self.target.kind;
+        let kind = &self.target.kind;
         match self.accept.form {
             Form::Whole => frame(into, what, &object.bytes),
             Form::Partial => {
@@ -334,7 +445,7 @@ impl Printer {
     }
 
     fn bookmark(&self, revision: u64, ends_initial: bool) -> Bytes {
-        let kind = self.target.kind;
+        let kind = &self.target.kind;
         let mut metadata = json!({"resourceVersion": revision.to_string()});
         if ends_initial {
             metadata["annotations"] = json!({"k8s.io/initial-events-end": "true"});

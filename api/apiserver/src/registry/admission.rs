@@ -63,7 +63,7 @@ fn living_namespace(
                 "unable to create new content in namespace {namespace} because it is being terminated"
             );
             let mut error =
-                StatusError::forbidden(target.kind.group, target.kind.plural, name, &text);
+                StatusError::forbidden(&target.kind.group, &target.kind.plural, name, &text);
             error.details["causes"] = json!([{
                 "reason": "NamespaceTerminating",
                 "message": format!("namespace {namespace} is being terminated"),

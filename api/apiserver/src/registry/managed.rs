@@ -1,6 +1,5 @@
 //! Records which manager owns which field (`metadata.managedFields`).
 
-use super::write;
 use kinds::kind::Kind;
 use kinds::patch::managed;
 use serde_json::Value;
@@ -21,12 +20,5 @@ pub(crate) fn book(
     manager: Manager<'_>,
     now: &str,
 ) {
-    managed::update(
-        write::schema_of(kind),
-        old,
-        new,
-        manager.name,
-        manager.subresource,
-        now,
-    );
+    managed::update(kind, old, new, manager.name, manager.subresource, now);
 }

@@ -61,13 +61,13 @@ impl<'a> Hands<'a> {
         let Some(object) = self.view.get(&holder) else {
             return true;
         };
-        !(kind.hooks.claims)(&object.to_value()).contains(claim)
+        !kind.strategy.claims(&object.to_value()).contains(claim)
     }
 
     /// What an object gives back that was `old` and becomes `new`.
     pub fn given_by(&self, kind: &Kind, owner: &Key, old: &Value, new: &Value) -> Vec<Key> {
-        let holds = (kind.hooks.claims)(new);
-        let held = (kind.hooks.claims)(old);
+        let holds = kind.strategy.claims(new);
+        let held = kind.strategy.claims(old);
         let given = held.iter().filter(|claim| !holds.contains(claim));
         let given = release(self.view, owner, given).changes.into_iter();
         given.map(|change| change.key).collect()
@@ -112,10 +112,10 @@ pub fn allocate_among(
     dry_run: bool,
 ) -> Result<Allocation, StatusError> {
     let range = Range::parse(&call.api.settings().service_cidr)?;
-    let held = old.map(|old| (kind.hooks.claims)(old)).unwrap_or_default();
+    let held = old.map(|old| kind.strategy.claims(old)).unwrap_or_default();
     let free = |claim: &Claim| held.contains(claim) || hands.free(kind, owner, claim);
     let mut grants = Vec::new();
-    for want in (kind.hooks.wants)(new, &[false]) {
+    for want in kind.strategy.wants(new, &[false]) {
         let granted = match &want {
             Want::ServiceAddress { ipv6: true, .. } => Err(FieldError::invalid(
                 "spec.ipFamilies[0]",
@@ -180,16 +180,14 @@ pub fn allocate_among(
                 })?)
             }
         };
-        grants.push(
-            granted.map_err(|error| {
-                StatusError::invalid(kind.group, kind.kind, &owner.name, &[error])
-            })?,
-        );
+        grants.push(granted.map_err(|error| {
+            StatusError::invalid(&kind.group, &kind.kind, &owner.name, &[error])
+        })?);
     }
     if !grants.is_empty() {
-        (kind.hooks.grant)(new, &grants);
+        kind.strategy.grant(new, &grants);
     }
-    let holds = (kind.hooks.claims)(new);
+    let holds = kind.strategy.claims(new);
     let mut allocation = release(
         hands.view,
         owner,
@@ -229,7 +227,7 @@ pub fn allocate_first(
 
 /// For an object that goes.
 pub(crate) fn release_all(view: &View, kind: &Kind, owner: &Key, old: &Value) -> Allocation {
-    release(view, owner, (kind.hooks.claims)(old).iter())
+    release(view, owner, kind.strategy.claims(old).iter())
 }
 
 fn release<'a>(view: &View, owner: &Key, claims: impl Iterator<Item = &'a Claim>) -> Allocation {

@@ -89,7 +89,7 @@ pub(crate) fn after(event: &Event, key: &Key) -> Option<ResponseObject> {
 /// A request's body as an object of the kind, in canonical form, and the warnings.
 pub(crate) fn decode_body(
     call: &RequestContext,
-    schema: &'static Schema,
+    schema: &Schema,
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), StatusError> {
     let content_type = call.content_type();
@@ -103,17 +103,10 @@ pub(crate) fn decode_body(
     decode::decode(schema, body, validation)
 }
 
-/// The schema of a kind's objects.
-pub fn schema_of(kind: &Kind) -> &'static Schema {
-    Schema::of(kind.schema).expect(
-        "every row of the table of kinds names a schema that there is: a test of the table says so",
-    )
-}
-
 /// What Kubernetes fills in on every decode.
 pub(crate) fn default(kind: &Kind, object: &mut Value) {
-    defaults::default(schema_of(kind), object);
-    (kind.hooks.default)(object);
+    defaults::default(kind.schema(), object);
+    kind.strategy.default(object);
 }
 
 /// The body's namespace is the path's, or becomes it.

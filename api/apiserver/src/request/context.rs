@@ -8,6 +8,7 @@ use crate::state::ApiState;
 use bytes::Bytes;
 use eventstore::Key;
 use http::{HeaderMap, header};
+use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{Context, Kind};
 use kinds::table::IncludeObject;
@@ -17,6 +18,8 @@ use tokio::time::Instant;
 
 pub struct RequestContext {
     pub api: Arc<ApiState>,
+    /// Taken once, so that the whole request sees the same resources. Under `/at/R` it is the catalog as of R.
+    pub catalog: Arc<Catalog>,
     pub info: RequestInfo,
     pub query: Query,
     pub headers: HeaderMap,
@@ -27,10 +30,10 @@ pub struct RequestContext {
     pub deadline: Instant,
 }
 
-/// What a path names, once the table of kinds knows it.
+/// The object or collection that a path names.
 #[derive(Clone)]
 pub struct Target {
-    pub kind: &'static Kind,
+    pub kind: Kind,
     /// `""` for all, or for what has none.
     pub namespace: String,
     /// `""` for a collection.
@@ -52,11 +55,11 @@ impl Target {
     }
 
     pub fn not_found(&self) -> StatusError {
-        StatusError::not_found(self.kind.group, self.kind.plural, &self.name)
+        StatusError::not_found(&self.kind.group, &self.kind.plural, &self.name)
     }
 
     pub fn conflict(&self) -> StatusError {
-        StatusError::modified(self.kind.group, self.kind.plural, &self.name)
+        StatusError::modified(&self.kind.group, &self.kind.plural, &self.name)
     }
 }
 
@@ -80,6 +83,7 @@ impl RequestContext {
     pub fn with(&self, request: Request) -> Self {
         Self {
             api: self.api.clone(),
+            catalog: self.catalog.clone(),
             info: self.info.clone(),
             query: self.query.clone(),
             headers: self.headers.clone(),

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 #[derive(Clone)]
 pub(crate) struct Selection {
-    kind: &'static Kind,
+    kind: Kind,
     labels: LabelSelector,
     fields: FieldSelector,
     /// A field beyond the key is named.
@@ -23,14 +23,14 @@ impl Selection {
     pub fn read(query: &Query, target: &Target) -> Result<Self, StatusError> {
         let labels = LabelSelector::parse(query.text("labelSelector"))?;
         let mut fields = FieldSelector::parse(query.text("fieldSelector"))?;
-        fields.check(target.kind)?;
+        fields.check(&target.kind)?;
         if !target.name.is_empty() {
             let own = FieldSelector::parse(&format!("metadata.name={}", target.name))?;
             fields.terms.extend(own.terms);
         }
         let whole = fields.terms.iter().any(|term| !in_key(&term.field));
         Ok(Self {
-            kind: target.kind,
+            kind: target.kind.clone(),
             labels,
             fields,
             whole,
@@ -40,6 +40,23 @@ impl Selection {
     /// Selects everything.
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.fields.is_empty()
+    }
+
+    /// The part of the selection that an object's key decides, and that is therefore the same in every version.
+    pub fn by_key(&self) -> Self {
+        let mut fields = self.fields.clone();
+        fields.terms.retain(|term| in_key(&term.field));
+        Self {
+            kind: self.kind.clone(),
+            labels: LabelSelector::default(),
+            fields,
+            whole: false,
+        }
+    }
+
+    /// True if objects must be converted to the request's version before they can be matched.
+    pub fn depends_on_version(&self) -> bool {
+        self.kind.versions.len() > 1 && (self.whole || !self.labels.is_empty())
     }
 
     /// The one name it is about, if it says so.
@@ -61,7 +78,7 @@ impl Selection {
         let field = |name: &str| match name {
             "metadata.name" => Some(object.key.name.to_string()),
             "metadata.namespace" => Some(object.key.namespace.to_string()),
-            name => (self.kind.hooks.field)(&value, name),
+            name => self.kind.strategy.field(&value, name),
         };
         if !self.fields.is_empty() && !self.fields.matches(field) {
             return false;

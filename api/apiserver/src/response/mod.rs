@@ -439,7 +439,7 @@ mod tests {
 
     #[test]
     fn a_list_is_its_objects_without_their_kind() {
-        let kind = kinds::resources::by_resource("configmaps").unwrap();
+        let kind = &kinds::resources::core::configmap::KIND.to_kind();
         for (count, long) in [(0, 1), (1, 1), (3, 1), (5, 100_000)] {
             let objects: Vec<_> = (0..count)
                 .map(|index| object(&format!("c{index}"), &"x".repeat(long)))

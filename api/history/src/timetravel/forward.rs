@@ -19,7 +19,7 @@ use apiserver::request::{RequestContext, Target};
 use eventstore::{Change, Expectation, Expected, Intent, Key, Object, View, What, encode};
 use kinds::error::StatusError;
 use kinds::kind::{Kind, Nature};
-use kinds::resources::{KINDS, strategy};
+use kinds::resources::strategy;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const SHOWN_BYTES: usize = 16 << 20;
 /// What is restored: all, a namespace with what is in it, or one object.
 pub(super) struct Scope {
     pub namespace: Option<String>,
-    pub object: Option<(&'static Kind, Key)>,
+    pub object: Option<(Kind, Key)>,
 }
 
 /// One object's way back.
@@ -106,8 +106,9 @@ pub(super) fn plan(
         hands: Hands::of(view),
     };
     // Namespaces first, for others live in them.
-    let (first, rest): (Vec<_>, Vec<_>) = KINDS
-        .iter()
+    let (first, rest): (Vec<_>, Vec<_>) = call
+        .catalog
+        .stored()
         .filter(|kind| kind.nature == Nature::Desired)
         .partition(|kind| &*kind.resource() == "namespaces");
     for kind in first.into_iter().chain(rest) {
@@ -126,7 +127,7 @@ pub(super) fn plan(
 }
 
 impl Planner<'_> {
-    fn kind(&mut self, kind: &'static Kind) -> Result<(), StatusError> {
+    fn kind(&mut self, kind: &Kind) -> Result<(), StatusError> {
         let mut before = objects(self.then, kind, self.scope)?;
         let mut now = objects(&Moment::now(self.view.clone()), kind, self.scope)?;
         // What was being deleted then, nobody wanted any more.
@@ -142,7 +143,7 @@ impl Planner<'_> {
             let Some(update) = self.desired(kind, &key, &past, &current) else {
                 continue;
             };
-            let claims = kind.hooks.claims;
+            let claims = |object| kind.strategy.claims(object);
             if claims(&update.now) != claims(&update.new) {
                 exchanging.push(update);
                 continue;
@@ -161,7 +162,7 @@ impl Planner<'_> {
 
     /// Updates by which addresses and ports change hands: what one gives back, or what goes since the step `first`, another may take. Who
     /// can't have what it had stays as it is, and gives nothing back.
-    fn exchange(&mut self, kind: &'static Kind, first: usize, mut updates: Vec<Update>) {
+    fn exchange(&mut self, kind: &Kind, first: usize, mut updates: Vec<Update>) {
         let gone = self.plan.steps[first..].iter().flat_map(exchange::given);
         let gone: BTreeSet<Key> = gone.cloned().collect();
         loop {
@@ -197,7 +198,7 @@ impl Planner<'_> {
     /// An object as it was, in what is there now; None: nothing is to be done to it, or nothing can be.
     fn desired(
         &mut self,
-        kind: &'static Kind,
+        kind: &Kind,
         key: &Key,
         past: &Arc<Object>,
         current: &Arc<Object>,
@@ -242,7 +243,7 @@ impl Planner<'_> {
         })
     }
 
-    fn update(&self, kind: &'static Kind, update: &Update) -> Result<Step, StatusError> {
+    fn update(&self, kind: &Kind, update: &Update) -> Result<Step, StatusError> {
         let Update {
             key, revision, now, ..
         } = update;
@@ -262,12 +263,7 @@ impl Planner<'_> {
         Ok(step)
     }
 
-    fn create(
-        &mut self,
-        kind: &'static Kind,
-        key: &Key,
-        past: &Arc<Object>,
-    ) -> Result<(), StatusError> {
+    fn create(&mut self, kind: &Kind, key: &Key, past: &Arc<Object>) -> Result<(), StatusError> {
         let mut new = past.to_value();
         if has_controller(&new) {
             self.controlled(key);
@@ -349,12 +345,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn remove(
-        &mut self,
-        kind: &'static Kind,
-        key: &Key,
-        current: &Arc<Object>,
-    ) -> Result<(), StatusError> {
+    fn remove(&mut self, kind: &Kind, key: &Key, current: &Arc<Object>) -> Result<(), StatusError> {
         let namespace = Key::namespace_object(key.namespace.clone());
         let goes_with_namespace = !key.namespace.is_empty()
             && !self
@@ -376,7 +367,7 @@ impl Planner<'_> {
             return Ok(());
         }
         let target = Target {
-            kind,
+            kind: kind.clone(),
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
         };
@@ -411,7 +402,7 @@ impl Planner<'_> {
             }
             comes
         };
-        let owners = owners::references(then, self.view, |_| true, comes);
+        let owners = owners::references(&self.call.catalog, then, self.view, |_| true, comes);
         if let (None, Some(owner)) = (&owners, missing) {
             self.plan.waiting.push(Left {
                 key: key.clone(),
@@ -439,7 +430,7 @@ impl Planner<'_> {
 /// A kind's objects at a moment, as far as the scope has them.
 fn objects(
     moment: &Moment,
-    kind: &'static Kind,
+    kind: &Kind,
     scope: &Scope,
 ) -> Result<BTreeMap<Key, Arc<Object>>, StatusError> {
     let resource = kind.resource();

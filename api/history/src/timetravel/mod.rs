@@ -28,7 +28,6 @@ use eventstore::Key;
 use futures::future::BoxFuture;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::resources;
 use serde_json::json;
 
 /// An archive that is behind by so much is late, though nothing has failed.
@@ -107,11 +106,13 @@ fn status(call: &RequestContext, archiving: &archive::Shown) -> Result<Reply, St
 }
 
 /// The object that `resource`, `namespace` and `name` of the query name.
-fn named(call: &RequestContext) -> Result<(&'static Kind, Key), StatusError> {
+fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
     let resource = call.query.text("resource");
     let name = call.query.text("name");
-    let kind = resources::by_resource(resource)
-        .or_else(|| resources::by_word(resource))
+    let kind = call
+        .catalog
+        .by_resource(resource)
+        .or_else(|| call.catalog.by_word(resource))
         .ok_or_else(|| {
             StatusError::bad_request(format!(
                 "resource {resource:?} is not known; name it as in apps/deployments"

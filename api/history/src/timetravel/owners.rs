@@ -1,16 +1,17 @@
 //! The owners of an object that is to be what it was: those of then, by the uids that they have now.
 
 use eventstore::{Key, View};
+use kinds::catalog::Catalog;
 use kinds::kind::Kind;
-use kinds::resources::by_kind;
 use serde_json::{Value, json};
 
 /// An owner of then: its kind, its key and the uid that it had.
-pub(super) type Then<'a> = (&'static Kind, &'a Key, &'a str);
+pub(super) type Then<'a> = (&'a Kind, &'a Key, &'a str);
 
 /// The references to owners that live now and may own; None while one that comes back is not there yet. What is of a kind that is not
 /// known owns nothing.
 pub(super) fn references(
+    catalog: &Catalog,
     object: &Value,
     now: &View,
     may_own: impl Fn(Then) -> bool,
@@ -21,7 +22,7 @@ pub(super) fn references(
     let mut owners = Vec::new();
     for reference in then.into_iter().flatten() {
         let text = |field: &str| reference[field].as_str().unwrap_or_default();
-        let Some(kind) = by_kind(text("apiVersion"), text("kind")) else {
+        let Some(kind) = catalog.by_kind(text("apiVersion"), text("kind")) else {
             continue;
         };
         let namespace = match kind.namespaced {

@@ -9,9 +9,10 @@
 use super::owners::{self, has_controller};
 use apiserver::registry::write;
 use eventstore::{Body, Change, Key, Object, View, What};
+use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{Context, Kind, Nature};
-use kinds::resources::{by_resource, strategy};
+use kinds::resources::strategy;
 use replica::keys;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -73,7 +74,11 @@ fn wanted(
     if CLAIMS.contains(&resource) || resource == keys::KEY_VALUES {
         return Ok(Wanted::Is(object.body()));
     }
-    let Some(kind) = by_resource(resource).filter(|kind| kind.nature == Nature::Desired) else {
+    let catalog = Catalog::builtin();
+    let Some(kind) = catalog
+        .by_resource(resource)
+        .filter(|kind| kind.nature == Nature::Desired)
+    else {
         return Ok(Wanted::Gone);
     };
     let mut new = object.to_value();
@@ -81,7 +86,7 @@ fn wanted(
         return Ok(Wanted::Gone);
     }
     if is_owned(&new) {
-        match owners(then, now, &new) {
+        match owners(&catalog, then, now, &new) {
             None => return Ok(Wanted::Waits),
             // All that owned it are gone, and it would go with them.
             Some(owners) if owners.is_empty() => return Ok(Wanted::Gone),
@@ -120,14 +125,14 @@ fn becomes(now: &View, object: &Object, body: Body) -> Option<Vec<Change>> {
 }
 
 /// Who owned it then and comes back, as they are now; None: one of them has to come first.
-fn owners(then: &Then, now: &View, object: &Value) -> Option<Vec<Value>> {
+fn owners(catalog: &Catalog, then: &Then, now: &View, object: &Value) -> Option<Vec<Value>> {
     let comes_back = |(kind, key, uid): owners::Then| {
         let was = then
             .get(key)
             .filter(|owner| comes(owner, &owner.to_value()));
         kind.nature == Nature::Desired && was.is_some_and(|owner| owner.uid().to_string() == uid)
     };
-    owners::references(object, now, comes_back, |_| true)
+    owners::references(catalog, object, now, comes_back, |_| true)
 }
 
 /// Not what was being deleted, nor a pod that its controller makes anew or that had ended.

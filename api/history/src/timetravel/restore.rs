@@ -20,9 +20,9 @@ use eventstore::{
 };
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::Nature;
-use kinds::resources::by_resource;
 use replica::{Draft, ProposeError, Request};
 use seams::blocking;
 use serde::Deserialize;
@@ -70,7 +70,7 @@ pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     }
     let asked: Asked = serde_json::from_slice(&call.body)
         .map_err(|error| StatusError::bad_request(format!("the body is no restore: {error}")))?;
-    let scope = scope(&asked)?;
+    let scope = scope(&call.catalog, &asked)?;
     let then = Moment::named(call.replica(), &asked.at, call.deadline).await?;
     // One that goes on may have deleted it.
     if asked.id.is_none() {
@@ -319,10 +319,11 @@ async fn now(call: &RequestContext) -> Result<View, StatusError> {
 async fn known(call: &RequestContext, scope: &Scope, then: &Moment) -> Result<(), StatusError> {
     let namespace = scope.namespace.as_deref();
     let named = match (&scope.object, namespace) {
-        (Some((kind, key)), _) => Some((*kind, key.clone())),
-        (None, Some(name)) => {
-            by_resource("namespaces").map(|kind| (kind, Key::new(kind.resource(), "", name)))
-        }
+        (Some((kind, key)), _) => Some((kind, key.clone())),
+        (None, Some(name)) => call
+            .catalog
+            .by_resource("namespaces")
+            .map(|kind| (kind, Key::new(kind.resource(), "", name))),
         (None, None) => None,
     };
     let Some((kind, key)) = named else {
@@ -331,16 +332,16 @@ async fn known(call: &RequestContext, scope: &Scope, then: &Moment) -> Result<()
     if then.get(&key)?.is_some() || now(call).await?.get(&key).is_some() {
         return Ok(());
     }
-    let mut error = StatusError::not_found(kind.group, kind.plural, &key.name);
+    let mut error = StatusError::not_found(&kind.group, &kind.plural, &key.name);
     error.message += &format!(", neither now nor at revision {}", then.revision());
     Err(error)
 }
 
-fn scope(asked: &Asked) -> Result<Scope, StatusError> {
+fn scope(catalog: &Catalog, asked: &Asked) -> Result<Scope, StatusError> {
     let object = match (&asked.resource, &asked.name) {
         (None, None) => None,
         (Some(resource), Some(name)) => {
-            let kind = by_resource(resource).ok_or_else(|| {
+            let kind = catalog.by_resource(resource).ok_or_else(|| {
                 StatusError::bad_request(format!("resource {resource:?} is not known"))
             })?;
             if kind.nature == Nature::Observed {
@@ -357,7 +358,10 @@ fn scope(asked: &Asked) -> Result<Scope, StatusError> {
                 (true, Some(namespace)) => namespace,
                 (false, _) => "",
             };
-            Some((kind, Key::new(kind.resource(), namespace, name.as_str())))
+            Some((
+                kind.clone(),
+                Key::new(kind.resource(), namespace, name.as_str()),
+            ))
         }
         _ => {
             return Err(StatusError::bad_request(

@@ -31,7 +31,7 @@ pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     };
     let Some(start) = start else {
         before_horizon(call, &key)?;
-        return Err(StatusError::not_found(kind.group, kind.plural, &key.name));
+        return Err(StatusError::not_found(&kind.group, &kind.plural, &key.name));
     };
     let mut events = Vec::new();
     let (mut revision, mut wanted) = (start, Some(key));

@@ -43,6 +43,13 @@ impl Kind {
         if self.versions.len() == 1 {
             return false;
         }
+        // The store writes the type first, so most objects need not be parsed.
+        let (kind, api_version) = (&self.kind, self.api_version());
+        if stored
+            .starts_with(format!(r#"{{"kind":"{kind}","apiVersion":"{api_version}","#).as_bytes())
+        {
+            return false;
+        }
         match serde_json::from_slice::<TypeMeta>(stored) {
             Ok(object) => !self.has_api_version(&object.api_version),
             Err(_) => self.version() != self.storage_version,

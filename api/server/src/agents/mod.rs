@@ -21,6 +21,7 @@ pub use streams::tunnel::METHOD_TUNNEL;
 pub use vouch::METHOD_VOUCH;
 
 use agent_protocol::proto::ServerMessage;
+use apiserver::catalogs::Catalogs;
 use replica::Replica;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -48,6 +49,7 @@ impl WeakHub {
 
 struct Inner {
     replica: Replica,
+    catalogs: Catalogs,
     grace: Duration,
     sessions: Mutex<BTreeMap<String, Held>>,
     router: mpsc::Sender<route::Follow>,
@@ -71,10 +73,11 @@ struct Held {
 
 impl Hub {
     /// `grace`: how long a session may go unvouched before it is lost.
-    pub fn start(replica: Replica, grace: Duration) -> Self {
+    pub fn start(replica: Replica, catalogs: Catalogs, grace: Duration) -> Self {
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
         let hub = Self(Arc::new(Inner {
             replica: replica.clone(),
+            catalogs,
             grace,
             sessions: Mutex::default(),
             router,
@@ -107,6 +110,10 @@ impl Hub {
 
     pub(crate) fn replica(&self) -> &Replica {
         &self.0.replica
+    }
+
+    pub fn catalogs(&self) -> &Catalogs {
+        &self.0.catalogs
     }
 
     fn sessions(&self) -> MutexGuard<'_, BTreeMap<String, Held>> {

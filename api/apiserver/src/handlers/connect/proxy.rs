@@ -36,7 +36,7 @@ pub(super) async fn serve(
     })?;
     target.name = name.to_owned();
     let object = read::find(call, &target, None).await?.to_value();
-    let (pod, port) = match target.kind.plural {
+    let (pod, port) = match target.kind.plural.as_str() {
         "services" => service_endpoint(call, &target, &id, service_port(&object, port)?)?,
         _ => {
             let port = pod_port(&object, port)?;

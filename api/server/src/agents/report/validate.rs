@@ -3,13 +3,12 @@
 //! A pod's address is not compared with its node's pod CIDR: an external CNI plugin has address ranges of its own.
 
 use super::ReportError;
-use apiserver::registry::write::schema_of;
 use apiserver::request::limits::BODY_BYTES_MAX;
 use kinds::error::FieldError;
-use kinds::kind::Kind;
+use kinds::kind::KindRow;
 use kinds::resources::core::{node, pod};
 use kinds::resources::names;
-use kinds::schema::{decode, json};
+use kinds::schema::{SchemaSet, decode, json};
 use serde_json::{Map, Value};
 
 const PHASES: [&str; 5] = ["Failed", "Pending", "Running", "Succeeded", "Unknown"];
@@ -72,9 +71,12 @@ pub(super) fn pod_update(old: &Value, new: &Value) -> Result<(), ReportError> {
 }
 
 /// An object of this kind with one field, in canonical form. Unknown fields are dropped, so the schema bounds its depth.
-fn decoded(kind: &Kind, field: &str, value: Value) -> Result<Value, ReportError> {
+fn decoded(kind: &KindRow, field: &str, value: Value) -> Result<Value, ReportError> {
     let object = Map::from_iter([(field.to_owned(), value)]);
-    let converted = decode::convert(schema_of(kind), object.into());
+    let schema = SchemaSet::builtin()
+        .get(kind.schema)
+        .expect("a built-in row names a built-in schema");
+    let converted = decode::convert(schema, object.into());
     Ok(converted.map_err(ReportError::Invalid)?.value)
 }
 
