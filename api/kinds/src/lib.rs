@@ -2,7 +2,9 @@
 //!
 //! `kind/` defines a resource with its versions, strategy and conversion, `resources/` has the built-in ones, and `catalog/` is the set
 //! that a cluster serves. `schema/`, `patch/`, `table/`, `discovery/` and `openapi/` treat built-in and custom kinds alike.
+//! `write/` turns operations on objects into a proposal, through the plugins of `admission/`.
 
+pub mod admission;
 pub mod age;
 pub mod catalog;
 pub mod discovery;
@@ -15,3 +17,4 @@ pub mod restore;
 pub mod schema;
 pub mod selector;
 pub mod table;
+pub mod write;

@@ -6,6 +6,7 @@ use super::strategy::{DefaultStrategy, Strategy};
 use super::subresource::Subresource;
 use crate::schema::SchemaSet;
 use std::sync::Arc;
+pub use types::deletion::Propagation;
 
 /// All that the generic engine knows of a resource. Built-in kinds and kinds registered at run time have the same description.
 #[derive(Clone)]
@@ -69,13 +70,6 @@ pub enum NameRule {
     Label,
     /// Anything that fits into a path (RBAC).
     PathSegment,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Propagation {
-    Background,
-    Foreground,
-    Orphan,
 }
 
 /// What most kinds can do.

@@ -3,7 +3,7 @@
 //! for an event with an `eventTime` comes from such a writer.
 
 use crate::error::FieldError;
-use crate::kind::{Column, Hooks, KindRow, Nature};
+use crate::kind::{Column, Hooks, KindRow, NameRule, Nature};
 use crate::resources::checks::Findings;
 use crate::table::{column, name_column};
 use serde_json::{Value, json};
@@ -19,6 +19,8 @@ pub static KIND: KindRow = KindRow {
     schema: "io.k8s.api.core.v1.Event",
     columns: COLUMNS,
     selectable: SELECTABLE,
+    // An Event is named after its object, with a suffix, so its name may be longer than a subdomain.
+    name_rule: NameRule::PathSegment,
     put_creates: true,
     hooks: Hooks {
         validate,

@@ -229,17 +229,15 @@ fn prepare_status(old: &Value, new: &mut Value, _: &Context) {
     }
 }
 
-/// What nothing runs of is gone at once; the rest gets the time that its spec, or the caller, gives it.
 fn delete_grace(object: &Value, asked: Option<i64>) -> Option<i64> {
     let own = object["spec"]["terminationGracePeriodSeconds"].as_i64();
-    let grace = asked.or(own).unwrap_or_default();
     let bound = !text(&object["spec"]["nodeName"]).is_empty();
     let finished = matches!(text(&object["status"]["phase"]), "Failed" | "Succeeded");
-    if !bound || finished {
-        return Some(0);
-    }
-    // Less than nothing is as fast as can be, but not by force.
-    Some(if grace < 0 { 1 } else { grace })
+    Some(types::deletion::pod_grace_s(
+        bound && !finished,
+        own.unwrap_or_default(),
+        asked,
+    ))
 }
 
 #[cfg(test)]

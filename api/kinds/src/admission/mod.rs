@@ -1,0 +1,50 @@
+//! Admission: the built-in plugins, one per file, and the chain that runs them.
+//!
+//! A plugin is a pure function of the request and the cluster's objects. It may add expectations and changes to the proposal, which
+//! keeps its decision exact under concurrent writes. To add one, implement [`Plugin`] and list it in [`Chain::builtin`].
+
+mod default_toleration_seconds;
+mod namespace_lifecycle;
+mod node_binds;
+mod overlay;
+mod plugin;
+mod priority;
+mod service_account;
+
+pub use namespace_lifecycle::IMMORTAL_NAMESPACES;
+pub use overlay::Overlay;
+pub use plugin::{Attributes, Effects, Origin, Plugin, Random, Verb};
+
+use std::sync::Arc;
+
+/// The plugins, in the order in which each phase runs them.
+#[derive(Clone)]
+pub struct Chain(Vec<Arc<dyn Plugin>>);
+
+impl Chain {
+    /// `toleration_s`: how long a pod stays on a node that is not ready or unreachable, unless it says otherwise.
+    pub fn builtin(toleration_s: i64) -> Self {
+        Self(vec![
+            Arc::new(namespace_lifecycle::NamespaceLifecycle),
+            Arc::new(default_toleration_seconds::DefaultTolerationSeconds(
+                toleration_s,
+            )),
+            Arc::new(priority::Priority),
+            Arc::new(service_account::ServiceAccount),
+            Arc::new(node_binds::NodeBinds),
+        ])
+    }
+
+    /// The chain with one more plugin at its end.
+    #[must_use]
+    pub fn with(mut self, plugin: Arc<dyn Plugin>) -> Self {
+        self.0.push(plugin);
+        self
+    }
+
+    /// The plugins that handle this request.
+    pub fn matching<'a>(&'a self, request: &'a Attributes) -> impl Iterator<Item = &'a dyn Plugin> {
+        let plugins = self.0.iter().map(AsRef::as_ref);
+        plugins.filter(move |plugin| plugin.handles(request))
+    }
+}

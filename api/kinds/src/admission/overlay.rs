@@ -1,0 +1,108 @@
+//! A view plus the changes that were admitted on top of it and are not applied yet.
+//!
+//! The writes of one round, or of one restore, are admitted over one overlay, so that each sees those before it.
+
+use eventstore::{Change, Expectation, Expected, Key, Object, Salt, Stamps, View, What};
+use imbl::OrdMap;
+use std::sync::Arc;
+
+/// Cloning is O(1).
+#[derive(Clone, Debug)]
+pub struct Overlay {
+    base: View,
+    /// None: removed.
+    pending: OrdMap<Key, Option<Arc<Object>>>,
+}
+
+impl Overlay {
+    pub fn new(base: View) -> Self {
+        Self {
+            base,
+            pending: OrdMap::new(),
+        }
+    }
+
+    /// The view without the pending changes. Expectations refer to it.
+    pub fn base(&self) -> &View {
+        &self.base
+    }
+
+    /// A pending object has the stamps of its version in the view. A new one has the nil uid and revision 0.
+    pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
+        match self.pending.get(key) {
+            Some(pending) => pending.as_ref(),
+            None => self.base.get(key),
+        }
+    }
+
+    /// A resource's objects in one namespace (`""` for a cluster-scoped resource), the pending ones last.
+    pub fn list<'a>(
+        &'a self,
+        resource: &str,
+        namespace: &str,
+    ) -> impl Iterator<Item = &'a Arc<Object>> + use<'a> {
+        let first = Key::new(resource, namespace, "");
+        let stored: Vec<_> = self.base.list(resource, Some(namespace)).collect();
+        let pending = self.pending.range(first.clone()..);
+        let pending = pending.take_while(move |(key, _)| {
+            key.resource == first.resource && key.namespace == first.namespace
+        });
+        let stored = stored
+            .into_iter()
+            .filter(|object| !self.pending.contains_key(&object.key));
+        stored.chain(pending.filter_map(|(_, object)| object.as_ref()))
+    }
+
+    /// The expectation that this key is still as the view has it.
+    pub fn unchanged(&self, key: &Key) -> Expectation {
+        let stored = self.base.get(key);
+        Expectation {
+            key: key.clone(),
+            is: stored.map_or(Expected::Absent, |object| {
+                Expected::Revision(object.revision())
+            }),
+        }
+    }
+
+    /// Whether the view meets this expectation. If it does not, the log will reject it.
+    pub fn satisfies(&self, expectation: &Expectation) -> bool {
+        match (&expectation.is, self.base.get(&expectation.key)) {
+            (expected, None) => *expected == Expected::Absent,
+            (Expected::Absent, Some(_)) => false,
+            (Expected::Revision(revision), Some(object)) => object.revision() == *revision,
+            (Expected::Uid(uid), Some(object)) => object.uid() == *uid,
+            (Expected::Living, Some(object)) => object.living(),
+        }
+    }
+
+    /// Treats these claims as released, for objects that exchange their addresses or ports in one proposal.
+    pub fn free_claims(&mut self, claims: impl IntoIterator<Item = Key>) {
+        self.pending
+            .extend(claims.into_iter().map(|key| (key, None)));
+    }
+
+    pub(crate) fn apply(&mut self, change: &Change) {
+        let key = &change.key;
+        let object = match &change.what {
+            // The previous holder releases a claim that another object has taken over already.
+            What::Remove if key.hidden() && self.pending.contains_key(key) => return,
+            What::Remove => None,
+            What::Put { body, .. } => {
+                let new = Stamps {
+                    uid: Default::default(),
+                    revision: 0,
+                    created: self.base.clock,
+                    deletion: None,
+                };
+                let stamps = self.base.get(key).map_or(new, |object| object.stamps);
+                Some(Arc::new(Object::stamp(
+                    key.clone(),
+                    body,
+                    stamps,
+                    Salt::default(),
+                )))
+            }
+        };
+        self.pending.insert(key.clone(), object);
+    }
+}

@@ -1,0 +1,114 @@
+//! What an admission plugin is, and what it is told about a write.
+
+use super::Overlay;
+use crate::error::StatusError;
+use crate::kind::{Checked, Kind};
+use eventstore::{Actor, Change, Expectation, Key};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// Each phase does nothing by default.
+pub trait Plugin: Send + Sync {
+    fn handles(&self, request: &Attributes) -> bool;
+
+    /// Runs after defaulting and before validation. A deletion and a restore skip this phase.
+    fn mutate(
+        &self,
+        _request: &Attributes,
+        _object: &mut Value,
+        _cluster: &Overlay,
+    ) -> Checked<()> {
+        Ok(())
+    }
+
+    /// Runs after validation. For a deletion, `object` is the stored object.
+    fn validate(
+        &self,
+        _request: &Attributes,
+        _object: &Value,
+        _cluster: &Overlay,
+        _effects: &mut Effects,
+    ) -> Checked<()> {
+        Ok(())
+    }
+
+    /// Whether the write needs an object that a controller is about to create. A client's write then waits briefly.
+    fn is_early(&self, _request: &Attributes, _object: &Value, _cluster: &Overlay) -> bool {
+        false
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct Attributes<'a> {
+    pub kind: &'a Kind,
+    /// The name is empty in the mutating phase of a create with `generateName`.
+    pub key: &'a Key,
+    pub verb: Verb,
+    /// `""` for the object itself.
+    pub subresource: &'a str,
+    /// The stored object; None for a create.
+    pub old: Option<&'a Value>,
+    pub origin: Origin,
+    pub actor: &'a Actor,
+    pub dry_run: bool,
+    pub random: &'a Random,
+}
+
+impl Attributes<'_> {
+    pub fn creates(&self, resource: &str) -> bool {
+        self.verb == Verb::Create && &*self.key.resource == resource
+    }
+
+    pub fn forbidden(&self, why: &str) -> StatusError {
+        StatusError::forbidden(&self.kind.group, &self.kind.plural, &self.key.name, why)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verb {
+    Create,
+    Update,
+    Delete,
+}
+
+/// Where a write comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A request to the Kubernetes API.
+    Client,
+    /// A controller or the scheduler.
+    Controller,
+    /// A node agent's report.
+    Agent,
+    /// The server itself: the first objects, and the API's endpoints.
+    Server,
+    /// A restore. Its objects were admitted once, so it skips defaults, mutation and webhooks.
+    Restore,
+}
+
+/// What a proposal must carry besides the object itself.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Effects {
+    pub expectations: Vec<Expectation>,
+    pub changes: Vec<Change>,
+}
+
+/// A source of random numbers, passed in so that this package stays pure.
+#[derive(Clone)]
+pub struct Random(Arc<dyn Fn() -> u64 + Send + Sync>);
+
+impl Random {
+    pub fn new(next: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
+        Self(Arc::new(next))
+    }
+
+    /// A number in `0..end`.
+    pub fn below(&self, end: u64) -> u64 {
+        self.0() % end.max(1)
+    }
+
+    /// The five characters that end a generated name.
+    pub fn suffix(&self) -> String {
+        types::names::generated_suffix(std::iter::repeat_with(&*self.0))
+    }
+}

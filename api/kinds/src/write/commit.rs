@@ -1,0 +1,202 @@
+//! The last stage: allocation, and the changes that store, mark or remove the object.
+
+use super::pending::{Pending, Step, Stored};
+use super::{Effect, Environment, Refusal, Stage, claims};
+use crate::admission::{Origin, Overlay};
+use crate::error::StatusError;
+use crate::kind::{Checked, Subresource};
+use crate::patch::managed;
+use crate::resources::strategy;
+use eventstore::{Body, Change, Deletion, What};
+use serde_json::Value;
+use types::deletion::{self, DeleteOptions, Outcome};
+use types::json::text;
+
+/// The depth limit of a request body is that of a stored object.
+const _: () = assert!(crate::schema::json::MAX_DEPTH == eventstore::json::MAX_DEPTH);
+
+impl Pending {
+    /// Decides what happens to the object, and puts its changes first in `effects`.
+    pub(super) fn commit(
+        &mut self,
+        env: &Environment,
+        cluster: &Overlay,
+    ) -> Result<Effect, Refusal> {
+        let stored = self.stored.take();
+        let effect = match (self.step.clone(), &stored) {
+            (Step::Delete(options), Some(stored)) => self.delete(env, stored, &options),
+            (_, Some(stored)) => self.update(env, cluster, stored)?,
+            (_, None) => self.create(env, cluster)?,
+        };
+        if let (Effect::Removed { .. }, Some(stored)) = (effect, &stored) {
+            let held = self.kind.strategy.claims(&stored.value);
+            claims::release(cluster.base(), &self.key, &held, &mut self.effects);
+        }
+        self.stored = stored;
+        let steps = self
+            .steps(effect)
+            .map_err(|error| Stage::Validation.refuses(error))?;
+        let changes = steps.into_iter().map(|what| Change {
+            key: self.key.clone(),
+            what,
+        });
+        self.effects.changes.splice(..0, changes);
+        self.effects
+            .expectations
+            .insert(0, cluster.unchanged(&self.key));
+        Ok(effect)
+    }
+
+    fn create(&mut self, env: &Environment, cluster: &Overlay) -> Result<Effect, Refusal> {
+        if let Some(existing) = cluster.base().get(&self.key).or(cluster.get(&self.key)) {
+            let (group, plural, name) = (&self.kind.group, &self.kind.plural, &self.key.name);
+            let generated = self.has_generated_name;
+            return Err(
+                Stage::Precondition.refuses(match (generated, existing.living()) {
+                    (true, _) => StatusError::generate_name_conflict(group, plural, name, 1),
+                    (false, true) => StatusError::already_exists(group, plural, name),
+                    (false, false) => {
+                        StatusError::already_exists_and_is_being_deleted(group, plural, name)
+                    }
+                }),
+            );
+        }
+        self.allocate(env, cluster, None)?;
+        if env.origin != Origin::Restore {
+            self.check_storable(None)?;
+        }
+        Ok(Effect::Stored)
+    }
+
+    fn update(
+        &mut self,
+        env: &Environment,
+        cluster: &Overlay,
+        stored: &Stored,
+    ) -> Result<Effect, Refusal> {
+        let old = &stored.value;
+        let deletion = stored.object.stamps.deletion;
+        let is_removed = deletion
+            .is_some_and(|deletion| deletion::is_complete(deletion.grace_s, self.is_held()));
+        if self.step == Step::Update && !is_removed {
+            self.allocate(env, cluster, Some(old))?;
+        }
+        self.object["metadata"]["resourceVersion"] = old["metadata"]["resourceVersion"].clone();
+        drop_empty_metadata(&mut self.object);
+        managed::settle_times(old, &mut self.object);
+        if is_removed {
+            return Ok(Effect::Removed { marked: false });
+        }
+        if self.object == *old {
+            return Ok(Effect::Unchanged);
+        }
+        if env.origin != Origin::Restore {
+            self.check_storable(Some(old))?;
+        }
+        Ok(Effect::Stored)
+    }
+
+    fn delete(&mut self, env: &Environment, stored: &Stored, options: &DeleteOptions) -> Effect {
+        // A namespace waits for its contents, and so has neither a grace period nor a propagation policy.
+        let is_container = self.kind.has(Subresource::Finalize);
+        let outcome = if let Some(deletion) = stored.object.stamps.deletion {
+            deletion::repeat(deletion.grace_s, options.grace_s, self.is_held())
+        } else {
+            let grace_s = self
+                .kind
+                .strategy
+                .delete_grace(&self.object, options.grace_s);
+            if !is_container {
+                deletion::set_propagation(
+                    &mut self.object,
+                    options.propagation,
+                    self.kind.default_propagation,
+                );
+            }
+            let outcome = deletion::begin(grace_s, self.is_held());
+            if outcome != (Outcome::Remove { graceful: false }) {
+                strategy::begin_delete(&self.kind, &mut self.object);
+            }
+            outcome
+        };
+        match outcome {
+            Outcome::Unchanged => Effect::Unchanged,
+            Outcome::Mark { .. } if is_container => Effect::Marked {
+                grace_s: Deletion::WITHOUT_GRACE,
+            },
+            Outcome::Mark { grace_s } => Effect::Marked { grace_s },
+            // Controllers and agents remove most pods. They skip the marked version, which would add one per pod to history.
+            Outcome::Remove { graceful } => Effect::Removed {
+                marked: graceful && matches!(env.origin, Origin::Client | Origin::Restore),
+            },
+        }
+    }
+
+    fn is_held(&self) -> bool {
+        deletion::has_finalizers(&self.object, self.kind.has(Subresource::Finalize))
+    }
+
+    fn allocate(
+        &mut self,
+        env: &Environment,
+        cluster: &Overlay,
+        old: Option<&Value>,
+    ) -> Result<(), Refusal> {
+        let allocator = claims::Allocator {
+            env,
+            cluster,
+            kind: &self.kind,
+            owner: &self.key,
+        };
+        let allocated = allocator.allocate(old, &mut self.object, &mut self.effects);
+        allocated.map_err(|error| Stage::Allocation.refuses(error))
+    }
+
+    /// Refuses an object that could not be read back. An object that an earlier release stored with the same fault may still be
+    /// changed, so that its finalizers can be removed. A restore writes only what was stored before.
+    fn check_storable(&self, old: Option<&Value>) -> Result<(), Refusal> {
+        match eventstore::json::check(&self.object) {
+            Err(fault) if old.is_none_or(|old| eventstore::json::check(old) != Err(fault)) => {
+                let name = text(&self.object["metadata"]["name"]);
+                let why = format!("{} {name:?} cannot be stored: {fault}", self.kind.kind);
+                Err(Stage::Validation.refuses(StatusError::bad_request(why)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn steps(&self, effect: Effect) -> Checked<Vec<What>> {
+        let put = |delete_grace_s| {
+            let body = match self.kind.version() == self.kind.storage_version {
+                true => Body::cut(&self.object),
+                false => Body::cut(&self.kind.to_storage(self.object.clone())?),
+            };
+            let body = body.map_err(|error| StatusError::internal(&error.to_string()))?;
+            Ok::<_, StatusError>(What::Put {
+                body,
+                delete_grace_s,
+            })
+        };
+        Ok(match effect {
+            Effect::Unchanged => Vec::new(),
+            Effect::Stored => vec![put(None)?],
+            Effect::Marked { grace_s } => vec![put(Some(grace_s))?],
+            Effect::Removed { marked: true } => vec![put(Some(0))?, What::Remove],
+            Effect::Removed { marked: false } => vec![What::Remove],
+        })
+    }
+}
+
+/// Stored metadata has no empty fields, so they must not make an update differ from the stored object.
+fn drop_empty_metadata(object: &mut Value) {
+    let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else {
+        return;
+    };
+    metadata.retain(|_, value| match value {
+        Value::Null => false,
+        Value::Object(map) => !map.is_empty(),
+        Value::Array(list) => !list.is_empty(),
+        Value::String(text) => !text.is_empty(),
+        Value::Bool(_) | Value::Number(_) => true,
+    });
+}

@@ -1,0 +1,199 @@
+//! A write between two stages, and the first stage: preconditions, defaults, managed fields and mutating plugins.
+
+use super::{Environment, Refusal, Stage, Write, preconditions};
+use crate::admission::{Attributes, Effects, Origin, Overlay, Verb};
+use crate::error::StatusError;
+use crate::kind::{Checked, Kind};
+use crate::patch::managed;
+use crate::schema::defaults;
+use eventstore::{Key, Object};
+use serde_json::Value;
+use std::sync::Arc;
+use types::deletion::DeleteOptions;
+use types::write::Operation;
+
+/// A write that has begun and is not committed yet.
+pub struct Pending {
+    pub(super) kind: Kind,
+    pub(super) key: Key,
+    pub(super) step: Step,
+    pub(super) subresource: &'static str,
+    /// The object as it should become. For a deletion, the stored object.
+    pub(super) object: Value,
+    pub(super) stored: Option<Stored>,
+    pub(super) effects: Effects,
+    pub(super) warnings: Vec<String>,
+    pub(super) allow_immutable: bool,
+    pub(super) has_generated_name: bool,
+    /// An `Operation::Record`.
+    pub(super) is_optional: bool,
+}
+
+/// The version that a write replaces.
+pub(super) struct Stored {
+    pub object: Arc<Object>,
+    /// In the request's version.
+    pub value: Value,
+}
+
+/// An operation without its object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Create,
+    Update,
+    Status,
+    Bind,
+    Finalize,
+    Delete(DeleteOptions),
+}
+
+impl Pending {
+    pub(super) fn begin(
+        env: &Environment,
+        cluster: &Overlay,
+        write: Write,
+        current: Option<&Arc<Object>>,
+    ) -> Result<Self, Refusal> {
+        let (manager, is_patch) = (write.manager.clone(), write.is_patch);
+        let mut pending =
+            Self::new(write, current).map_err(|error| Stage::Precondition.refuses(error))?;
+        // Other writers update an object by editing the stored one, which has its defaults.
+        let from_outside = match pending.step {
+            Step::Create => env.origin != Origin::Restore,
+            Step::Update | Step::Status | Step::Finalize => {
+                env.origin == Origin::Client && pending.subresource != "scale"
+            }
+            Step::Bind | Step::Delete(_) => false,
+        };
+        if from_outside {
+            pending.apply_defaults();
+        }
+        preconditions::check(&pending, is_patch)
+            .map_err(|error| Stage::Precondition.refuses(error))?;
+        if let Some(manager) = manager {
+            let old = pending.stored.as_ref().map(|stored| &stored.value);
+            let now = env.now.to_string();
+            managed::update(
+                &pending.kind,
+                old,
+                &mut pending.object,
+                &manager,
+                pending.subresource,
+                &now,
+            );
+        }
+        if env.origin != Origin::Restore && !matches!(pending.step, Step::Delete(_)) {
+            let mut object = pending.object.take();
+            let request = pending.attributes(env);
+            for plugin in env.plugins.matching(&request) {
+                let mutated = plugin.mutate(&request, &mut object, cluster);
+                mutated.map_err(|error| Stage::Admission.refuses(error))?;
+            }
+            pending.object = object;
+        }
+        Ok(pending)
+    }
+
+    fn new(write: Write, current: Option<&Arc<Object>>) -> Checked<Self> {
+        let Write { kind, key, .. } = write;
+        let subresource = write.operation.subresource();
+        let is_optional = matches!(write.operation, Operation::Record(_));
+        let (step, object) = match write.operation {
+            Operation::Create(object) => (Step::Create, Some(object)),
+            Operation::Record(object) if current.is_none() => (Step::Create, Some(object)),
+            Operation::Update(object) | Operation::Scale(object) | Operation::Record(object) => {
+                (Step::Update, Some(object))
+            }
+            Operation::Status(object) => (Step::Status, Some(object)),
+            Operation::Bind(object) => (Step::Bind, Some(object)),
+            Operation::Finalize(object) => (Step::Finalize, Some(object)),
+            Operation::Delete(options) => (Step::Delete(options), None),
+        };
+        let stored = match (&step, current) {
+            (Step::Create, _) => None,
+            (_, None) => return Err(StatusError::not_found(&kind.group, &kind.plural, &key.name)),
+            (_, Some(object)) => Some(Stored {
+                object: object.clone(),
+                value: write
+                    .old
+                    .map_or_else(|| kind.from_storage(object.to_value()), Ok)?,
+            }),
+        };
+        let old = || stored.as_ref().map(|stored| stored.value.clone());
+        Ok(Self {
+            object: object.or_else(old).unwrap_or_default(),
+            has_generated_name: key.name.is_empty(),
+            kind,
+            key,
+            step,
+            subresource,
+            stored,
+            effects: Effects::default(),
+            warnings: Vec::new(),
+            allow_immutable: write.allow_immutable,
+            is_optional,
+        })
+    }
+
+    pub fn attributes<'a>(&'a self, env: &'a Environment) -> Attributes<'a> {
+        Attributes {
+            kind: &self.kind,
+            key: &self.key,
+            verb: match self.step {
+                Step::Create => Verb::Create,
+                Step::Update | Step::Status | Step::Bind | Step::Finalize => Verb::Update,
+                Step::Delete(_) => Verb::Delete,
+            },
+            subresource: self.subresource,
+            old: self.stored.as_ref().map(|stored| &stored.value),
+            origin: env.origin,
+            actor: &env.actor,
+            dry_run: env.dry_run,
+            random: &env.random,
+        }
+    }
+
+    /// The object as it stands. For a deletion, the stored object.
+    pub fn object(&self) -> &Value {
+        &self.object
+    }
+
+    /// Takes a mutating webhook's result, and fills in the defaults of what the webhook added.
+    pub fn replace_object(&mut self, object: Value) -> Checked<()> {
+        if matches!(self.step, Step::Delete(_)) {
+            return Err(StatusError::internal(
+                "an admission webhook may not modify an object that is being deleted",
+            ));
+        }
+        if !object["metadata"].is_object() {
+            return Err(StatusError::internal(
+                "an admission webhook returned an object without metadata",
+            ));
+        }
+        // A new object may be renamed, because its key is read after this phase.
+        let fixed: &[&str] = match self.step {
+            Step::Create => &["namespace"],
+            _ => &["namespace", "name"],
+        };
+        if let Some(field) = fixed
+            .iter()
+            .find(|field| object["metadata"][field] != self.object["metadata"][field])
+        {
+            return Err(StatusError::internal(&format!(
+                "an admission webhook may not change metadata.{field}"
+            )));
+        }
+        self.object = object;
+        self.apply_defaults();
+        Ok(())
+    }
+
+    pub fn warn(&mut self, warnings: Vec<String>) {
+        self.warnings.extend(warnings);
+    }
+
+    fn apply_defaults(&mut self) {
+        defaults::default(self.kind.schema(), &mut self.object);
+        self.kind.strategy.default(&mut self.object);
+    }
+}

@@ -1,0 +1,112 @@
+//! The inputs and results of the write path.
+
+use crate::admission::{Chain, Origin, Random};
+use crate::error::StatusError;
+use crate::kind::Kind;
+use eventstore::{Actor, Key, Object, Time};
+use serde_json::Value;
+use std::sync::Arc;
+use types::write::Operation;
+
+/// All that a write depends on besides the cluster's objects.
+#[derive(Clone)]
+pub struct Environment {
+    pub origin: Origin,
+    pub actor: Actor,
+    /// Nothing will be proposed.
+    pub dry_run: bool,
+    /// The log's clock.
+    pub now: Time,
+    pub random: Random,
+    pub plugins: Arc<Chain>,
+    /// Where Services get their addresses: `10.96.0.0/16`.
+    pub service_cidr: Arc<str>,
+}
+
+/// One operation on one object.
+#[derive(Clone)]
+pub struct Write {
+    /// The version in which the object is given, validated and admitted.
+    pub kind: Kind,
+    /// The name is empty for a create with `generateName`.
+    pub key: Key,
+    pub operation: Operation,
+    /// The field manager that owns the changed fields afterwards. None leaves `managedFields` as given.
+    pub manager: Option<String>,
+    /// The stored object in `kind`'s version, if the caller has decoded it already.
+    pub old: Option<Value>,
+    /// Skips the rules that compare old and new, for a restore that rolls an object back.
+    pub allow_immutable: bool,
+    /// Leaves the check of `metadata.uid` to validation, as Kubernetes does for a patch.
+    pub is_patch: bool,
+}
+
+impl Write {
+    pub fn new(kind: &Kind, key: Key, operation: Operation) -> Self {
+        Self {
+            kind: kind.clone(),
+            key,
+            operation,
+            manager: None,
+            old: None,
+            allow_immutable: false,
+            is_patch: false,
+        }
+    }
+}
+
+/// An admitted write.
+#[derive(Clone, Debug)]
+pub struct Written {
+    /// With the generated name, if there is one.
+    pub key: Key,
+    /// In the request's version, without the stamps that apply will give it.
+    pub object: Value,
+    /// The version that it replaces.
+    pub previous: Option<Arc<Object>>,
+    pub effect: Effect,
+    /// For `Warning` headers.
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Unchanged,
+    Stored,
+    /// Stored with a deletion timestamp. The grace period may be `Deletion::WITHOUT_GRACE`.
+    Marked {
+        grace_s: i64,
+    },
+    /// `marked`: a last version with a deletion timestamp is stored first, for watchers to see.
+    Removed {
+        marked: bool,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+#[error("{}", status.message)]
+pub struct Refusal {
+    pub stage: Stage,
+    pub status: StatusError,
+}
+
+/// The part of the write path that refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// The object is missing, exists already, or has another uid or revision.
+    Precondition,
+    Admission,
+    Webhook,
+    Validation,
+    /// An address or a port is taken or out of range.
+    Allocation,
+}
+
+impl Stage {
+    pub fn refuses(self, status: StatusError) -> Refusal {
+        Refusal {
+            stage: self,
+            status,
+        }
+    }
+}

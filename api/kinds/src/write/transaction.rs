@@ -1,0 +1,126 @@
+//! The writes of one proposal, which the log accepts or rejects together.
+
+use super::{Effect, Environment, Pending, Refusal, Write, Written};
+use crate::admission::{Effects, Overlay};
+use eventstore::{Change, Expectation, Key, Object, What};
+use std::sync::Arc;
+
+pub struct Transaction<'a> {
+    env: &'a Environment,
+    cluster: Overlay,
+    effects: Effects,
+}
+
+/// A proposal's expectations and changes, and the overlay with those changes in it.
+pub struct Prepared {
+    pub expectations: Vec<Expectation>,
+    pub changes: Vec<Change>,
+    pub overlay: Overlay,
+}
+
+impl<'a> Transaction<'a> {
+    pub fn new(env: &'a Environment, cluster: Overlay) -> Self {
+        Self {
+            env,
+            cluster,
+            effects: Effects::default(),
+        }
+    }
+
+    pub fn environment(&self) -> &'a Environment {
+        self.env
+    }
+
+    pub fn cluster(&self) -> &Overlay {
+        &self.cluster
+    }
+
+    /// Adds a precondition on any key.
+    pub fn expect(&mut self, expectation: Expectation) {
+        if !self.effects.expectations.contains(&expectation) {
+            self.effects.expectations.push(expectation);
+        }
+    }
+
+    /// Runs all stages without webhooks. A refused write leaves the transaction as it was.
+    pub fn write(&mut self, write: Write) -> Result<Written, Refusal> {
+        let mut pending = self.begin(write)?;
+        self.validate(&mut pending)?;
+        self.commit(pending)
+    }
+
+    pub fn begin(&self, write: Write) -> Result<Pending, Refusal> {
+        let current = self.current(&write).cloned();
+        Pending::begin(self.env, &self.cluster, write, current.as_ref())
+    }
+
+    pub fn validate(&self, pending: &mut Pending) -> Result<(), Refusal> {
+        pending.validate(self.env, &self.cluster)
+    }
+
+    pub fn commit(&mut self, mut pending: Pending) -> Result<Written, Refusal> {
+        let effect = pending.commit(self.env, &self.cluster)?;
+        if effect != Effect::Unchanged {
+            if !pending.is_optional {
+                pending
+                    .effects
+                    .expectations
+                    .into_iter()
+                    .for_each(|one| self.expect(one));
+            }
+            self.add(&pending.key, pending.effects.changes);
+        }
+        Ok(Written {
+            key: pending.key,
+            object: pending.object,
+            previous: pending.stored.map(|stored| stored.object),
+            effect,
+            warnings: pending.warnings,
+        })
+    }
+
+    pub fn finish(self) -> Prepared {
+        Prepared {
+            expectations: self.effects.expectations,
+            changes: self.effects.changes,
+            overlay: self.cluster,
+        }
+    }
+
+    /// The version that a write replaces: this transaction's own, or else the view's, because the proposal will expect that one.
+    /// An Event expects nothing, and so builds on the pending version.
+    fn current(&self, write: &Write) -> Option<&Arc<Object>> {
+        let is_event = matches!(write.operation, types::write::Operation::Record(_));
+        match is_event || self.position(&write.key).is_some() {
+            true => self.cluster.get(&write.key),
+            false => self.cluster.base().get(&write.key),
+        }
+    }
+
+    fn position(&self, key: &Key) -> Option<usize> {
+        self.effects
+            .changes
+            .iter()
+            .position(|change| change.key == *key)
+    }
+
+    /// `changes` begin with those of `key`. They replace an earlier version of this transaction, so that an update and a status
+    /// write of one object become one revision.
+    fn add(&mut self, key: &Key, mut changes: Vec<Change>) {
+        changes.iter().for_each(|change| self.cluster.apply(change));
+        let earlier = self.position(key).map(|at| &mut self.effects.changes[at]);
+        if let Some(Change {
+            what:
+                earlier @ What::Put {
+                    delete_grace_s: None,
+                    ..
+                },
+            ..
+        }) = earlier
+            && self.cluster.base().get(key).is_some()
+        {
+            *earlier = changes.remove(0).what;
+        }
+        self.effects.changes.extend(changes);
+    }
+}
