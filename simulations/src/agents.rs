@@ -2,7 +2,7 @@
 //! simulated network.
 
 use crate::cluster::Fronts;
-use crate::sides::{EPOCH_MS, Fate, SimNet};
+use crate::fakes::{EPOCH_MS, Fate, SimNet};
 use agent::proto::{AgentMessage, ServerMessage};
 use agent::{
     Connection, DialError, Dialer, SimulatedConfig, Timestamp, WallClock, run_simulated_node,

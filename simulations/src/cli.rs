@@ -1,7 +1,7 @@
 //! `reckon simulate`: one seed or many, told to a person.
 
 use crate::FaultCounts;
-use crate::planted::Planted;
+use crate::injected_bugs::Planted;
 use crate::run::{Failure, Options, Report, run};
 use std::fmt::Write;
 

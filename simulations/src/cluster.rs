@@ -2,11 +2,11 @@
 //!
 //! A crash cuts the server's disk and network handles for good, then drops its tasks; its disk keeps a random prefix.
 
+use crate::fakes::{Chance, DiskFaults, SimClock, SimDisks, SimNet, SimPlug, SimRuntime};
+use crate::injected_bugs::Planted;
 use crate::invariants::Violation;
 use crate::invariants::durable::Told;
 use crate::invariants::freed::Lives;
-use crate::planted::Planted;
-use crate::sides::{Chance, DiskFaults, SimClock, SimDisks, SimNet, SimPlug, SimRuntime};
 use apiserver::Api;
 use http::Method;
 use replica::Tamper;

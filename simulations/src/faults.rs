@@ -4,7 +4,7 @@ pub mod counts;
 mod spells;
 
 use crate::cluster::SimCluster;
-use crate::sides::{Chance, DiskFaults, EMPTY, Weather};
+use crate::fakes::{Chance, DiskFaults, EMPTY, Weather};
 use counts::FaultCounts;
 use seams::Room;
 use spells::Spells;

@@ -13,19 +13,20 @@ compile_error!(
 mod agents;
 mod cli;
 mod cluster;
-#[cfg(test)]
-mod directed;
+pub mod fakes;
 mod faults;
 mod history;
+mod injected_bugs;
 pub mod invariants;
-mod keeper;
 mod members;
-mod planted;
+mod objects;
+mod restore_workload;
 mod run;
-pub mod sides;
+#[cfg(test)]
+mod scenarios;
 mod workload;
 
 pub use cli::{REPRODUCIBLE, SimulateArguments, simulate};
 pub use faults::counts::FaultCounts;
-pub use planted::Planted;
+pub use injected_bugs::Planted;
 pub use run::{Failure, Options, Report, run};

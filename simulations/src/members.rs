@@ -4,8 +4,8 @@
 //! A server that is let in starts on an empty disk, one that was removed is never started again. No id is ever given twice.
 
 use crate::cluster::{Fronts, SimCluster};
+use crate::fakes::{Chance, SimNet};
 use crate::invariants::Violation;
-use crate::sides::{Chance, SimNet};
 use crate::workload::{ANSWER_TIMEOUT, Answer, ask};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};

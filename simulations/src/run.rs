@@ -2,9 +2,11 @@
 
 use crate::agents;
 use crate::cluster::SimCluster;
+use crate::fakes::Chance;
 use crate::faults::Faults;
 use crate::faults::counts::FaultCounts;
 use crate::history::Historian;
+use crate::injected_bugs::Planted;
 use crate::invariants::digests::Digests;
 use crate::invariants::freed::Lives;
 use crate::invariants::linearizable::{AsItGoes, Pasts};
@@ -12,13 +14,11 @@ use crate::invariants::one_leader::OneLeader;
 use crate::invariants::{
     Violation, converged, left_behind, linearizable, panics, pruned, restored, unfenced, watched,
 };
-use crate::keeper::Keeper;
 use crate::members::Operator;
-use crate::planted::Planted;
-use crate::sides::Chance;
+use crate::objects::MAPS;
+use crate::restore_workload::Keeper;
 use crate::workload::client::Client;
 use crate::workload::informer::Informer;
-use crate::workload::objects::MAPS;
 use crate::workload::{Answer, Told, ask, prepare};
 use eventstore::{Key, View};
 use history::archive::Archive;

@@ -2,21 +2,20 @@
 
 pub mod client;
 pub mod informer;
-pub mod objects;
 
 use crate::cluster::Fronts;
+use crate::fakes::{Fate, SimNet};
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::{Acknowledged, Counter};
 use crate::invariants::linearizable::Operation;
 use crate::invariants::watched::{Read, Watched};
-use crate::sides::{Fate, SimNet};
+use crate::objects::{NAMESPACE, config_map, counter_name, deployment, deployment_name, key, maps};
 use apiserver::request::{Caller, ClientCertificate};
 use apiserver::response::Body;
 use bytes::Bytes;
 use eventstore::Key;
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
-use objects::{NAMESPACE, config_map, counter_name, deployment, deployment_name, key, maps};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

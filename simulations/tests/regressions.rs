@@ -2,7 +2,7 @@
 //!
 //! `seeds.rs` runs all of them too, as they are drawn now. Here their clients write as often as they did then; where that was no more than
 //! now, twice as often and for half as long. What is drawn has changed since, so each cause has a test of its own besides:
-//! `directed/found.rs` has them or says where they are.
+//! `scenarios/regressions.rs` has them or says where they are.
 
 use simulations::{Options, run};
 

@@ -4,10 +4,10 @@
 //! all clusters are up at once and are written to in short turns, and each turn is set against the first program's of the same round: a
 //! paired comparison. Those that wait for their turn take a little CPU, from all alike.
 
+use crate::cluster::connection::Connection;
 use crate::cluster::{Cluster, Place, System};
 use crate::load::{self, Measured, Noise, Operation, Plan};
 use crate::report;
-use crate::target::Connection;
 use crate::writes::{CONNECTIONS, KEYS, VALUE_BYTES};
 use anyhow::Result;
 use rand::SeedableRng;

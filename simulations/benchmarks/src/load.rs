@@ -4,7 +4,7 @@
 //! calls on one and a connection's TLS would otherwise be most of what is measured. For each call a client takes the next connection, and so
 //! the next member: whoever leads, it is asked as often as the others.
 
-use crate::target::Connection;
+use crate::cluster::connection::Connection;
 use crate::usage::Usage;
 use anyhow::{Result, bail};
 use bytes::Bytes;

@@ -15,7 +15,6 @@ mod pki;
 mod report;
 mod restart;
 mod snapshot;
-mod target;
 mod usage;
 mod watchers;
 mod writes;

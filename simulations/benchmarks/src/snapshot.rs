@@ -2,10 +2,10 @@
 //! that sends it, and what those who write meanwhile notice.
 
 use crate::api::Api;
+use crate::cluster::connection::Connection;
 use crate::cluster::{Cluster, MEMBERS, Place, System};
 use crate::load::{Noise, quantile_us};
 use crate::report::{self, table};
-use crate::target::Connection;
 use anyhow::{Context, Result, bail, ensure};
 use rand::SeedableRng;
 use rand::rngs::StdRng;

@@ -3,7 +3,7 @@
 
 use super::counts::FaultCounts;
 use crate::cluster::SimCluster;
-use crate::sides::Chance;
+use crate::fakes::Chance;
 use std::time::Duration;
 use tokio::time::Instant;
 

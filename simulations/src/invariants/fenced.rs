@@ -1,7 +1,7 @@
 //! A higher epoch fences a lower one: what an agent reports is accepted only while its session is the newest of its node, and not lost.
 
 use super::{OfHistory, Violation};
-use crate::planted::UNFENCED;
+use crate::injected_bugs::UNFENCED;
 use eventstore::{Actor, Event, Happened};
 use std::collections::BTreeMap;
 

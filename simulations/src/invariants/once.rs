@@ -1,7 +1,7 @@
 //! Nothing is done twice: an id is accepted once, whatever is asked again.
 
 use super::{OfHistory, Violation};
-use crate::planted::Planted;
+use crate::injected_bugs::Planted;
 use eventstore::{Event, ProposalId};
 use std::collections::BTreeMap;
 

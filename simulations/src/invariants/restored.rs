@@ -4,7 +4,7 @@
 //! a directory in memory. Objects are compared whole: all of them that is desired, of every kind.
 
 use super::Violation;
-use crate::sides::{Chance, SimClock, SimDisks};
+use crate::fakes::{Chance, SimClock, SimDisks};
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
 use history::archive::restore::{Asked, Outside, Restored, restore_in};

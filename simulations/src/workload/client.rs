@@ -1,16 +1,16 @@
 //! A client writes, reads and counts through any server's API, and says to the checks what it was told. One that gets no answer knows nothing
 //! of the outcome.
 
-use super::objects::{
-    NAMESPACE, config_map, counter_name, deployment_name, key, maps, other, revision,
-};
 use super::{ANSWER_TIMEOUT, Answer, COUNTERS, DEPLOYMENTS, Told, ask};
 use crate::cluster::Fronts;
+use crate::fakes::{Chance, SimNet};
+use crate::injected_bugs::Planted;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::Write;
 use crate::invariants::linearizable::{self, Operation};
-use crate::planted::Planted;
-use crate::sides::{Chance, SimNet};
+use crate::objects::{
+    NAMESPACE, config_map, counter_name, deployment_name, key, maps, other, revision,
+};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use std::time::Duration;

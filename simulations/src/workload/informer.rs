@@ -4,14 +4,14 @@
 //! Between two watches it now and then looks at all there is, at what there was, or watches once more from a revision long ago, as one does
 //! that was away since then: what happened before the server's start it is told from disk.
 
-use super::objects::{MAPS, NAMESPACE, revision};
 use super::{ANSWER_TIMEOUT, Answer, Told, ask, begin, request};
 use crate::cluster::Fronts;
+use crate::fakes::{Chance, Fate, SimNet};
+use crate::injected_bugs::Planted;
 use crate::invariants::Violation;
 use crate::invariants::linearizable::{self, Operation};
 use crate::invariants::watched::{self, Read, Watched};
-use crate::planted::Planted;
-use crate::sides::{Chance, Fate, SimNet};
+use crate::objects::{MAPS, NAMESPACE, revision};
 use eventstore::Key;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;

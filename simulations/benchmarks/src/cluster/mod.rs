@@ -1,12 +1,13 @@
 //! Three members of one system on this machine, each a process of its own: started, measured, stopped, killed.
 
+pub mod connection;
 mod etcd;
 mod reckon;
 
 use crate::pki::Pki;
-use crate::target::Connection;
 use crate::usage::{Usage, resident_bytes};
 use anyhow::{Context, Result, bail};
+use connection::Connection;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;

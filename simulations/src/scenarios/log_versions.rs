@@ -2,7 +2,7 @@
 //! as long as it may still be there; where the level is raised all the same, it stops before it applies that, says what to do, and goes on
 //! from its own data once it is upgraded.
 
-use super::found::joined;
+use super::regressions::joined;
 use super::{MAPS, Stage, cluster, done, play, refused};
 use crate::workload::ANSWER_TIMEOUT;
 use eventstore::{Act, Actor, Cause, Happened, Intent, LEVEL};

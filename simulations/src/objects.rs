@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 pub const NAMESPACE: &str = "default";
 /// Of the ConfigMaps.
 pub const MAPS: &str = "configmaps";
+/// The name of the restore workload's hold on history.
+pub const HOLD: &str = "audit";
 
 /// The version that an object's or a list's bytes name; 0: none.
 pub fn revision(object: &Value) -> u64 {

@@ -1,6 +1,6 @@
 //! One connection to one member of either system, and the calls that are measured. The channel under both is the same.
 
-use crate::cluster::System;
+use super::System;
 use crate::pki::Pki;
 use anyhow::{Context, Result};
 use bytes::Bytes;

@@ -2,7 +2,7 @@
 
 use super::{Stage, cluster, done, play};
 use crate::agents;
-use crate::workload::objects::deployment;
+use crate::objects::deployment;
 use http::Method;
 use serde_json::json;
 use std::time::Duration;

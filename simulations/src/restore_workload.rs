@@ -5,9 +5,10 @@
 //! for in the servers' stores.
 
 use crate::cluster::SimCluster;
+use crate::fakes::Chance;
 use crate::invariants::{Violation, held, restored};
 use crate::members::{Asks, OPERATOR};
-use crate::sides::Chance;
+use crate::objects::HOLD;
 use crate::workload::Answer;
 use eventstore_disk::Store;
 use http::{Method, StatusCode};
@@ -18,8 +19,6 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// The name under which it holds history.
-pub const HOLD: &str = "audit";
 const HOLDS: &str = "/reckon/v1/holds";
 const NAMESPACE: &str = "operator";
 const KINDS: [&str; 2] = ["configmaps", "services"];

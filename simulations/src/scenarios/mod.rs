@@ -1,24 +1,24 @@
 //! Scenes that are set by hand, where a drawn fault would not show the point, or not by itself: one a file.
 
-mod broken_off;
 mod clock_jumps;
-mod come_and_go;
 mod commits;
-mod cut_off;
 mod disk_full;
 mod diverged;
-mod far_apart;
+mod early_ack;
 mod forwarded;
-mod found;
-mod levels;
+mod high_latency;
+mod interrupted_snapshot;
+mod isolated_follower;
+mod log_versions;
+mod membership_changes;
 mod nodes_cut_off;
 mod outage;
 mod partial_partition;
+mod pending_outcome;
+mod regressions;
 mod retention;
 mod slow_disk;
 mod starts;
-mod told_early;
-mod undecided;
 
 use crate::agents;
 use crate::cluster::SimCluster;

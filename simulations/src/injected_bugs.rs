@@ -1,9 +1,8 @@
 //! Bugs planted on purpose, to show that the checks catch them. Each is done to a server from outside: its disk lies, its clients' requests
 //! or its own to other servers are answered otherwise, or its apply is given an entry that a broken apply would have made of the real one.
 
-use crate::keeper::HOLD;
-use crate::sides::SimClock;
-use crate::workload::objects::is_counter;
+use crate::fakes::SimClock;
+use crate::objects::{HOLD, is_counter};
 use eventstore::{Act, Actor, Entry, Intent, Position, Proposal, ProposalId, Time};
 use seams::Clock;
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@
 use super::{MAPS, SEED, Stage, cluster, done, play};
 use crate::agents;
 use crate::cluster::{Fronts, SimCluster};
-use crate::sides::SimNet;
+use crate::fakes::SimNet;
 use crate::workload::{Answer, ask};
 use eventstore::LEVEL;
 use futures::future::join;

@@ -3,9 +3,9 @@
 
 use super::{NODE_GRACE_S, SEED, Stage, done, play};
 use crate::cluster::SimCluster;
+use crate::injected_bugs::Planted;
 use crate::invariants::Violation;
 use crate::invariants::freed::Lives;
-use crate::planted::Planted;
 use std::time::Duration;
 use tokio::time::sleep;
 

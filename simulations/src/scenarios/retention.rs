@@ -2,7 +2,7 @@
 //! and keeps nothing longer, whoever leads.
 
 use super::{MAPS, Stage, done, play, refused};
-use crate::sides::EPOCH_MS;
+use crate::fakes::EPOCH_MS;
 use http::{Method, StatusCode};
 use replica::config::{HistoryRetention, Retain};
 use std::time::Duration;

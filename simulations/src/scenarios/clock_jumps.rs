@@ -2,7 +2,7 @@
 //! it ends too early or too late.
 
 use super::{Stage, done, play};
-use crate::sides::EPOCH_MS;
+use crate::fakes::EPOCH_MS;
 use crate::workload::prepare;
 use eventstore::{Actor, Body, Cause, Change, Event, Happened, Intent, Key, What};
 use futures::future::join_all;

@@ -3,11 +3,11 @@
 
 use super::{NODE_GRACE_S, Stage, done, play};
 use crate::cluster::SimCluster;
+use crate::fakes::DiskFaults;
 use crate::history::Historian;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::Write;
 use crate::invariants::freed::Lives;
-use crate::sides::DiskFaults;
 use crate::workload::Told;
 use eventstore::Key;
 

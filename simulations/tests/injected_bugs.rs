@@ -24,7 +24,7 @@ fn check(planted: Planted, first: u64, caught_by: &[&str]) {
     panic!("{planted:?} was not caught over {SEEDS_MAX} seeds");
 }
 
-/// By whichever check meets it first. That the one for acknowledged writes does, `directed/outage.rs` shows.
+/// By whichever check meets it first. That the one for acknowledged writes does, `scenarios/outage.rs` shows.
 #[test]
 fn a_skipped_sync_is_caught() {
     check(
@@ -108,7 +108,7 @@ fn a_level_raised_early_is_caught() {
     check(Planted::EarlyLevel, 3, &["no member is left behind"]);
 }
 
-/// Of servers that die within a write of their log. `directed/told_early.rs` has them do so on purpose.
+/// Of servers that die within a write of their log. `scenarios/early_ack.rs` has them do so on purpose.
 #[test]
 fn a_write_told_before_it_is_synced_is_caught() {
     check(
