@@ -1,5 +1,4 @@
-//! Simulated nodes, on wires that break: the agent crate's own simulated nodes and session code, dialling servers through the
-//! simulated network.
+//! Simulated nodes: the agent crate's own simulated node and session code, connected to the servers through the fake network.
 
 use crate::cluster::Fronts;
 use crate::fakes::{EPOCH_MS, Fate, SimNet};

@@ -1,4 +1,4 @@
-//! `reckon simulate`: one seed or many, told to a person.
+//! `reckon simulate`: runs one seed or many and prints the results.
 
 use crate::FaultCounts;
 use crate::injected_bugs::Planted;
@@ -41,14 +41,14 @@ pub fn simulate(arguments: &SimulateArguments, mut say: impl FnMut(&str)) -> Res
             }
             Err(failure) => {
                 say(&format!(
-                    "{failure}; looking for a shorter run that shows it"
+                    "{failure}; searching for a shorter run that reproduces it"
                 ));
                 return Err(explain(&options, failure));
             }
         }
     }
     say(&format!(
-        "{seeds} seeds held: {:.1} virtual hours, {writes} writes; faults: {}",
+        "{seeds} seeds passed: {:.1} virtual hours, {writes} writes; faults: {}",
         virtual_s as f64 / 3_600.0,
         listed(&total)
     ));
@@ -57,7 +57,7 @@ pub fn simulate(arguments: &SimulateArguments, mut say: impl FnMut(&str)) -> Res
 
 fn line(report: &Report) -> String {
     format!(
-        "seed {}: {} virtual s, {} writes ({} refused, {} unknown), {} leaders, revision {}, digest {}; {}",
+        "seed {}: {} virtual seconds, {} writes ({} rejected, {} unknown), {} leaders, revision {}, digest {}; {}",
         report.seed,
         report.virtual_s,
         report.writes,
@@ -102,7 +102,7 @@ fn explain(options: &Options, failure: Failure) -> String {
     let planted = options.planted;
     let planted = planted.map_or_else(String::new, |planted| format!(" --planted {planted:?}"));
     format!(
-        "{shortest}\nto see it again: reckon simulate --seed {} --steps {high}{planted}",
+        "{shortest}\nto reproduce: reckon simulate --seed {} --steps {high}{planted}",
         shortest.seed
     )
 }
@@ -132,12 +132,12 @@ mod tests {
         for (line, seed) in [(first, 1), (second, 2)] {
             assert!(line.starts_with(&format!("seed {seed}: ")), "{line}");
             assert!(
-                line.contains(" virtual s, ") && line.contains(" digest "),
+                line.contains(" virtual seconds, ") && line.contains(" digest "),
                 "{line}"
             );
         }
         assert!(
-            all.starts_with("2 seeds held: 0.0 virtual hours, "),
+            all.starts_with("2 seeds passed: 0.0 virtual hours, "),
             "{all}"
         );
         for (kind, _) in FaultCounts::default().rows() {
@@ -149,8 +149,11 @@ mod tests {
     fn a_seed_that_fails_is_the_last_and_says_how_to_see_it_again() {
         let (result, said) = simulated(40, Some(Planted::SkippedRevision));
         let why = result.unwrap_err();
-        let again = "to see it again: reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
-        assert!(why.starts_with("seed 1, step 1: time goes on: "), "{why}");
+        let again = "to reproduce: reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
+        assert!(
+            why.starts_with("seed 1, step 1: monotonic revisions and time: "),
+            "{why}"
+        );
         assert!(why.ends_with(again), "{why}");
         assert_eq!(said.len(), 1, "{said:#?}");
     }

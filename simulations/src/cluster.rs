@@ -1,8 +1,8 @@
-//! Three servers of the production code, and how they are started, killed and started again.
+//! A cluster of servers that run the production code, and how they are started, killed and restarted.
 //!
-//! A crash cuts the server's disk and network handles for good, then drops its tasks; its disk keeps a random prefix.
+//! A crash closes the server's disk and network handles for good and drops its tasks. Its disk keeps a random prefix of the unsynced writes.
 
-use crate::fakes::{Chance, DiskFaults, SimClock, SimDisks, SimNet, SimPlug, SimRuntime};
+use crate::fakes::{DiskFaults, SimClock, SimDisks, SimNet, SimPlug, SimRng, SimRuntime};
 use crate::injected_bugs::Planted;
 use crate::invariants::Violation;
 use crate::invariants::durable::Told;
@@ -121,7 +121,7 @@ pub struct SimServer {
     pub clock: SimClock,
     pub disks: SimDisks,
     pub runtime: SimRuntime,
-    chance: Chance,
+    rng: SimRng,
     /// The highest level of the log that its program knows.
     most_level: u32,
     /// What it was told when it joined; None for a first member.
@@ -180,7 +180,7 @@ impl SimCluster {
             seed,
             started,
             servers: Vec::new(),
-            net: SimNet::new(Chance::new(seed, 2)),
+            net: SimNet::new(SimRng::new(seed, 2)),
             fronts: Fronts {
                 stale: planted == Some(Planted::StaleRead),
                 ..Fronts::default()
@@ -207,7 +207,7 @@ impl SimCluster {
     /// A server on an empty disk, not started yet.
     fn place(&mut self, name: String, joined: Option<Joined>) -> usize {
         let index = self.servers.len();
-        let disks = SimDisks::new(Chance::new(self.seed, 100 + index as u64));
+        let disks = SimDisks::new(SimRng::new(self.seed, 100 + index as u64));
         let server = SimServer {
             name,
             clock: SimClock::new(self.started),
@@ -216,7 +216,7 @@ impl SimCluster {
                 Some(_) | None => SimRuntime::default(),
             },
             disks,
-            chance: Chance::new(self.seed, 200 + index as u64),
+            rng: SimRng::new(self.seed, 200 + index as u64),
             most_level: eventstore::LEVEL,
             joined,
             #[cfg(test)]
@@ -321,7 +321,7 @@ impl SimCluster {
             network: plug,
             clock: Arc::new(server.clock.clone()),
             runtime: Arc::new(server.runtime.clone()),
-            entropy: Arc::new(server.chance.clone()),
+            entropy: Arc::new(server.rng.clone()),
             strand: Strand::new(),
         };
         let tamper: Option<Tamper> = self
@@ -348,14 +348,14 @@ impl SimCluster {
             match self.start(index).await {
                 Ok(()) => return,
                 Err(error) => {
-                    tracing::debug!(%error, "a start failed");
+                    tracing::debug!(%error, "failed to start a server");
                     why = error.to_string();
                     self.servers[index].disks.crash();
                     sleep(Duration::from_millis(500)).await;
                 }
             }
         }
-        panic!("server {index} does not start any more: {why}");
+        panic!("failed to restart server {index}: {why}");
     }
 
     pub fn crash(&mut self, index: usize) {

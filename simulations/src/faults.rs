@@ -1,10 +1,10 @@
-//! What goes wrong, drawn from the seed, and how often each kind did.
+//! Injects faults drawn from the seed, and counts them.
 
 pub mod counts;
 mod spells;
 
 use crate::cluster::SimCluster;
-use crate::fakes::{Chance, DiskFaults, EMPTY, Weather};
+use crate::fakes::{DiskFaults, EMPTY, SimRng, Weather};
 use counts::FaultCounts;
 use seams::Room;
 use spells::Spells;
@@ -39,9 +39,9 @@ const FILLED: Room = Room {
 
 /// Draws faults and carries them out, one step of a run at a time.
 pub struct Faults {
-    chance: Chance,
+    rng: SimRng,
     /// For slow disks and clean stops: with a stream of their own they leave the others as each seed has drawn them before.
-    later: Chance,
+    later: SimRng,
     spells: Spells,
     /// How many agents there are.
     nodes: u32,
@@ -55,10 +55,10 @@ pub struct Faults {
 }
 
 impl Faults {
-    pub fn new([chance, later, spells]: [Chance; 3], nodes: u32) -> Self {
+    pub fn new([rng, later, spells]: [SimRng; 3], nodes: u32) -> Self {
         let started = Instant::now();
         Self {
-            chance,
+            rng,
             later,
             spells: Spells::new(spells),
             nodes,
@@ -86,7 +86,7 @@ impl Faults {
             self.restart(cluster, index).await;
         }
         self.bury(cluster);
-        if self.chance.happens(BREAKS) {
+        if self.rng.happens(BREAKS) {
             self.break_connection(cluster);
         }
         if self.later.happens(SLOWS) {
@@ -96,13 +96,13 @@ impl Faults {
         if now < self.next {
             return;
         }
-        self.next = now + Duration::from_millis(self.chance.between(QUIET_MS.0, QUIET_MS.1));
+        self.next = now + Duration::from_millis(self.rng.between(QUIET_MS.0, QUIET_MS.1));
         let owed = (now - self.started).as_secs() / LEADER_LOST_EVERY.as_secs();
-        if self.counts.leader_losses < owed || self.chance.happens(300_000) {
+        if self.counts.leader_losses < owed || self.rng.happens(300_000) {
             self.lose_leader(cluster).await;
             return;
         }
-        match self.chance.below(5) {
+        match self.rng.below(5) {
             0 => {
                 let index = self.any(cluster);
                 if self.later.happens(STOPS) {
@@ -114,7 +114,7 @@ impl Faults {
             1 => self.partition(cluster, self.any(cluster)),
             2 => self.weather(cluster),
             3 => self.clock(cluster),
-            _ if self.chance.happens(500_000) => self.fill(cluster),
+            _ if self.rng.happens(500_000) => self.fill(cluster),
             _ => self.disk(cluster),
         }
     }
@@ -150,7 +150,7 @@ impl Faults {
     /// One of the servers that have not been removed.
     fn any(&self, cluster: &SimCluster) -> usize {
         let members: Vec<_> = cluster.members().map(|(index, _)| index).collect();
-        members[self.chance.below(members.len() as u64) as usize]
+        members[self.rng.below(members.len() as u64) as usize]
     }
 
     /// Takes the network's and the disks' counts in.
@@ -183,7 +183,7 @@ impl Faults {
         let Some(leader) = cluster.leader() else {
             return;
         };
-        if self.chance.happens(600_000) {
+        if self.rng.happens(600_000) {
             self.kill(cluster, leader).await;
         } else {
             self.partition(cluster, leader);
@@ -233,7 +233,7 @@ impl Faults {
         tracing::info!(server = cluster.servers[index].name, "crash");
         cluster.crash(index);
         self.counts.crashes += 1;
-        let after = Duration::from_millis(self.chance.between(500, 15_000));
+        let after = Duration::from_millis(self.rng.between(500, 15_000));
         self.restart_at.push((index, Instant::now() + after));
     }
 
@@ -264,7 +264,7 @@ impl Faults {
 
     async fn restart(&mut self, cluster: &mut SimCluster, index: usize) {
         if cluster.members().any(|(member, _)| member == index) {
-            if cluster.old().contains(&index) && self.chance.happens(UPGRADES) {
+            if cluster.old().contains(&index) && self.rng.happens(UPGRADES) {
                 tracing::info!(server = cluster.servers[index].name, "upgraded");
                 cluster.upgrade(index);
                 self.counts.upgrades += 1;
@@ -290,26 +290,26 @@ impl Faults {
             .filter(|name| *name != alone[0])
             .collect();
         // Half of the time its agents are on its side.
-        if self.chance.happens(500_000) {
+        if self.rng.happens(500_000) {
             others.extend((1..=3).map(crate::agents::name));
         }
         tracing::info!(?alone, ?others, "partition");
         cluster.net.cut(&alone, &others);
         self.counts.partitions += 1;
         self.heal_at =
-            Some(Instant::now() + Duration::from_millis(self.chance.between(1_000, 20_000)));
+            Some(Instant::now() + Duration::from_millis(self.rng.between(1_000, 20_000)));
     }
 
     /// An agent's connection goes, and nothing else: it dials again.
     fn break_connection(&mut self, cluster: &mut SimCluster) {
-        let agent = crate::agents::name(1 + self.chance.below(u64::from(self.nodes)) as u32);
-        tracing::debug!(agent, "its connection breaks");
+        let agent = crate::agents::name(1 + self.rng.below(u64::from(self.nodes)) as u32);
+        tracing::debug!(agent, "breaking an agent's connection");
         cluster.net.break_connections(&agent);
         self.counts.connections_broken += 1;
     }
 
     fn weather(&mut self, cluster: &mut SimCluster) {
-        let weather = match self.chance.below(4) {
+        let weather = match self.rng.below(4) {
             0 => Weather::default(),
             // What a sender that tries again too early makes of any network.
             1 => Weather {
@@ -335,7 +335,7 @@ impl Faults {
 
     fn clock(&mut self, cluster: &mut SimCluster) {
         let server = self.any(cluster);
-        let off_ms = self.chance.between(0, 7_200_000) as i64 - 3_600_000;
+        let off_ms = self.rng.between(0, 7_200_000) as i64 - 3_600_000;
         tracing::info!(server = cluster.servers[server].name, off_ms, "clock jump");
         cluster.servers[server].clock.set_off(off_ms);
         self.counts.clock_jumps += 1;
@@ -348,7 +348,7 @@ impl Faults {
         }
         let server = self.any(cluster);
         let disks = &cluster.servers[server].disks;
-        let to_the_last_byte = self.chance.happens(500_000);
+        let to_the_last_byte = self.rng.happens(500_000);
         tracing::info!(
             server = cluster.servers[server].name,
             to_the_last_byte,
@@ -364,7 +364,7 @@ impl Faults {
             disks.set_room(FILLED);
         }
         self.counts.disks_filled += 1;
-        let after = Duration::from_millis(self.chance.between(2_000, 15_000));
+        let after = Duration::from_millis(self.rng.between(2_000, 15_000));
         self.room_at = Some((server, Instant::now() + after));
     }
 
@@ -379,7 +379,11 @@ impl Faults {
             takes = self.a_write_takes();
             self.counts.disks_slowed += 1;
         }
-        tracing::info!(server = server.name, ?takes, "what a write takes");
+        tracing::info!(
+            server = server.name,
+            ?takes,
+            "setting the disk's write latency"
+        );
         server.runtime.set_disk_takes(takes);
     }
 
@@ -392,7 +396,7 @@ impl Faults {
     fn disk(&mut self, cluster: &mut SimCluster) {
         let server = self.any(cluster);
         let right = cluster.planted_disk();
-        let faults = match self.chance.below(5) {
+        let faults = match self.rng.below(5) {
             0 => DiskFaults {
                 sync_fails: 5_000,
                 ..right
@@ -419,7 +423,11 @@ impl Faults {
             full: cluster.servers[server].disks.faults().full,
             ..faults
         };
-        tracing::info!(server = cluster.servers[server].name, ?faults, "a bad disk");
+        tracing::info!(
+            server = cluster.servers[server].name,
+            ?faults,
+            "injecting disk faults"
+        );
         cluster.servers[server].disks.set_faults(faults);
     }
 }

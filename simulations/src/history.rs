@@ -1,7 +1,6 @@
-//! Reads the history as the cluster writes it, and shows each event to the checks as soon as it is there: a run that breaks one ends at
-//! that step.
+//! Reads history as the cluster writes it and passes each event to the invariants, so a run stops at the step that violates one.
 //!
-//! Whichever server is furthest is read. What was read once must stay: the chain's digest at the place reached stands for all before.
+//! It reads from the server that is furthest ahead, and checks by the digest that nothing read earlier has changed.
 
 use crate::invariants::linearizable::Past;
 use crate::invariants::{OfHistory, Violation, of_history};
@@ -55,7 +54,9 @@ impl Historian {
         let horizon = store.view().retention.horizon_of(&key.resource);
         let later = past.iter().filter(|(revision, _)| *revision >= horizon);
         if !later.eq(&kept) {
-            let what = format!("{key} had {past:?}, and the store has {kept:?} from {horizon} on");
+            let what = format!(
+                "{key} had the versions {past:?}, but the store has {kept:?} from revision {horizon} on"
+            );
             return Err(Violation::new("readable history", what));
         }
         Ok(past)

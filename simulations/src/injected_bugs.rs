@@ -1,5 +1,5 @@
-//! Bugs planted on purpose, to show that the checks catch them. Each is done to a server from outside: its disk lies, its clients' requests
-//! or its own to other servers are answered otherwise, or its apply is given an entry that a broken apply would have made of the real one.
+//! Bugs injected on purpose, to show that the invariants catch them. Each is applied from outside the server: through its disk, through
+//! the responses to its clients or peers, or by altering the entries that apply receives. The variant names are the values of `--planted`.
 
 use crate::fakes::SimClock;
 use crate::objects::{HOLD, is_counter};
@@ -138,7 +138,7 @@ impl Planted {
             Self::ForgetfulRestore => entry.proposals.iter_mut().for_each(forget_last),
             Self::PassingPanic => {
                 let passed = !PANICS.contains(&clock.since_start());
-                assert!(passed, "as the simulation wants");
+                assert!(passed, "injected fault");
             }
             Self::LooseHold => let_go(entry),
         };

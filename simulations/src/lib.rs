@@ -1,9 +1,8 @@
-//! The production code on a simulated network, disk and clock, from one seed.
+//! Deterministic simulation: the production code on a fake network, disk and clock, driven by one seed.
 //!
-//! `sides` stands in for the seams; `cluster` starts and kills servers; `agents` are simulated nodes on simulated wires; `workload` is
-//! what clients do, `members` and `keeper` what operators do; `faults` what goes wrong; `directed` scenes set by hand; `invariants` what
-//! must hold, one a file; `history` shows them what the servers write; `run` is one seed from beginning to end. The same seed gives the
-//! same log digest. Nothing here may be in the way of the production code: no part of a server is replaced.
+//! `fakes` implements the seams, `cluster` starts and kills servers, and `agents` simulates nodes. `workload`, `members` and
+//! `restore_workload` act as clients and operators while `faults` injects failures. `history` feeds events to the `invariants`, and `run`
+//! executes one seed. `scenarios` are scripted cases, and `injected_bugs` prove that the invariants catch bugs. No part of a server is replaced.
 
 #[cfg(all(test, not(tokio_unstable)))]
 compile_error!(

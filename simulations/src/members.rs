@@ -1,10 +1,10 @@
-//! An operator who lets servers come and go while clients write and faults strike: up to five, down to three, and back; and who moves
-//! leadership. It does one thing at a time, through the same API as `reckon member`, and repeats what was not answered.
+//! The membership workload: an operator grows the cluster to five servers, shrinks it to three and transfers leadership, under faults.
+//! It makes one change at a time through the API of `reckon member`, and retries unanswered requests.
 //!
-//! A server that is let in starts on an empty disk, one that was removed is never started again. No id is ever given twice.
+//! A new server starts with an empty disk, a removed one never restarts, and no id is reused.
 
 use crate::cluster::{Fronts, SimCluster};
-use crate::fakes::{Chance, SimNet};
+use crate::fakes::{SimNet, SimRng};
 use crate::invariants::Violation;
 use crate::workload::{ANSWER_TIMEOUT, Answer, ask};
 use http::{Method, StatusCode};
@@ -33,7 +33,7 @@ pub struct MemberCounts {
 }
 
 pub struct Operator {
-    chance: Chance,
+    rng: SimRng,
     asks: Asks,
     /// The fewest and the most servers that it makes of the cluster.
     sizes: (usize, usize),
@@ -61,11 +61,11 @@ enum Doing {
 }
 
 impl Operator {
-    pub fn new(chance: Chance, cluster: &SimCluster, sizes: (usize, usize)) -> Self {
+    pub fn new(rng: SimRng, cluster: &SimCluster, sizes: (usize, usize)) -> Self {
         let names = cluster.names();
         Self {
-            asks: Asks::new(chance.clone(), cluster),
-            chance,
+            asks: Asks::new(rng.clone(), cluster),
+            rng,
             sizes,
             grows: true,
             next: Instant::now() + FIRST,
@@ -110,7 +110,7 @@ impl Operator {
                 }
             }
         }
-        let pause = self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
+        let pause = self.rng.between(PAUSE_MS.0, PAUSE_MS.1);
         self.next = Instant::now() + Duration::from_millis(pause);
         Ok(())
     }
@@ -139,9 +139,9 @@ impl Operator {
             self.grows = false;
         }
         let name_of = |index: &usize| cluster.servers[*index].name.clone();
-        if self.chance.happens(250_000) {
-            let to = self.chance.pick(&members).map(name_of);
-            let to = to.filter(|_| self.chance.happens(500_000));
+        if self.rng.happens(250_000) {
+            let to = self.rng.pick(&members).map(name_of);
+            let to = to.filter(|_| self.rng.happens(500_000));
             return Doing::HandingOver(tokio::spawn(self.asks.clone().hand_over(to)));
         }
         if self.grows {
@@ -151,15 +151,15 @@ impl Operator {
                 .map(|number| format!("server-{number}"))
                 .find(|name| !taken.contains(name))
                 .unwrap_or_default();
-            tracing::info!(name, "a server is added");
+            tracing::info!(name, "adding a server");
             let task = tokio::spawn(self.asks.clone().invite(name.clone()));
             return Doing::Inviting { name, task };
         }
-        let Some(index) = self.chance.pick(&members).copied() else {
+        let Some(index) = self.rng.pick(&members).copied() else {
             return Doing::Nothing;
         };
         let name = name_of(&index);
-        tracing::info!(name, "a server is removed");
+        tracing::info!(name, "removing a server");
         let task = tokio::spawn(self.asks.clone().remove(name));
         Doing::Removing { index, task }
     }
@@ -172,8 +172,11 @@ impl Operator {
     ) -> Result<(), Violation> {
         if let Some(before) = self.given.insert(joined.id, name.clone()) {
             return Err(Violation::new(
-                "no id twice",
-                format!("{name} was given id {}, which was {before}'s", joined.id),
+                "unique member ids",
+                format!(
+                    "{name} was given id {}, which {before} had before",
+                    joined.id
+                ),
             ));
         }
         let index = cluster.engage(name.clone(), joined);
@@ -186,15 +189,15 @@ impl Operator {
 /// The operator's requests.
 #[derive(Clone)]
 pub struct Asks {
-    chance: Chance,
+    rng: SimRng,
     fronts: Fronts,
     net: SimNet,
 }
 
 impl Asks {
-    pub fn new(chance: Chance, cluster: &SimCluster) -> Self {
+    pub fn new(rng: SimRng, cluster: &SimCluster) -> Self {
         Self {
-            chance,
+            rng,
             fronts: cluster.fronts.clone(),
             net: cluster.net.clone(),
         }
@@ -203,7 +206,7 @@ impl Asks {
     /// Through one of the servers, whichever. `body`: null for none.
     pub async fn once(&self, who: &str, method: Method, path: &str, body: &Value) -> Answer {
         let servers = self.fronts.members();
-        let Some(server) = self.chance.pick(&servers) else {
+        let Some(server) = self.rng.pick(&servers) else {
             return Answer::Unknown;
         };
         let body = (!body.is_null()).then_some(body);
@@ -222,7 +225,7 @@ impl Asks {
     ) -> Option<T> {
         for _ in 0..TRIES {
             let answer = self.once(who, method.clone(), path, &body).await;
-            tracing::debug!(path, %answer, "the operator asked");
+            tracing::debug!(path, %answer, "operator request");
             if let Some(done) = done(answer) {
                 return Some(done);
             }
@@ -281,7 +284,7 @@ impl Asks {
         let body = to.map_or_else(|| json!({}), |to| json!({"to": to}));
         let path = "/reckon/v1/members/transfer-leader";
         let answer = self.once(OPERATOR, Method::POST, path, &body).await;
-        tracing::debug!(%answer, "leadership was to move");
+        tracing::debug!(%answer, "requested a leadership transfer");
         matches!(answer, Answer::Done(_))
     }
 }

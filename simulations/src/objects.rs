@@ -1,4 +1,4 @@
-//! What clients write: its names, paths and bodies.
+//! The names, paths and bodies of the objects that the workloads write.
 
 use eventstore::Key;
 use serde_json::{Value, json};

@@ -1,11 +1,10 @@
-//! Who sees to the past while clients write and faults strike: makes a namespace, or an object in it, what it was a moment ago, and holds
-//! history where it is pruned.
+//! The restore workload: restores a namespace or one object to a recent revision, and holds history against pruning, under faults.
 //!
-//! The namespace is its own, for what others were told of theirs must stay true. A refusal is taken for an answer. What was done is looked
-//! for in the servers' stores.
+//! It uses a namespace of its own, so that it does not undo other clients' acknowledged writes. A rejected request is a valid result.
+//! An accepted one is checked against the servers' stores.
 
 use crate::cluster::SimCluster;
-use crate::fakes::Chance;
+use crate::fakes::SimRng;
 use crate::invariants::{Violation, held, restored};
 use crate::members::{Asks, OPERATOR};
 use crate::objects::HOLD;
@@ -38,7 +37,7 @@ const SETTLES: Duration = Duration::from_secs(60);
 /// A hold is so many revisions beyond the horizon: the next move of that would pass it.
 const BEYOND: (u64, u64) = (1, 99);
 
-pub struct Keeper {
+pub struct RestoreWorkload {
     done: Done,
     tasks: Vec<JoinHandle<()>>,
 }
@@ -65,15 +64,15 @@ struct Restore {
     name: Option<String>,
 }
 
-impl Keeper {
+impl RestoreWorkload {
     /// `streams`: of the seed, one for restores and one for holds.
     pub fn begin(seed: u64, streams: [u64; 2], cluster: &SimCluster) -> Self {
         let done = Done::default();
         let part = |stream| {
-            let chance = Chance::new(seed, stream);
+            let rng = SimRng::new(seed, stream);
             Part {
-                asks: Asks::new(chance.clone(), cluster),
-                chance,
+                asks: Asks::new(rng.clone(), cluster),
+                rng,
                 done: done.clone(),
             }
         };
@@ -153,7 +152,7 @@ impl Restore {
 
 /// One of the two things that it does.
 struct Part {
-    chance: Chance,
+    rng: SimRng,
     asks: Asks,
     done: Done,
 }
@@ -186,7 +185,7 @@ impl Part {
         self.write().await?;
         let at = &list["metadata"]["resourceVersion"];
         let mut asked = json!({"at": at, "namespace": NAMESPACE});
-        let alone = self.chance.happens(ALONE);
+        let alone = self.rng.happens(ALONE);
         let name = alone.then(|| self.name(KINDS[0]));
         if let Some(name) = &name {
             asked["resource"] = json!(KINDS[0]);
@@ -202,13 +201,13 @@ impl Part {
 
     /// Makes, changes and deletes objects. None: of one the outcome is not known.
     async fn write(&self) -> Option<()> {
-        for _ in 0..self.chance.between(WRITES.0, WRITES.1) {
-            let kind = KINDS[self.chance.below(KINDS.len() as u64) as usize];
+        for _ in 0..self.rng.between(WRITES.0, WRITES.1) {
+            let kind = KINDS[self.rng.below(KINDS.len() as u64) as usize];
             let name = self.name(kind);
             let all = format!("/api/v1/namespaces/{NAMESPACE}/{kind}");
             let one = format!("{all}/{name}");
-            let label = json!({"changed": self.chance.below(1_000).to_string()});
-            let answer = match self.chance.below(4) {
+            let label = json!({"changed": self.rng.below(1_000).to_string()});
+            let answer = match self.rng.below(4) {
                 0 | 1 => {
                     let mut object = json!({"metadata": {"name": name, "labels": label}});
                     if kind == "services" {
@@ -236,7 +235,7 @@ impl Part {
             let Answer::Done(list) = self.ask(Method::GET, HOLDS, &Value::Null).await else {
                 continue;
             };
-            let beyond = self.chance.between(BEYOND.0, BEYOND.1);
+            let beyond = self.rng.between(BEYOND.0, BEYOND.1);
             let at = list["horizon"].as_u64().unwrap_or(0) + beyond;
             let hold = json!({"name": HOLD, "at": at.to_string()});
             match self.ask(Method::POST, HOLDS, &hold).await {
@@ -260,7 +259,7 @@ impl Part {
     }
 
     fn name(&self, kind: &str) -> String {
-        format!("{kind}-{}", self.chance.below(OBJECTS))
+        format!("{kind}-{}", self.rng.below(OBJECTS))
     }
 
     async fn ask(&self, method: Method, path: &str, body: &Value) -> Answer {
@@ -268,7 +267,7 @@ impl Part {
     }
 
     async fn pause(&self, (least, most): (u64, u64)) {
-        let pause = self.chance.between(least, most);
+        let pause = self.rng.between(least, most);
         sleep(Duration::from_millis(pause)).await;
     }
 }

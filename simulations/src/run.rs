@@ -1,8 +1,8 @@
-//! One seed, from beginning to end: start, let clients and faults loose, heal, wait until it converges, check the whole history.
+//! Runs one seed: start the cluster, run clients under faults, end the faults, wait for convergence, and check the whole history.
 
 use crate::agents;
 use crate::cluster::SimCluster;
-use crate::fakes::Chance;
+use crate::fakes::SimRng;
 use crate::faults::Faults;
 use crate::faults::counts::FaultCounts;
 use crate::history::Historian;
@@ -16,7 +16,7 @@ use crate::invariants::{
 };
 use crate::members::Operator;
 use crate::objects::MAPS;
-use crate::restore_workload::Keeper;
+use crate::restore_workload::RestoreWorkload;
 use crate::workload::client::Client;
 use crate::workload::informer::Informer;
 use crate::workload::{Answer, Told, ask, prepare};
@@ -118,7 +118,7 @@ pub(crate) fn runtime(seed: u64) -> Runtime {
     #[cfg(not(tokio_unstable))]
     let _ = seed;
     let runtime = builder.enable_time().start_paused(true).build();
-    runtime.expect("a runtime of one thread, without I/O, has nothing that can be missing")
+    runtime.expect("a current-thread runtime without I/O needs no resource that can fail")
 }
 
 /// Runs one seed on a runtime of its own.
@@ -230,14 +230,14 @@ struct Scene {
     faults: Faults,
     watcher: Watcher,
     operator: Option<Operator>,
-    keeper: Option<Keeper>,
+    restore_workload: Option<RestoreWorkload>,
     nodes: Vec<JoinHandle<()>>,
     clients: Vec<JoinHandle<()>>,
     informers: Vec<JoinHandle<()>>,
     told: Told,
     /// Written as the run goes, by whichever server.
     archive: Archive,
-    archivists: Chance,
+    archivists: SimRng,
 }
 
 impl Scene {
@@ -259,7 +259,7 @@ impl Scene {
             cluster.retention.all = Retain::Revisions(keeps);
         }
         let sizes = options.sizes.filter(|_| options.planted.is_none());
-        let operator = sizes.map(|sizes| Operator::new(Chance::new(seed, 3), &cluster, sizes));
+        let operator = sizes.map(|sizes| Operator::new(SimRng::new(seed, 3), &cluster, sizes));
         for index in 0..options.servers {
             let begun = cluster.start(index).await;
             begun.map_err(|error| Violation::new("start", error.to_string()))?;
@@ -290,7 +290,7 @@ impl Scene {
         Ok(Self {
             started,
             faults: Faults::new(
-                [1, 6, 9].map(|stream| Chance::new(seed, stream)),
+                [1, 6, 9].map(|stream| SimRng::new(seed, stream)),
                 options.nodes,
             ),
             watcher: Watcher {
@@ -298,14 +298,14 @@ impl Scene {
                 ..Watcher::default()
             },
             operator,
-            keeper: keeps_past.then(|| Keeper::begin(seed, [7, 8], &cluster)),
+            restore_workload: keeps_past.then(|| RestoreWorkload::begin(seed, [7, 8], &cluster)),
             nodes,
             clients: clients.collect(),
             informers: informers.collect(),
             told,
             cluster,
             archive: Archive::in_memory(),
-            archivists: Chance::new(seed, 5),
+            archivists: SimRng::new(seed, 5),
         })
     }
 
@@ -324,8 +324,8 @@ impl Scene {
         }
         self.cluster.hush(true);
         self.watcher.read(&self.cluster, &self.told)?;
-        if let Some(keeper) = &self.keeper {
-            keeper.check(&self.cluster)?;
+        if let Some(restore_workload) = &self.restore_workload {
+            restore_workload.check(&self.cluster)?;
         }
         if step % ARCHIVE_EVERY == ARCHIVE_EVERY - 1 && !self.watcher.planted {
             let stores = self
@@ -344,7 +344,7 @@ impl Scene {
     /// No more is asked and nothing fails any more: it comes to rest, all that was is checked, and brought back in two ways.
     async fn end(&mut self, seed: u64) -> Result<View, Violation> {
         self.clients.iter().for_each(|client| client.abort());
-        self.keeper.iter().for_each(Keeper::rest);
+        self.restore_workload.iter().for_each(RestoreWorkload::rest);
         let (cluster, faults) = (&mut self.cluster, &mut self.faults);
         faults.heal(cluster).await;
         if let Some(operator) = &mut self.operator {
@@ -354,12 +354,12 @@ impl Scene {
         tell(&self.told, &view).await?;
         self.informers.iter().for_each(|informer| informer.abort());
         prune(cluster).await?;
-        if let Some(keeper) = &self.keeper {
-            keeper.check(cluster)?;
+        if let Some(restore_workload) = &self.restore_workload {
+            restore_workload.check(cluster)?;
         }
         check_history(cluster, &mut self.watcher, &self.told, &view)?;
-        let chance = Chance::new(seed, 4);
-        restore(cluster, faults, &mut self.watcher, &self.archive, &chance).await?;
+        let rng = SimRng::new(seed, 4);
+        restore(cluster, faults, &mut self.watcher, &self.archive, &rng).await?;
         self.nodes.iter().for_each(|node| node.abort());
         Ok(view)
     }
@@ -367,7 +367,10 @@ impl Scene {
     fn report(&self, seed: u64, view: &View) -> Report {
         let changes = self.operator.as_ref().map(|operator| operator.counts);
         let changes = changes.unwrap_or_default();
-        let (restores, holds) = self.keeper.as_ref().map_or((0, 0), Keeper::counts);
+        let (restores, holds) = self
+            .restore_workload
+            .as_ref()
+            .map_or((0, 0), RestoreWorkload::counts);
         let books = self.told.lock();
         Report {
             seed,
@@ -396,7 +399,7 @@ async fn rest(
     cluster: &mut SimCluster,
     faults: &mut Faults,
 ) -> Result<(), Violation> {
-    let mut why = "something is still under way".to_owned();
+    let mut why = "a membership change is still in progress".to_owned();
     for _ in 0..CONVERGE_S {
         sleep(STEP).await;
         faults.heal(cluster).await;
@@ -407,7 +410,7 @@ async fn rest(
             }
         }
     }
-    Err(Violation::new("the members are who is there", why))
+    Err(Violation::new("membership matches running servers", why))
 }
 
 fn amiss(cluster: &SimCluster) -> Option<String> {
@@ -418,7 +421,10 @@ fn amiss(cluster: &SimCluster) -> Option<String> {
         let voters = members.iter().filter(|member| member.voter);
         let mut voters: Vec<_> = voters.map(|member| member.name.clone()).collect();
         voters.sort();
-        let what = format!("{there:?} are there, {} knows {members:?}", server.name);
+        let what = format!(
+            "the servers are {there:?}, but {} lists the members {members:?}",
+            server.name
+        );
         (voters != there || members.len() != there.len()).then_some(what)
     })
 }
@@ -458,7 +464,7 @@ async fn converge(
     });
     let standing: Vec<_> = standing.collect();
     Err(converged::violation(format!(
-        "not within {CONVERGE_S} s after healing: {why}; {}",
+        "not reached within {CONVERGE_S} s after the faults ended: {why}; {}",
         standing.join("; ")
     )))
 }
@@ -470,13 +476,13 @@ async fn restore(
     faults: &mut Faults,
     watcher: &mut Watcher,
     archive: &Archive,
-    chance: &Chance,
+    rng: &SimRng,
 ) -> Result<(), Violation> {
     let Some((_, server, parts)) = cluster.alive().next() else {
-        return Err(converged::violation("nobody lives".to_owned()));
+        return Err(converged::violation("no server is running".to_owned()));
     };
     let (name, store) = (server.name.clone(), parts.replica.store().clone());
-    let failed = |what: String| Violation::new("restored is past", what);
+    let failed = |what: String| Violation::new("restore matches history", what);
     let end = store.view().revision;
     // Where history is pruned, far enough from the horizon that it stays behind.
     let moment = || {
@@ -484,12 +490,12 @@ async fn restore(
             0 => 1,
             horizon => horizon.midpoint(end),
         };
-        let at = store.event_end(chance.between(first, end));
+        let at = store.event_end(rng.between(first, end));
         at.map_err(|error| failed(error.to_string()))
     };
     restored::archive(archive, &store).await?;
     for at in [moment()?, end] {
-        restored::through_the_archive(archive, &store, at, chance.clone()).await?;
+        restored::through_the_archive(archive, &store, at, rng.clone()).await?;
     }
     // Each restore makes as much history as it finds changed, and the second undoes the first.
     let at = moment()?;
@@ -517,7 +523,7 @@ async fn operate(
     match ask(fronts, net, "operator", server, Method::POST, path, body).await {
         Answer::Done(_) => Ok(()),
         answer => Err(Violation::new(
-            "restored is past",
+            "restore matches history",
             format!("{path}: {answer}"),
         )),
     }
@@ -532,7 +538,7 @@ async fn tell(told: &Told, view: &View) -> Result<(), Violation> {
         }
         sleep(STEP).await;
     }
-    let what = format!("not everybody was told of revision {last} within {CONVERGE_S} s");
+    let what = format!("not all informers received revision {last} within {CONVERGE_S} s");
     Err(Violation::new(watched::INVARIANT, what))
 }
 
@@ -551,7 +557,7 @@ async fn prune(cluster: &SimCluster) -> Result<(), Violation> {
         }
         sleep(STEP).await;
     }
-    Err(Violation::new("what is past goes", why))
+    Err(Violation::new("compaction completes", why))
 }
 
 fn check_history(
@@ -564,12 +570,12 @@ fn check_history(
         let store = parts.replica.store();
         let verified = store.verify(1..=view.revision, |_| ());
         verified.map_err(|error| {
-            Violation::new("the chain holds", format!("{}: {error}", server.name))
+            Violation::new("digest chain verifies", format!("{}: {error}", server.name))
         })?;
         pruned::check(store)?;
     }
     let Some((_, _, parts)) = cluster.alive().next() else {
-        return Err(converged::violation("nobody lives".to_owned()));
+        return Err(converged::violation("no server is running".to_owned()));
     };
     let store = parts.replica.store();
     watcher.historian.check(store, view, told)?;

@@ -1,4 +1,4 @@
-//! What clients do: `client` writes, reads and counts, `informer` lists and watches. Here is how they ask, and what all of them were told.
+//! The client workload: `client` writes and reads, and `informer` lists and watches. This file sends their requests and records the responses.
 
 pub mod client;
 pub mod informer;
@@ -167,7 +167,7 @@ pub async fn send(
         status if status.is_success() => Answer::Done(value),
         // It says itself that the outcome is not known; nothing else says so.
         StatusCode::GATEWAY_TIMEOUT => {
-            tracing::info!(%status, %value, path, "an answer that does not tell");
+            tracing::info!(%status, %value, path, "the outcome of a request is unknown");
             Answer::Unknown
         }
         status => Answer::Refused(status, value),

@@ -1,4 +1,4 @@
-//! Each planted bug is caught, by the check that is there for it, within a few seeds.
+//! Each injected bug is caught within a few seeds, by the invariant that is meant to catch it.
 
 use simulations::{Options, Planted, run};
 
@@ -31,14 +31,14 @@ fn a_skipped_sync_is_caught() {
         Planted::SkippedSync,
         3,
         &[
-            "what is told is durable",
+            "acknowledged entries are durable",
             "no acknowledged write lost",
-            "one leader a term",
+            "one leader per term",
             "equal digests",
             "start",
             "convergence",
             "linearizable",
-            "watched is past",
+            "watches match history",
         ],
     );
 }
@@ -69,7 +69,7 @@ fn an_unfenced_session_is_caught() {
 
 #[test]
 fn a_forgotten_outcome_is_caught() {
-    check(Planted::ForgottenOutcome, 8, &["done once"]);
+    check(Planted::ForgottenOutcome, 8, &["applied at most once"]);
 }
 
 #[test]
@@ -79,7 +79,11 @@ fn a_wall_clock_in_apply_is_caught() {
 
 #[test]
 fn a_skipped_revision_is_caught() {
-    check(Planted::SkippedRevision, 1, &["time goes on"]);
+    check(
+        Planted::SkippedRevision,
+        1,
+        &["monotonic revisions and time"],
+    );
 }
 
 #[test]
@@ -94,18 +98,18 @@ fn a_refusal_by_what_was_before_is_caught() {
 
 #[test]
 fn an_event_that_a_watch_leaves_out_is_caught() {
-    check(Planted::LostEvent, 1, &["watched is past"]);
+    check(Planted::LostEvent, 1, &["watches match history"]);
 }
 
 #[test]
 fn a_restore_that_forgets_is_caught() {
-    check(Planted::ForgetfulRestore, 1, &["restored is past"]);
+    check(Planted::ForgetfulRestore, 1, &["restore matches history"]);
 }
 
 /// Of a cluster that begins with the release before, which every third seed's does.
 #[test]
 fn a_level_raised_early_is_caught() {
-    check(Planted::EarlyLevel, 3, &["no member is left behind"]);
+    check(Planted::EarlyLevel, 3, &["members support the log version"]);
 }
 
 /// Of servers that die within a write of their log. `scenarios/early_ack.rs` has them do so on purpose.
@@ -115,9 +119,9 @@ fn a_write_told_before_it_is_synced_is_caught() {
         Planted::ToldEarly,
         2,
         &[
-            "what is told is durable",
+            "acknowledged entries are durable",
             "no acknowledged write lost",
-            "one leader a term",
+            "one leader per term",
             "equal digests",
         ],
     );
@@ -126,13 +130,13 @@ fn a_write_told_before_it_is_synced_is_caught() {
 /// Each server is started again, and what it applies then is right.
 #[test]
 fn a_panic_that_passes_is_caught() {
-    check(Planted::PassingPanic, 1, &["nobody panics"]);
+    check(Planted::PassingPanic, 1, &["no panics"]);
 }
 
 /// Of a cluster whose history is pruned, which every fourth seed's is.
 #[test]
 fn a_hold_that_does_not_hold_is_caught() {
-    check(Planted::LooseHold, 4, &["what is held is kept"]);
+    check(Planted::LooseHold, 4, &["held history is retained"]);
 }
 
 /// Not a check: prints at which step each of some seeds shows each bug, or the one that `RECKON_PLANTED` names.

@@ -57,7 +57,10 @@ fn hold(seeds: std::ops::Range<u64>) -> FaultCounts {
                         Err(failure) => {
                             // The others need not be run to know that it fails.
                             next.store(seeds.end, Ordering::Relaxed);
-                            panic!("{failure}\nto see it again: reckon simulate --seed {seed} --steps {}", failure.step);
+                            panic!(
+                                "{failure}\nto reproduce: reckon simulate --seed {seed} --steps {}",
+                                failure.step
+                            );
                         }
                     }
                 }

@@ -14,7 +14,7 @@ fn seeds_that_hold_are_counted() {
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
     let last = said.lines().last().unwrap();
-    assert!(last.starts_with("2 seeds held: "), "{said}");
+    assert!(last.starts_with("2 seeds passed: "), "{said}");
     assert!(
         last.contains(" virtual hours, ") && last.contains(" messages lost"),
         "{said}"
@@ -28,10 +28,10 @@ fn a_seed_that_fails_is_an_error_that_says_how_to_see_it_again() {
     let why = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let again = "reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
-    assert!(why.contains("time goes on") && why.contains(again), "{why}");
+    assert!(why.contains("monotonic revisions and time") && why.contains(again), "{why}");
     // As it says.
     let arguments: Vec<_> = again.split(' ').skip(2).collect();
     let output = simulate(&arguments);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("time goes on"));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("monotonic revisions and time"));
 }

@@ -1,4 +1,4 @@
-//! Wall clocks: one a server, each off by an amount of its own that a fault may change at any time. Monotonic time is tokio's, paused.
+//! One wall clock per server, each with an offset that a fault may change. Monotonic time is tokio's paused clock.
 
 use seams::Clock;
 use std::sync::Arc;

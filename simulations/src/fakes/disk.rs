@@ -1,12 +1,11 @@
-//! A server's disk: ordered maps that, after a crash, come back with a random prefix of the batches written, at least up to the last sync.
-//!
-//! A crash cuts all handles for good: what a dead server still tries to write goes nowhere.
+//! A server's disk, as ordered maps. After a crash it keeps all synced batches and a random prefix of the rest.
+//! A crash closes all handles for good, so later writes by the dead server are discarded.
 
 mod database;
 #[cfg(test)]
 mod tests;
 
-use super::Chance;
+use super::SimRng;
 use bytes::Bytes;
 use database::{Database, Map, View, pairs, unpack};
 use seams::{
@@ -68,7 +67,7 @@ pub struct DiskCounts {
 pub struct SimDisks(Arc<Mutex<Content>>);
 
 struct Content {
-    chance: Chance,
+    rng: SimRng,
     faults: DiskFaults,
     room: Room,
     /// Grows with each crash: handles of an earlier life are cut.
@@ -83,9 +82,9 @@ struct Content {
 }
 
 impl SimDisks {
-    pub fn new(chance: Chance) -> Self {
+    pub fn new(rng: SimRng) -> Self {
         Self(Arc::new(Mutex::new(Content {
-            chance,
+            rng,
             faults: DiskFaults::default(),
             room: EMPTY,
             life: 0,
@@ -153,11 +152,11 @@ impl SimDisks {
     pub fn crash(&self) {
         let mut content = self.lock();
         content.life += 1;
-        let chance = content.chance.clone();
+        let rng = content.rng.clone();
         let mut lost = 0;
         for database in content.databases.values_mut() {
             let written = database.unsynced.len() as u64;
-            let kept = chance.below(written + 1);
+            let kept = rng.below(written + 1);
             lost += written - kept;
             database.crash(kept as usize);
         }
@@ -216,7 +215,7 @@ impl Content {
     /// Whether this write or sync of a file is one of those that fail.
     fn file_fails(&mut self) -> bool {
         let fails = self.faults.files_fail;
-        let fails = fails > 0 && self.chance.happens(fails);
+        let fails = fails > 0 && self.rng.happens(fails);
         self.counts.failed_files += u64::from(fails);
         fails
     }
@@ -224,13 +223,13 @@ impl Content {
     /// What was read of a file, or nearly.
     fn piece(&mut self, bytes: Bytes) -> Bytes {
         let wrong = self.faults.pieces_wrong;
-        if wrong == 0 || bytes.is_empty() || !self.chance.happens(wrong) {
+        if wrong == 0 || bytes.is_empty() || !self.rng.happens(wrong) {
             return bytes;
         }
         self.counts.wrong_pieces += 1;
         let mut bytes = bytes.to_vec();
-        let at = self.chance.below(bytes.len() as u64) as usize;
-        bytes[at] ^= 1 << self.chance.below(8);
+        let at = self.rng.below(bytes.len() as u64) as usize;
+        bytes[at] ^= 1 << self.rng.below(8);
         bytes.into()
     }
 }
@@ -240,7 +239,7 @@ fn invalid(what: &str) -> DiskError {
 }
 
 fn failed(doing: String) -> DiskError {
-    DiskError::io(doing, std::io::Error::other("as the simulation wants"))
+    DiskError::io(doing, std::io::Error::other("injected fault"))
 }
 
 impl Directory for SimDirectory {
@@ -402,9 +401,9 @@ impl SimDisk {
     fn map(&self) -> Result<Map, DiskError> {
         let mut content = self.disks.alive(self.life, &self.name)?;
         let corrupt = content.faults.reads_corrupt;
-        if corrupt > 0 && !content.hushed && content.chance.happens(corrupt) {
+        if corrupt > 0 && !content.hushed && content.rng.happens(corrupt) {
             content.counts.corrupt_reads += 1;
-            return Err(DiskError::corrupt(&self.name, "as the simulation wants"));
+            return Err(DiskError::corrupt(&self.name, "injected fault"));
         }
         content
             .databases
@@ -415,7 +414,7 @@ impl SimDisk {
 
     fn sync(&self, content: &mut Content) -> Result<(), DiskError> {
         let faults = content.faults;
-        if faults.sync_fails > 0 && content.chance.happens(faults.sync_fails) {
+        if faults.sync_fails > 0 && content.rng.happens(faults.sync_fails) {
             content.counts.failed_syncs += 1;
             return Err(failed(format!("syncing {}", self.name)));
         }
@@ -451,7 +450,7 @@ impl Disk for SimDisk {
         let mut content = self.disks.alive(self.life, &self.name)?;
         let faults = content.faults;
         content.room_for(&self.name)?;
-        if faults.write_fails > 0 && content.chance.happens(faults.write_fails) {
+        if faults.write_fails > 0 && content.rng.happens(faults.write_fails) {
             content.counts.failed_writes += 1;
             return Err(failed(format!("writing {}", self.name)));
         }

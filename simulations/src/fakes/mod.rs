@@ -1,4 +1,4 @@
-//! The simulated sides of the seams: a disk, a network, a clock, a runtime and randomness that one seed determines.
+//! Fake implementations of the seams: a disk, a network, a clock, a runtime and random numbers, all determined by one seed.
 
 mod clock;
 mod disk;
@@ -9,5 +9,5 @@ mod runtime;
 pub use clock::{EPOCH_MS, SimClock};
 pub use disk::{DiskCounts, DiskFaults, EMPTY, SimDisks};
 pub use network::{Fate, NetCounts, SimNet, SimPlug, Weather};
-pub use rng::Chance;
+pub use rng::SimRng;
 pub use runtime::SimRuntime;

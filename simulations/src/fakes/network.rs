@@ -1,7 +1,6 @@
-//! The network between servers, and between agents and servers: it loses, delays and repeats messages, cuts pairs apart, and
-//! knows who is dead. Every fault is counted.
+//! The network between servers and agents. It drops, delays and duplicates messages, partitions hosts, and counts every fault.
 
-use super::Chance;
+use super::SimRng;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -52,7 +51,7 @@ pub struct NetCounts {
 pub struct SimNet(Arc<Mutex<Wiring>>);
 
 struct Wiring {
-    chance: Chance,
+    rng: SimRng,
     weather: Weather,
     /// Between two servers, besides what the weather does.
     round_trip: Duration,
@@ -69,9 +68,9 @@ struct Wiring {
 }
 
 impl SimNet {
-    pub fn new(chance: Chance) -> Self {
+    pub fn new(rng: SimRng) -> Self {
         Self(Arc::new(Mutex::new(Wiring {
-            chance,
+            rng,
             weather: Weather::default(),
             round_trip: Duration::ZERO,
             handlers: BTreeMap::new(),
@@ -153,28 +152,28 @@ impl SimNet {
             return Fate::Cut;
         }
         let weather = wiring.weather;
-        if weather.loss > 0 && wiring.chance.happens(weather.loss) {
+        if weather.loss > 0 && wiring.rng.happens(weather.loss) {
             wiring.counts.lost += 1;
             return Fate::Lost;
         }
-        if weather.slow > 0 && wiring.chance.happens(weather.slow) {
+        if weather.slow > 0 && wiring.rng.happens(weather.slow) {
             wiring.counts.delayed += 1;
             return Fate::Arrives(Duration::from_micros(
-                wiring.chance.between(1_000, weather.slow_ms.max(1) * 1_000),
+                wiring.rng.between(1_000, weather.slow_ms.max(1) * 1_000),
             ));
         }
-        Fate::Arrives(Duration::from_micros(wiring.chance.between(50, 500)))
+        Fate::Arrives(Duration::from_micros(wiring.rng.between(50, 500)))
     }
 
     /// Draws whether a message that arrives does so again, and how much later.
     fn again(&self) -> Option<Duration> {
         let mut wiring = self.lock();
         let repeat = wiring.weather.repeat;
-        if repeat == 0 || !wiring.chance.happens(repeat) {
+        if repeat == 0 || !wiring.rng.happens(repeat) {
             return None;
         }
         wiring.counts.repeated += 1;
-        let late_us = wiring.chance.between(50, REPEATED_AFTER_MS * 1_000);
+        let late_us = wiring.rng.between(50, REPEATED_AFTER_MS * 1_000);
         Some(Duration::from_micros(late_us))
     }
 
@@ -190,13 +189,13 @@ impl SimNet {
             reason: reason.to_owned(),
         };
         if wiring.lives.get(&plug.name) != Some(&plug.life) {
-            return Err(gone("this server is dead"));
+            return Err(gone("this server has crashed"));
         }
         wiring
             .handlers
             .get(&to.name)
             .map(|(_, handler)| handler.clone())
-            .ok_or_else(|| gone("nobody listens"))
+            .ok_or_else(|| gone("connection refused"))
     }
 
     fn lock(&self) -> MutexGuard<'_, Wiring> {
@@ -310,7 +309,7 @@ impl Network for SimPlug {
                 }),
                 Err(_) => Err(NetworkError::Unreachable {
                     peer: to.to_string(),
-                    reason: "it died meanwhile".to_owned(),
+                    reason: "the peer crashed during the call".to_owned(),
                 }),
             }
         };
@@ -425,7 +424,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn duplex_stream_carries_both_directions_until_a_cut() {
-        let net = SimNet::new(Chance::new(1, 1));
+        let net = SimNet::new(SimRng::new(1, 1));
         net.plug("b").serve(Arc::new(Echo));
         let peer = Peer {
             id: 2,

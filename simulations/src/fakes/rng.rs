@@ -1,4 +1,4 @@
-//! Chance from a seed. Every part of a run draws from a stream of its own, so that one more draw here does not move the others.
+//! Seeded random numbers. Each part of a run has its own stream, so an extra draw in one part does not affect the others.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -6,9 +6,9 @@ use seams::Entropy;
 use std::sync::{Arc, Mutex, PoisonError};
 
 #[derive(Clone)]
-pub struct Chance(Arc<Mutex<ChaCha8Rng>>);
+pub struct SimRng(Arc<Mutex<ChaCha8Rng>>);
 
-impl Chance {
+impl SimRng {
     /// Stream number `stream` of a seed.
     pub fn new(seed: u64, stream: u64) -> Self {
         let mut source = ChaCha8Rng::seed_from_u64(seed);
@@ -40,7 +40,7 @@ impl Chance {
     }
 }
 
-impl Entropy for Chance {
+impl Entropy for SimRng {
     fn fill(&self, bytes: &mut [u8]) {
         self.0
             .lock()

@@ -1,4 +1,4 @@
-//! Blocking work without threads: a job has run when it was handed over. On a slow disk it runs later, in its turn.
+//! Blocking work without threads: a job runs at once, or later and in order if the disk is slow.
 
 use super::SimDisks;
 use seams::{Job, Runtime, Worker, WorkerError};

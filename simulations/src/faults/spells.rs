@@ -1,9 +1,9 @@
-//! What strikes all servers at once, for some seconds, and is longer than Raft's own timeouts: storage that they share stalls, or the network
-//! between them is congested. Other faults go on meanwhile, so leaders are lost within it.
+//! Faults that hit all servers at once, for longer than Raft's timeouts: shared storage stalls, or the network is congested.
+//! Other faults continue meanwhile, so leaders are also lost during them.
 
 use super::counts::FaultCounts;
 use crate::cluster::SimCluster;
-use crate::fakes::Chance;
+use crate::fakes::SimRng;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -14,29 +14,26 @@ const A_WRITE_TAKES_MS: (u64, u64) = (100, 900);
 const ROUND_TRIP_MS: (u64, u64) = (40, 250);
 
 pub(super) struct Spells {
-    chance: Chance,
+    rng: SimRng,
     ends_at: Option<Instant>,
 }
 
 impl Spells {
-    pub(super) fn new(chance: Chance) -> Self {
-        Self {
-            chance,
-            ends_at: None,
-        }
+    pub(super) fn new(rng: SimRng) -> Self {
+        Self { rng, ends_at: None }
     }
 
     pub(super) fn step(&mut self, cluster: &SimCluster, counts: &mut FaultCounts) {
         match self.ends_at {
             Some(at) if at <= Instant::now() => self.end(cluster),
-            None if self.chance.happens(BEGINS) => self.begin(cluster, counts),
+            None if self.rng.happens(BEGINS) => self.begin(cluster, counts),
             _ => {}
         }
     }
 
     /// The network and every disk are quick.
     pub(super) fn end(&mut self, cluster: &SimCluster) {
-        tracing::info!("all is quick again");
+        tracing::info!("disks and network are back to normal speed");
         self.ends_at = None;
         cluster.net.set_round_trip(Duration::ZERO);
         for server in &cluster.servers {
@@ -46,7 +43,7 @@ impl Spells {
 
     fn begin(&mut self, cluster: &SimCluster, counts: &mut FaultCounts) {
         self.ends_at = Some(Instant::now() + self.draw(LASTS_MS));
-        if self.chance.happens(500_000) {
+        if self.rng.happens(500_000) {
             let round_trip = self.draw(ROUND_TRIP_MS);
             tracing::info!(?round_trip, "the network is congested");
             cluster.net.set_round_trip(round_trip);
@@ -61,6 +58,6 @@ impl Spells {
     }
 
     fn draw(&self, (least, most): (u64, u64)) -> Duration {
-        Duration::from_millis(self.chance.between(least, most))
+        Duration::from_millis(self.rng.between(least, most))
     }
 }

@@ -1,6 +1,5 @@
-//! No acknowledged write is lost: what a client was told is in the history, at the revision it was told, with what it wrote; and a
-//! counter's value is the number of its acknowledged increments, and at most those whose outcome nobody knows more.
-//! Whether one of those hides a lost one, `linearizable` tells: it looks at what each increment followed.
+//! No acknowledged write is lost: it is in history at the acknowledged revision, with its value. A counter is at least its acknowledged
+//! increments, and at most those plus the increments with an unknown outcome. `linearizable` finds a lost increment hidden by such a one.
 
 use super::Violation;
 use eventstore::Key;
@@ -93,7 +92,7 @@ impl Write {
         }
         Err(Violation::new(
             INVARIANT,
-            format!("{self:?} was acknowledged; the history has {held:?}"),
+            format!("{self:?} was acknowledged, but history has {held:?}"),
         ))
     }
 }
@@ -105,7 +104,7 @@ impl Counter {
             return Ok(());
         }
         let what = format!(
-            "{key} is {value}: {} increments were acknowledged, of {} nobody knows",
+            "{key} is {value}: {} increments were acknowledged and {} have an unknown outcome",
             self.acknowledged, self.unknown
         );
         Err(Violation::new(INVARIANT, what))

@@ -1,4 +1,4 @@
-//! No pod is bound twice: once it has a node, it has that node until it is gone.
+//! No pod is bound twice: it keeps its node until it is deleted.
 
 use super::{OfHistory, Violation};
 use eventstore::Event;
@@ -28,7 +28,7 @@ impl OfHistory for BoundOnce {
             let before = self.bound.get(&pod.uid());
             if before.is_some_and(|before| before != node) {
                 let what = format!(
-                    "revision {}: {} was on {before:?}, now on {node:?}",
+                    "revision {}: {} was bound to {before:?} and is now bound to {node:?}",
                     folded.revision, folded.key
                 );
                 return Err(Violation::new("bound once", what));

@@ -1,4 +1,4 @@
-//! No node is overcommitted by a bind: when a pod is bound, what its node's pods ask for fits into what the node has.
+//! No bind overcommits a node: after each bind, the requests of the node's pods fit its allocatable resources.
 
 use super::{OfHistory, Violation};
 use eventstore::{Event, Key};
@@ -86,7 +86,7 @@ impl Capacity {
         let taken: i64 = on_node.iter().map(|taken| taken.milli_cpu).sum();
         if taken > *cpu || on_node.len() > *most {
             let what = format!(
-                "revision {revision}: binding {key} to {node} makes {taken}m of {cpu}m CPU and {} of {most} pods",
+                "revision {revision}: binding {key} to {node} overcommits it: {taken}m of {cpu}m CPU and {} of {most} pods",
                 on_node.len()
             );
             return Err(Violation::new("capacity", what));

@@ -1,5 +1,5 @@
-//! Once all faults are healed the cluster converges: every server stands at the same revision with the same digest, every Deployment has
-//! the available replicas it asks for, every node is ready, and the log is at the level that all servers know.
+//! Once the faults end, the cluster converges: all servers have the same revision and digest, every Deployment has its replicas
+//! available, every node is ready, and the log format version is the highest that all servers support.
 
 use super::Violation;
 use eventstore::{Object, View};
@@ -21,7 +21,7 @@ pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
         }
     }
     if first.level != eventstore::LEVEL {
-        return Some(format!("the log is at level {}", first.level));
+        return Some(format!("the log format version is still {}", first.level));
     }
     let deployments = first.list("apps/deployments", None).find_map(deployment);
     deployments.or_else(|| first.list("nodes", None).find_map(node))
@@ -41,7 +41,12 @@ fn deployment(object: &Arc<Object>) -> Option<String> {
         && count("availableReplicas") == wanted
         && count("updatedReplicas") == wanted
         && count("replicas") == wanted;
-    (!done).then(|| format!("{} wants {wanted}, its status is {status}", object.key))
+    (!done).then(|| {
+        format!(
+            "{} wants {wanted} replicas, but its status is {status}",
+            object.key
+        )
+    })
 }
 
 fn node(object: &Arc<Object>) -> Option<String> {

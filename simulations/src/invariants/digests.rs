@@ -1,4 +1,4 @@
-//! All servers' digests are equal at equal revisions: the same history, bit for bit.
+//! All servers have equal digests at equal revisions, so their histories are identical.
 
 use super::Violation;
 use eventstore::Digest;
@@ -19,7 +19,7 @@ impl Digests {
         }
         Err(Violation::new(
             "equal digests",
-            format!("at revision {revision} {who} has {other}, {name} has {digest}"),
+            format!("at revision {revision} {who} has digest {other}, but {name} has {digest}"),
         ))
     }
 }

@@ -1,6 +1,5 @@
-//! What a server has told the leader that it has, it has still after a crash: its vote in the leader's term, and the log as far as it said.
-//! That is what "updated on stable storage before responding" comes to (Ongaro & Ousterhout 2014, figure 2). The leader counts on it for a
-//! majority, and where it was none, that shows much later or never.
+//! After a crash, a server still has the term and the log entries that it acknowledged to the leader ("updated on stable storage before
+//! responding", Ongaro & Ousterhout 2014, figure 2). Other invariants would notice such a loss much later, or never.
 
 use super::Violation;
 use raft::{Node, NodeId, Offline};
@@ -32,20 +31,23 @@ impl Told {
     ) -> Result<(), Violation> {
         let Self { term, upto } = *self;
         let forgot = |what: String| {
-            let said = format!("{name} told the leader of term {term} that it has entry {upto}");
+            let said = format!("{name} acknowledged entry {upto} in term {term}");
             Err(Violation::new(
-                "what is told is durable",
-                format!("{said}, and after its crash {what}"),
+                "acknowledged entries are durable",
+                format!("{said}, but after a crash {what}"),
             ))
         };
         let log = match Offline::look_at(directory) {
             Ok(log) => log,
-            Err(error) => return forgot(format!("its log can't be read: {error}")),
+            Err(error) => return forgot(format!("its log is unreadable: {error}")),
         };
         let last = log.last().map_or(0, |last| last.index).max(flushed);
         // In a later term another leader may have cut it off.
         if log.term() < term || (log.term() == term && last < upto) {
-            return forgot(format!("it has entry {last}, of term {}", log.term()));
+            return forgot(format!(
+                "its last entry is {last} and its term is {}",
+                log.term()
+            ));
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! A higher epoch fences a lower one: what an agent reports is accepted only while its session is the newest of its node, and not lost.
+//! An agent's report is accepted only while its session is the newest of its node and has not been lost.
 
 use super::{OfHistory, Violation};
 use crate::injected_bugs::UNFENCED;
@@ -26,7 +26,7 @@ impl OfHistory for Fenced {
         {
             let open = self.open.get(&node);
             let what = format!(
-                "revision {}: {node} reported under epoch {epoch}, open is {open:?}",
+                "revision {}: {node} reported with epoch {epoch}, but the open session is {open:?}",
                 event.revision()
             );
             return Err(Violation::new("fenced sessions", what));

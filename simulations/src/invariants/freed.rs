@@ -1,12 +1,12 @@
-//! What has ended is let go: a server that crashed is soon held by nobody, and a run that is over leaves nothing behind. A task or a
-//! ring of handles that keeps a dead server alive costs memory for as long as the process lives, and its raft goes on ticking.
+//! No leaks: soon after a server crashes nothing refers to it, and a finished run leaves nothing behind. A task or a reference cycle
+//! that keeps a dead server alive holds its memory and keeps its Raft timers running.
 
 use super::Violation;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const INVARIANT: &str = "the dead are let go";
+const INVARIANT: &str = "no leaked servers";
 /// What was under way in a server when it crashed fails sooner.
 const LINGERS_MAX: Duration = Duration::from_secs(60);
 
@@ -63,7 +63,9 @@ impl Lives {
                 let (server, number) = (&life.server, life.number);
                 return Err(Violation::new(
                     INVARIANT,
-                    format!("{handles} handles keep life {number} of {server} {when}"),
+                    format!(
+                        "{handles} handles still refer to incarnation {number} of {server} {when}"
+                    ),
                 ));
             }
         }

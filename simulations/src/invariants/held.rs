@@ -1,4 +1,4 @@
-//! What is held is kept: no server's horizon goes beyond a hold, until that is released.
+//! No server compacts history past a hold until the hold is released.
 
 use super::Violation;
 
@@ -7,8 +7,10 @@ pub fn check(name: &str, horizon: u64, held: Option<u64>) -> Result<(), Violatio
     match held.filter(|held| *held < horizon) {
         None => Ok(()),
         Some(held) => Err(Violation::new(
-            "what is held is kept",
-            format!("{name}'s history begins at {horizon}, and is held from {held} on"),
+            "held history is retained",
+            format!(
+                "{name} compacted history up to revision {horizon} despite a hold at revision {held}"
+            ),
         )),
     }
 }

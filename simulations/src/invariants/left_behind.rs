@@ -1,6 +1,5 @@
-//! The log's level is one that every member can read: none is stopped by a level that was raised while it was a member, dead or alive.
-//!
-//! The leader knows who the members were when it was raised: who left before is none of them any more.
+//! Every member, running or not, supports the log format version. The members that count are those that the leader knew when it
+//! raised the version.
 
 use super::Violation;
 
@@ -12,8 +11,10 @@ pub fn check<'a>(
     for (name, knows) in members {
         if let Some(knows) = knows.filter(|knows| *knows < level) {
             return Err(Violation::new(
-                "no member is left behind",
-                format!("the log is at level {level}, and {name}, a member, knows level {knows}"),
+                "members support the log version",
+                format!(
+                    "the log format version is {level}, but member {name} supports versions up to {knows}"
+                ),
             ));
         }
     }

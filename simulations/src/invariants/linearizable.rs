@@ -1,9 +1,8 @@
-//! What clients were told could have happened one thing after another, each within the time in which it was asked and answered.
+//! The responses to clients are linearizable.
 //!
-//! The log says in which order writes happened, so nothing has to be searched for: each answer has a place in the log, a write its own
-//! revision, a read one between the version it found and the next. A place must not lie before that of anything that had been answered
-//! when it was asked for, whatever objects the two were about. The earliest place that is left is the best one for all that come later.
-//! A write that nobody was told the outcome of binds nobody; one that was refused was not done.
+//! The log gives the order of writes, so no search is needed. A write's place is its revision, and a read's lies between the version that it
+//! saw and the next. No operation may be placed before one that had completed when it began, on any object; taking the earliest possible
+//! place is always best. A write with an unknown outcome constrains nothing, and a rejected write must not have been applied.
 
 use super::Violation;
 use eventstore::Key;
@@ -67,7 +66,7 @@ pub fn check(operations: &[Operation], pasts: &Pasts) -> Result<(), Violation> {
             return Err(Violation::new(
                 INVARIANT,
                 format!(
-                    "{operation:?} has no place behind revision {floor}, which had been answered from; its object's past: {past:?}"
+                    "{operation:?} cannot be ordered after revision {floor}, which an earlier response had shown; the object's history: {past:?}"
                 ),
             ));
         };
@@ -95,7 +94,7 @@ fn not_done(refused: &Operation, operations: &[Operation], past: &Past) -> Resul
         return Ok(());
     }
     let what = format!(
-        "{refused:?}: of its object's writes {may_be} may have been done, and its past is {past:?}"
+        "{refused:?}: at most {may_be} writes to the object can have been applied, but its history is {past:?}"
     );
     Err(Violation::new(INVARIANT, what))
 }
@@ -129,7 +128,7 @@ impl AsItGoes {
                     && let Some(before) = version(&operation.key, revision - 1)
                     && before != over
                 {
-                    let what = format!("{operation:?} followed revision {before}");
+                    let what = format!("{operation:?} was applied on top of revision {before}");
                     return Err(Violation::new(INVARIANT, what));
                 }
             }

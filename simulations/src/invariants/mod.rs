@@ -1,5 +1,4 @@
-//! What must hold, one property a file. `Watcher` looks at the cluster as it goes, and shows the properties of the history
-//! every event, a little after it happened.
+//! The invariants, one per file. Some inspect the cluster at each step; those that implement `OfHistory` receive every event in order.
 
 pub mod acknowledged;
 pub mod bound_once;

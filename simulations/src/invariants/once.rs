@@ -1,4 +1,4 @@
-//! Nothing is done twice: an id is accepted once, whatever is asked again.
+//! A proposal id is accepted at most once, however often it is retried.
 
 use super::{OfHistory, Violation};
 use crate::injected_bugs::Planted;
@@ -20,7 +20,7 @@ impl OfHistory for Once {
         match self.accepted.insert(id, event.revision()) {
             None => Ok(()),
             Some(first) => Err(Violation::new(
-                "done once",
+                "applied at most once",
                 format!(
                     "{id} was accepted at revision {first} and again at {}",
                     event.revision()

@@ -1,4 +1,4 @@
-//! At most one leader a term (Ongaro & Ousterhout 2014, "In Search of an Understandable Consensus Algorithm", section 5.2: election safety).
+//! At most one leader per term (Ongaro & Ousterhout 2014, "In Search of an Understandable Consensus Algorithm", section 5.2: election safety).
 
 use super::Violation;
 use std::collections::BTreeMap;
@@ -16,8 +16,8 @@ impl OneLeader {
             return Ok(());
         }
         Err(Violation::new(
-            "one leader a term",
-            format!("{leader} and {name} both lead in term {term}"),
+            "one leader per term",
+            format!("{leader} and {name} are both leader in term {term}"),
         ))
     }
 

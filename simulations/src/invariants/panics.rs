@@ -1,7 +1,6 @@
-//! Nobody panics: no task of a server, no apply, no decision, no agent, no client.
+//! Nothing panics: no server task, apply, decision, agent or client.
 //!
-//! Whoever catches a panic hides it: an answer does not come, a task ends, a server is started again and finds nothing wrong. So it is
-//! written down where it begins, in the hook that runs before anybody can catch it. A run is on one thread, and so is what it finds.
+//! A caught panic would go unnoticed, so panics are recorded in the panic hook. A run has one thread, and the record is thread-local.
 
 use super::Violation;
 use std::cell::RefCell;
@@ -37,7 +36,7 @@ pub fn watch() {
 pub fn check() -> Result<(), Violation> {
     match FIRST.with_borrow(Clone::clone) {
         None => Ok(()),
-        Some(said) => Err(Violation::new("nobody panics", said)),
+        Some(said) => Err(Violation::new("no panics", said)),
     }
 }
 

@@ -1,17 +1,17 @@
-//! What is before the horizon goes, on every server, and nobody can read it; what is behind is whole.
+//! On every server, history before the horizon is removed and reads of it are refused, and later history is complete.
 
 use super::Violation;
 use eventstore::Key;
 use eventstore_disk::{ReadError, Store};
 use std::fmt::Debug;
 
-const INVARIANT: &str = "what is past goes, and is refused";
+const INVARIANT: &str = "compacted history is removed and refused";
 
 /// Why a server is not there yet. Asking removes one event's part itself, which is nothing beside what a server has to.
 pub fn left(store: &Store) -> Result<Option<String>, Violation> {
     let left = store.prune(1);
     let left = left.map_err(|error| Violation::new(INVARIANT, error.to_string()))?;
-    let unpruned = || format!("there is more to remove before {}", store.horizon());
+    let unpruned = || format!("pruning has not reached revision {}", store.horizon());
     Ok((left.events > 0).then(unpruned))
 }
 
@@ -37,10 +37,13 @@ pub fn check(store: &Store) -> Result<(), Violation> {
     let there = there.map(drop).and_then(|()| store.event_at(horizon));
     match there {
         Ok(Some(_)) => Ok(()),
-        other => Err(not("what is kept", horizon, &other)),
+        other => Err(not("retained history", horizon, &other)),
     }
 }
 
 fn not(what: &str, revision: u64, read: &impl Debug) -> Violation {
-    Violation::new(INVARIANT, format!("{what} at {revision}: {read:?}"))
+    Violation::new(
+        INVARIANT,
+        format!("unexpected result reading {what} at revision {revision}: {read:?}"),
+    )
 }

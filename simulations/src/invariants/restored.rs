@@ -1,10 +1,10 @@
-//! What is restored is what was: a new cluster made from an archive, and desired state written forward to some moment.
+//! A restore reproduces the past, both as a new cluster from an archive and as desired state written into the live cluster.
 //!
-//! The archive is written as the run goes, by whichever server, and restored by what `reckon restore --from` calls, into an object store and
-//! a directory in memory. Objects are compared whole: all of them that is desired, of every kind.
+//! Any server writes the archive during the run, and the code of `reckon restore --from` restores it in memory. The whole desired state of
+//! every object is compared.
 
 use super::Violation;
-use crate::fakes::{Chance, SimClock, SimDisks};
+use crate::fakes::{SimClock, SimDisks, SimRng};
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
 use history::archive::restore::{Asked, Outside, Restored, restore_in};
@@ -12,7 +12,7 @@ use history::archive::{Archive, OfStore, merge, write};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const NAME: &str = "restored is past";
+const NAME: &str = "restore matches history";
 /// Whoever observes them makes them.
 const OBSERVED: [&str; 4] = [
     "coordination.k8s.io/leases",
@@ -65,14 +65,14 @@ pub async fn through_the_archive(
     archive: &Archive,
     store: &Store,
     at: u64,
-    chance: Chance,
+    rng: SimRng,
 ) -> Result<(), Violation> {
     let view = store.view();
-    let directory = SimDisks::new(chance.clone()).directory();
+    let directory = SimDisks::new(rng.clone()).directory();
     let outside = Outside {
         directory: directory.clone(),
         clock: &SimClock::new(tokio::time::Instant::now()),
-        entropy: &chance,
+        entropy: &rng,
     };
     let asked = Asked {
         cluster: None,
@@ -86,7 +86,7 @@ pub async fn through_the_archive(
         == (view.cluster, view.revision, &*view.digest.to_string());
     if !whole || made.cluster == view.cluster || made.revision < view.revision + GAP {
         return Err(violated(format!(
-            "the archive of {} up to revision {}, with the digest {}, became {made:?}",
+            "the archive of {} up to revision {}, with digest {}, was restored as {made:?}",
             view.cluster, view.revision, view.digest
         )));
     }
@@ -113,17 +113,17 @@ fn nothing_observed(store: &Store, at: u64, restored: &Store) -> Result<(), Viol
         let last = before.get(key).filter(|last| last.living());
         let lived_on = last.is_some_and(|last| Some(last.uid()) == uid);
         let wrong = if OBSERVED.contains(&&*key.resource) {
-            "is observed"
+            "is observed state, which must not be restored"
         } else if then.is_none() {
-            "was not there"
+            "did not exist at the restored revision"
         } else if then.is_some_and(|then| has_ended(&then, &then.to_value())) {
-            "had ended"
+            "had already finished"
         } else if pod && has_controller(&value) {
-            "is its controller's"
+            "is owned by a controller"
         } else if pod && (value["spec"].get("nodeName").is_some() || Some(object.uid()) == uid) {
             "is bound, or has its old uid"
         } else if !pod && lived_on && Some(object.uid()) != uid {
-            "lived on and has another uid"
+            "was never deleted but has another uid"
         } else {
             continue;
         };
@@ -240,7 +240,7 @@ pub fn same(then: &Desired, now: &Desired) -> Result<(), Violation> {
     match then.keys().chain(now.keys()).find(differs) {
         None => Ok(()),
         Some(key) => Err(violated(format!(
-            "{key} was {} and is {}",
+            "{key} was {} but is {} after the restore",
             shown(then.get(key)),
             shown(now.get(key))
         ))),
@@ -248,7 +248,7 @@ pub fn same(then: &Desired, now: &Desired) -> Result<(), Violation> {
 }
 
 fn shown(wish: Option<&Wish>) -> String {
-    wish.map_or_else(|| "not there".to_owned(), |wish| wish.object.to_string())
+    wish.map_or_else(|| "absent".to_owned(), |wish| wish.object.to_string())
 }
 
 #[cfg(test)]
@@ -262,7 +262,7 @@ mod tests {
 
     /// A cluster of this id, in which an object was made.
     fn store(cluster: u128, resource: &str, object: &Value) -> Store {
-        let directory = SimDisks::new(Chance::new(1, 1)).directory();
+        let directory = SimDisks::new(SimRng::new(1, 1)).directory();
         let store = Store::open(directory, "state", StoreConfig::default()).unwrap();
         let change = Change {
             key: Key::new(resource, "default", "one"),
@@ -313,13 +313,13 @@ mod tests {
                 "coordination.k8s.io/leases",
                 &free,
                 true,
-                Some("is observed"),
+                Some("is observed state, which must not be restored"),
             ),
             ("pods", &free, false, None),
             ("pods", &free, true, Some("has its old uid")),
             ("pods", &bound, false, Some("is bound")),
-            ("pods", &owned, false, Some("is its controller's")),
-            ("pods", &ended, false, Some("had ended")),
+            ("pods", &owned, false, Some("is owned by a controller")),
+            ("pods", &ended, false, Some("had already finished")),
         ] {
             let before = store(1, resource, object);
             let restored = store(if old_uid { 1 } else { 2 }, resource, object);

@@ -1,6 +1,5 @@
-//! No revision is reused or skipped, and stamped times only go forward, whatever wall clocks do: each event begins one revision after the
-//! one before, owns a revision for each change and one at least, and is stamped no earlier. What a new cluster passes over that was made
-//! from a backup is no cluster's of a run.
+//! No revision is reused or skipped, and event times never decrease, whatever the wall clocks do. Each event starts one revision after
+//! the previous one and has one revision per change, or one if it has no changes. A run contains no gap from a restored backup.
 
 use super::{OfHistory, Violation};
 use eventstore::{Event, Time};
@@ -26,9 +25,9 @@ impl OfHistory for TimeGoesOn {
         if first != revision + 1 || last + 1 != first + owns || time < stamped {
             let (time, stamped) = (time.milli(), stamped.milli());
             let what = format!(
-                "revisions {first} to {last} of {owns}, stamped {time}, follow revision {revision}, stamped {stamped}"
+                "an event with revisions {first} to {last} ({owns} expected) and time {time} follows revision {revision} with time {stamped}"
             );
-            return Err(Violation::new("time goes on", what));
+            return Err(Violation::new("monotonic revisions and time", what));
         }
         Ok(())
     }

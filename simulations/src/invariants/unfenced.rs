@@ -1,4 +1,4 @@
-//! Where nothing was planted no server finds that its history is another than the others', nor that any differs.
+//! Unless a bug is injected, no server finds that its history, or any other server's, has diverged.
 
 use super::Violation;
 use replica::Replica;
@@ -7,6 +7,6 @@ pub fn check(replica: &Replica) -> Result<(), Violation> {
     let fenced = replica.fenced().map(|why| why.to_string());
     match fenced.or_else(|| replica.diverges()) {
         None => Ok(()),
-        Some(why) => Err(Violation::new("nobody is fenced", why)),
+        Some(why) => Err(Violation::new("no server is fenced", why)),
     }
 }

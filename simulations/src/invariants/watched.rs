@@ -1,8 +1,5 @@
-//! Who watches is told of every change, once and in order, over watches that end, connections that break and servers that die or are
-//! rebuilt meanwhile; a list shows all there was at its revision, and so does a read of the past.
-//!
-//! What an informer was told is compared with the history from the revision on at which it began. That what follows is kept no more may only
-//! be said of what lies before the horizon.
+//! A watcher receives every change exactly once and in order, across expired watches, broken connections and server failures.
+//! Lists and reads of the past match history at their revision, and a watch expires only if its revision has been compacted.
 
 use super::Violation;
 use super::linearizable::Pasts;
@@ -10,7 +7,7 @@ use eventstore::Key;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
-pub const INVARIANT: &str = "watched is past";
+pub const INVARIANT: &str = "watches match history";
 
 /// What changed, at which revision, and whether it was there from then on.
 pub type Change = (u64, Key, bool);
@@ -61,7 +58,7 @@ impl Watched {
     fn go_on(&mut self, to: u64, least: u64) -> Result<(), Violation> {
         if to < least {
             let what = format!(
-                "a watch told of revision {to}, and had told of all up to {} before",
+                "a watch delivered revision {to} after it had already reached revision {}",
                 self.upto
             );
             return Err(Violation::new(INVARIANT, what));
@@ -79,14 +76,16 @@ impl Watched {
         let told: BTreeSet<_> = told.map(|(at, key, there)| (*at, key, *there)).collect();
         if let Some(other) = were.symmetric_difference(&told).next() {
             let wrong = match were.contains(other) {
-                true => "was not told",
-                false => "was told, and never was",
+                true => "was not delivered",
+                false => "was delivered but is not in history",
             };
-            let what = format!("of what was watched from {from} to {upto} {other:?} {wrong}");
+            let what = format!("in a watch from revision {from} to {upto}, {other:?} {wrong}");
             return Err(Violation::new(INVARIANT, what));
         }
         if self.expired && upto >= horizon {
-            let what = format!("what follows {upto} was refused, and the horizon is {horizon}");
+            let what = format!(
+                "a watch from revision {upto} expired, but history starts at revision {horizon}"
+            );
             return Err(Violation::new(INVARIANT, what));
         }
         Ok(())
@@ -110,7 +109,9 @@ impl Read {
         if right {
             return Ok(());
         }
-        let what = format!("{self:?}; the history has {stood:?}, the horizon is {horizon}");
+        let what = format!(
+            "{self:?} does not match history, which has {stood:?} and starts at revision {horizon}"
+        );
         Err(Violation::new(INVARIANT, what))
     }
 }

@@ -1,5 +1,4 @@
-//! A wall clock jumps by an hour, one way or the other, the leader's or a follower's: the log's clock does not, and so nothing that hangs on
-//! it ends too early or too late.
+//! The leader's or a follower's wall clock jumps by an hour in either direction. The log's clock does not, so no timeout fires early or late.
 
 use super::{Stage, done, play};
 use crate::fakes::EPOCH_MS;

@@ -1,5 +1,4 @@
-//! A follower that nobody asks anything learns of commits now and then, while writes follow each other closely; one whose callers wait
-//! for them learns at once.
+//! Under continuous writes an idle follower learns the commit index periodically, and one with waiting clients learns it at once.
 
 use super::*;
 use eventstore::{Act, Actor, Cause, Intent};

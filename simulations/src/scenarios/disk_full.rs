@@ -1,4 +1,4 @@
-//! Disks that are nearly full: users' writes are refused where they would need the room, everything else goes on, and it heals.
+//! Nearly full disks: users' writes that need space are rejected, everything else continues, and the cluster recovers.
 
 use super::{MAPS, NODE_GRACE_S, Stage, done, play, refused};
 use http::{Method, StatusCode};

@@ -1,4 +1,4 @@
-//! A server whose apply goes wrong finds out that its history is not the others', and serves nobody any more.
+//! A server whose apply goes wrong detects that its history differs from the others', and stops serving.
 
 use super::{MAPS, Stage, done, play, refused};
 use crate::workload::Answer;

@@ -1,5 +1,5 @@
-//! A follower dies within a write to its slow disk, when the leader counts on it already or not yet: what it has told, it has when it is back.
-//! Where it tells before the disk has synced, it has not, and there is a check that says so.
+//! A follower crashes during a write to its slow disk, and still has every entry that it acknowledged. If it acknowledges before the
+//! sync, the durability invariant reports it.
 
 use super::{NODE_GRACE_S, SEED, Stage, done, play};
 use crate::cluster::SimCluster;
@@ -40,7 +40,7 @@ fn what_was_told_is_there_but_where_it_was_told_early() {
     play(async {
         let forgotten = forgotten(Some(Planted::ToldEarly)).await.unwrap();
         assert_eq!(
-            forgotten.invariant, "what is told is durable",
+            forgotten.invariant, "acknowledged entries are durable",
             "{forgotten}"
         );
     });

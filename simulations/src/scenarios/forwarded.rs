@@ -1,5 +1,5 @@
-//! A server has taken a write and is killed, cut off, or left by its caller before the outcome is back, or the leader that it forwarded it
-//! to is killed: the write is done once, whoever asks again.
+//! A forwarded write is applied exactly once, whichever server is asked again, when the forwarding server or the leader is killed or
+//! isolated, or the caller gives up.
 
 use super::{MAPS, Stage, done, play};
 use crate::workload::{Answer, request, send};

@@ -1,4 +1,4 @@
-//! Servers in different regions, or on a network that is congested: a round trip takes longer than from one heartbeat to the next.
+//! Servers whose round-trip time is longer than the heartbeat interval, as between regions or on a congested network.
 
 use super::{MAPS, Stage, cluster, done, play};
 use http::Method;

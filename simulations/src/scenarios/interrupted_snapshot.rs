@@ -1,5 +1,4 @@
-//! A snapshot that breaks off on its way, because the wire goes or because who receives it dies, starts over and does no harm; the
-//! others serve meanwhile.
+//! A snapshot transfer interrupted by a broken connection or a crash of the receiver restarts cleanly while the other servers keep serving.
 
 use super::{MAPS, Stage, done, play};
 use http::Method;

@@ -1,4 +1,4 @@
-//! A follower that hears no other server, while clients still reach it, answers nothing that may be over; what may be old it serves.
+//! A follower that clients can reach but its peers cannot refuses linearizable reads, and serves those that allow stale data.
 
 use super::{MAPS, Stage, done, play, refused};
 use http::{Method, StatusCode};

@@ -1,6 +1,5 @@
-//! A server of the release before among those of this one. A new cluster begins at the level that it reads too, and the log's level stays
-//! as long as it may still be there; where the level is raised all the same, it stops before it applies that, says what to do, and goes on
-//! from its own data once it is upgraded.
+//! A cluster with one server of the previous release. The log format version stays at one that this server supports. If it is raised
+//! anyway, the server stops before applying that entry, says what to do, and resumes from its own data once upgraded.
 
 use super::regressions::joined;
 use super::{MAPS, Stage, cluster, done, play, refused};

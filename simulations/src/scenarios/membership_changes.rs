@@ -1,5 +1,5 @@
-//! Servers come, go, lead in turn and are upgraded one by one while clients write all the time: nothing is lost, and nobody is kept
-//! waiting for longer than an election takes. Virtual time has no busy machine in it, so the bounds are the design's own.
+//! Servers join, leave, take over leadership and are upgraded under continuous writes. No write is lost, and none waits longer than an
+//! election. Time is virtual, so the bounds do not depend on the machine's load.
 
 use super::{MAPS, SEED, Stage, cluster, done, play};
 use crate::agents;

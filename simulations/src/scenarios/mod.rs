@@ -1,4 +1,4 @@
-//! Scenes that are set by hand, where a drawn fault would not show the point, or not by itself: one a file.
+//! Scripted scenarios, one per file, for cases that random faults would not produce or not isolate.
 
 mod clock_jumps;
 mod commits;

@@ -1,4 +1,4 @@
-//! All nodes lose their connection to the servers, one after another, and return one by one: no pod is evicted. A single lost node's are.
+//! All nodes lose their connection one after another and then return: no pod is evicted. The pods of a single lost node are evicted.
 
 use super::{Stage, cluster, done, play};
 use crate::agents;

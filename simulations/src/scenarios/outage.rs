@@ -1,5 +1,5 @@
-//! All servers lose their power at once, right behind writes that were acknowledged: each has synced them, so they are there when the servers
-//! are back. Where disks only say that they sync, some are not, and it is the check of what was acknowledged that says so.
+//! All servers lose power right after acknowledging writes, and the writes survive. With disks that skip syncs some are lost, and the
+//! invariant for acknowledged writes reports it.
 
 use super::{NODE_GRACE_S, Stage, done, play};
 use crate::cluster::SimCluster;

@@ -1,4 +1,4 @@
-//! Some servers hear each other and some don't, and there are no two sides.
+//! A partial partition: some pairs of servers cannot communicate, but the cluster is not split into two sides.
 
 use super::{Stage, cluster, done, play};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A write that waits for slow disks longer than its caller does: whoever asks for its outcome by its id is not told that there is none.
+//! A write waits for slow disks longer than its caller does. A query for its outcome must not answer that there is none.
 
 use super::{Stage, play, refused};
 use crate::workload::Answer;

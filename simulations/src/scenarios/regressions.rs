@@ -1,7 +1,6 @@
-//! What seeds once found, each as a scene of its own: a seed draws other faults as soon as one more kind of them is drawn, and so no longer
-//! replays what it found.
+//! Bugs that seeds once found, each as a scripted scenario, because a seed's run changes whenever a kind of fault is added.
 //!
-//! Bugs whose cause can be shown closer to it have their tests there:
+//! These bugs have tests closer to their cause:
 //!
 //! | seed | what was wrong | test |
 //! |---|---|---|

@@ -1,5 +1,4 @@
-//! History that is kept for ten minutes goes by the log's clock: a wall clock's jump, the leader's or a follower's, takes nothing early
-//! and keeps nothing longer, whoever leads.
+//! Retention follows the log's clock: a jump of the leader's or a follower's wall clock neither shortens nor extends it.
 
 use super::{MAPS, Stage, done, play, refused};
 use crate::fakes::EPOCH_MS;

@@ -1,5 +1,4 @@
-//! A server whose disk takes its time: what the others do for their clients takes no longer for it. A follower stays one, and a leader leaves
-//! leading to another.
+//! One server's slow disk does not slow the other servers' clients. A slow follower stays a follower, and a slow leader transfers leadership.
 
 use super::{MAPS, Stage, done, play};
 use http::Method;

@@ -1,4 +1,4 @@
-//! Servers that start: all at once they are led in a moment, and one alone leaves who leads in peace.
+//! Servers that start together elect a leader quickly, and one that starts alone does not disturb the current leader.
 
 use super::{MAPS, Stage, done, play};
 use http::Method;

@@ -1,9 +1,9 @@
-//! A client writes, reads and counts through any server's API, and says to the checks what it was told. One that gets no answer knows nothing
-//! of the outcome.
+//! A client that writes, reads and increments counters through any server, and records each response for the invariants.
+//! A request without a response has an unknown outcome.
 
 use super::{ANSWER_TIMEOUT, Answer, COUNTERS, DEPLOYMENTS, Told, ask};
 use crate::cluster::Fronts;
-use crate::fakes::{Chance, SimNet};
+use crate::fakes::{SimNet, SimRng};
 use crate::injected_bugs::Planted;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::Write;
@@ -29,7 +29,7 @@ pub struct Client {
     name: String,
     fronts: Fronts,
     net: SimNet,
-    chance: Chance,
+    rng: SimRng,
     told: Told,
     planted: Option<Planted>,
     /// The same for all clients.
@@ -49,12 +49,12 @@ impl Client {
         told: Told,
         planted: Option<Planted>,
     ) -> Self {
-        let chance = Chance::new(seed, 300 + index);
+        let rng = SimRng::new(seed, 300 + index);
         Self {
             name: format!("client-{index}"),
             fronts,
             net,
-            chance,
+            rng,
             told,
             planted,
             started: Instant::now(),
@@ -67,9 +67,9 @@ impl Client {
     /// Until it is aborted.
     pub async fn run(mut self, pause_ms: (u64, u64)) {
         loop {
-            let pause = self.chance.between(pause_ms.0, pause_ms.1);
+            let pause = self.rng.between(pause_ms.0, pause_ms.1);
             sleep(Duration::from_millis(pause)).await;
-            match self.chance.below(14) {
+            match self.rng.below(14) {
                 0..=2 => self.create().await,
                 3 | 4 => self.update().await,
                 5 => self.delete().await,
@@ -94,7 +94,7 @@ impl Client {
     }
 
     async fn update(&mut self) {
-        let Some(name) = self.chance.pick(&self.own).cloned() else {
+        let Some(name) = self.rng.pick(&self.own).cloned() else {
             return;
         };
         self.number += 1;
@@ -111,7 +111,7 @@ impl Client {
         }
         let name = self
             .own
-            .remove(self.chance.below(self.own.len() as u64) as usize);
+            .remove(self.rng.below(self.own.len() as u64) as usize);
         self.gone.push(name.clone());
         if let Answer::Done(_) = self.write_own(Method::DELETE, &name, None).await {
             self.acknowledge(&name, Write::FOR_GOOD, None);
@@ -142,10 +142,12 @@ impl Client {
         let mut books = self.told.lock();
         if let Answer::Refused(StatusCode::CONFLICT, status) = &answer {
             let what = format!(
-                "{name}, which only {} writes, was refused: {}",
+                "{name}, which only {} writes, was rejected: {}",
                 self.name, status["message"]
             );
-            books.wrong.get_or_insert(Violation::new("done once", what));
+            books
+                .wrong
+                .get_or_insert(Violation::new("applied at most once", what));
         }
         let operation = &mut books.operations[place];
         (operation.answered, operation.told) = (Instant::now(), told);
@@ -156,7 +158,7 @@ impl Client {
     /// refused.
     async fn count(&mut self) {
         use linearizable::Told;
-        let name = counter_name(self.chance.below(COUNTERS));
+        let name = counter_name(self.rng.below(COUNTERS));
         let Some(mut counter) = self.get(&name).await else {
             return;
         };
@@ -201,10 +203,10 @@ impl Client {
 
     /// Looks at something that others may be writing, that it wrote itself, or that is gone.
     async fn look(&mut self) {
-        let name = match self.chance.below(4) {
-            0 | 1 => Some(counter_name(self.chance.below(COUNTERS))),
-            2 => self.chance.pick(&self.own).cloned(),
-            _ => self.chance.pick(&self.gone).cloned(),
+        let name = match self.rng.below(4) {
+            0 | 1 => Some(counter_name(self.rng.below(COUNTERS))),
+            2 => self.rng.pick(&self.own).cloned(),
+            _ => self.rng.pick(&self.gone).cloned(),
         };
         if let Some(name) = name {
             self.get(&name).await;
@@ -243,10 +245,10 @@ impl Client {
     async fn scale(&mut self) {
         let path = format!(
             "/apis/apps/v1/namespaces/{NAMESPACE}/deployments/{}",
-            deployment_name(self.chance.below(DEPLOYMENTS))
+            deployment_name(self.rng.below(DEPLOYMENTS))
         );
-        let mut patch = json!({"spec": {"replicas": self.chance.below(REPLICAS_MAX + 1)}});
-        if self.chance.happens(300_000) {
+        let mut patch = json!({"spec": {"replicas": self.rng.below(REPLICAS_MAX + 1)}});
+        if self.rng.happens(300_000) {
             self.number += 1;
             let version = format!("{}-{}", self.name, self.number);
             patch["spec"]["template"] = json!({"metadata": {"annotations": {"version": version}}});
@@ -266,7 +268,7 @@ impl Client {
             .flatten()
             .filter_map(|pod| pod["metadata"]["name"].as_str())
             .collect();
-        let Some(name) = self.chance.pick(&names) else {
+        let Some(name) = self.rng.pick(&names) else {
             return;
         };
         let answer = self
@@ -278,11 +280,11 @@ impl Client {
     /// Makes, changes or deletes one of a few that all clients share, of kinds that nothing else is asked of: so that there is
     /// something of them to be restored.
     async fn other_kinds(&mut self) {
-        let kind = self.chance.below(OTHER_KINDS.len() as u64) as usize;
-        let name = format!("other-{}", self.chance.below(OTHERS));
+        let kind = self.rng.below(OTHER_KINDS.len() as u64) as usize;
+        let name = format!("other-{}", self.rng.below(OTHERS));
         let collection = format!("/api/v1/namespaces/{NAMESPACE}/{}", OTHER_KINDS[kind]);
         let path = format!("{collection}/{name}");
-        let answer = match self.chance.below(4) {
+        let answer = match self.rng.below(4) {
             0 | 1 => {
                 let object = other(OTHER_KINDS[kind], &name);
                 self.ask(Method::POST, &collection, Some(&object)).await
@@ -317,7 +319,7 @@ impl Client {
 
     async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Answer {
         let servers = self.fronts.members();
-        let Some(server) = self.chance.pick(&servers) else {
+        let Some(server) = self.rng.pick(&servers) else {
             return Answer::Unknown;
         };
         let what = format!("{method} {path}");
@@ -334,7 +336,7 @@ impl Client {
         let answer = answer.unwrap_or(Answer::Unknown);
         if let Some(code) = unpromised(&answer) {
             let what = format!("{server} answered {what} with {code}: {answer}");
-            let wrong = Violation::new("refusals have a reason", what);
+            let wrong = Violation::new("rejections are justified", what);
             self.told.lock().wrong.get_or_insert(wrong);
         }
         answer

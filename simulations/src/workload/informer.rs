@@ -1,12 +1,10 @@
-//! An informer, as client-go has it: it lists the ConfigMaps, watches from there on, and goes on from the last revision that it was told of on
-//! whichever server answers. It lists anew where it is told that what follows is kept no more.
+//! An informer like client-go's: it lists the ConfigMaps, watches from there, resumes on any server, and lists again when the watch expires.
 //!
-//! Between two watches it now and then looks at all there is, at what there was, or watches once more from a revision long ago, as one does
-//! that was away since then: what happened before the server's start it is told from disk.
+//! Between watches it sometimes lists the present or the past, or watches from an old revision, which the server must read from disk.
 
 use super::{ANSWER_TIMEOUT, Answer, Told, ask, begin, request};
 use crate::cluster::Fronts;
-use crate::fakes::{Chance, Fate, SimNet};
+use crate::fakes::{Fate, SimNet, SimRng};
 use crate::injected_bugs::Planted;
 use crate::invariants::Violation;
 use crate::invariants::linearizable::{self, Operation};
@@ -31,7 +29,7 @@ pub struct Informer {
     name: String,
     fronts: Fronts,
     net: SimNet,
-    chance: Chance,
+    rng: SimRng,
     told: Told,
     planted: Option<Planted>,
     /// Lines of watches.
@@ -53,7 +51,7 @@ impl Informer {
             name,
             fronts,
             net,
-            chance: Chance::new(seed, 400 + index),
+            rng: SimRng::new(seed, 400 + index),
             told,
             planted,
             heard: 0,
@@ -63,9 +61,9 @@ impl Informer {
     /// Until it is aborted.
     pub async fn run(mut self) {
         loop {
-            let pause = self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
+            let pause = self.rng.between(PAUSE_MS.0, PAUSE_MS.1);
             sleep(Duration::from_millis(pause)).await;
-            match self.chance.below(12) {
+            match self.rng.below(12) {
                 0 => {
                     self.list().await;
                 }
@@ -100,7 +98,7 @@ impl Informer {
 
     /// One of the changes that it was told of.
     fn seen(&self) -> Option<(u64, Key)> {
-        let change = self.current(|watched| self.chance.pick(&watched.changes).cloned());
+        let change = self.current(|watched| self.rng.pick(&watched.changes).cloned());
         let (revision, key, _) = change.flatten()?;
         Some((revision, key))
     }
@@ -136,7 +134,7 @@ impl Informer {
         let Some((at, key)) = self.seen().filter(clients) else {
             return;
         };
-        let of = self.chance.happens(500_000).then_some(key);
+        let of = self.rng.happens(500_000).then_some(key);
         let path = match &of {
             Some(Key {
                 namespace, name, ..
@@ -156,7 +154,7 @@ impl Informer {
 
     async fn ask(&self, path: &str) -> Answer {
         let servers = self.fronts.members();
-        let Some(server) = self.chance.pick(&servers) else {
+        let Some(server) = self.rng.pick(&servers) else {
             return Answer::Unknown;
         };
         let (fronts, net) = (&self.fronts, &self.net);
@@ -168,8 +166,7 @@ impl Informer {
     /// One watch, until it ends, its connection breaks or its server dies.
     async fn watch(&mut self, from: u64) {
         let servers = self.fronts.members();
-        let (Some(server), Some(watch_s)) =
-            (self.chance.pick(&servers), self.chance.pick(&WATCH_S))
+        let (Some(server), Some(watch_s)) = (self.rng.pick(&servers), self.rng.pick(&WATCH_S))
         else {
             return;
         };
@@ -229,7 +226,7 @@ impl Informer {
             }
             _ => Err(Violation::new(
                 watched::INVARIANT,
-                format!("a watch said {line}"),
+                format!("unexpected watch event: {line}"),
             )),
         });
         if let Some(Err(wrong)) = heard {

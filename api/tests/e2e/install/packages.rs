@@ -136,7 +136,7 @@ fn full_cargo_install_runs_a_pod() {
     let has_warned = said_by(&one).contains("seeds are not reproducible in this build");
     let (one, two) = (stdout(one), stdout(two));
     assert!(
-        one.contains("1 seeds held") && (has_warned || one == two),
+        one.contains("1 seeds passed") && (has_warned || one == two),
         "{one}{two}"
     );
 }

@@ -1,4 +1,4 @@
-//! One database of a simulated disk: its newest version, what undoes the batches since the last sync, and what it is as a file.
+//! One database of a fake disk: its current contents, the undo log since the last sync, and its encoding as a file.
 
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -165,10 +165,10 @@ fn sum(bytes: &[u8]) -> u64 {
 
 pub fn unpack(name: &str, bytes: &[u8]) -> Result<Map, DiskError> {
     let Some((mut bytes, stored)) = bytes.split_last_chunk::<SUM_BYTES>() else {
-        return Err(DiskError::corrupt(name, "it is cut short"));
+        return Err(DiskError::corrupt(name, "file is truncated"));
     };
     if sum(bytes) != u64::from_le_bytes(*stored) {
-        return Err(DiskError::corrupt(name, "its checksum is wrong"));
+        return Err(DiskError::corrupt(name, "checksum mismatch"));
     }
     let mut part = || -> Option<Bytes> {
         let (len, rest) = bytes.split_first_chunk::<4>()?;
@@ -184,6 +184,6 @@ pub fn unpack(name: &str, bytes: &[u8]) -> Result<Map, DiskError> {
     if bytes.is_empty() {
         Ok(map)
     } else {
-        Err(DiskError::corrupt(name, "it is cut short"))
+        Err(DiskError::corrupt(name, "file is truncated"))
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn keeps_the_contract() {
-    let disks = SimDisks::new(Chance::new(1, 1));
+    let disks = SimDisks::new(SimRng::new(1, 1));
     seams::contract::disk(&*disks.directory());
     seams::contract::directory(&*disks.directory());
 }
@@ -11,7 +11,7 @@ fn keeps_the_contract() {
 fn a_crash_keeps_a_prefix_from_the_last_sync_on() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..50 {
-        let disks = SimDisks::new(Chance::new(seed, 1));
+        let disks = SimDisks::new(SimRng::new(seed, 1));
         let disk = disks
             .directory()
             .open("d", &DiskOptions::with_wal())
@@ -43,7 +43,7 @@ fn a_crash_keeps_a_prefix_from_the_last_sync_on() {
 
 #[test]
 fn a_full_disk_takes_nothing_and_keeps_what_it_has() {
-    let disks = SimDisks::new(Chance::new(1, 1));
+    let disks = SimDisks::new(SimRng::new(1, 1));
     let directory = disks.directory();
     let open = || directory.open("d", &DiskOptions::with_wal()).unwrap();
     let write = |key: u8| {
@@ -78,7 +78,7 @@ fn a_full_disk_takes_nothing_and_keeps_what_it_has() {
 
 #[test]
 fn a_wrong_bit_of_a_file_that_was_read_is_noticed() {
-    let disks = SimDisks::new(Chance::new(1, 1));
+    let disks = SimDisks::new(SimRng::new(1, 1));
     let directory = disks.directory();
     let disk = directory.open("d", &DiskOptions::with_wal()).unwrap();
     let mut batch = Batch::new();
@@ -103,23 +103,23 @@ fn a_wrong_bit_of_a_file_that_was_read_is_noticed() {
 fn a_crash_undoes_whatever_was_written() {
     let contents = |disk: &dyn Disk| disk.scan(&Range::all(), Order::Ascending, 99).unwrap();
     for seed in 0..50 {
-        let chance = Chance::new(seed, 7);
-        let disks = SimDisks::new(Chance::new(seed, 1));
+        let rng = SimRng::new(seed, 7);
+        let disks = SimDisks::new(SimRng::new(seed, 1));
         let open = || disks.directory().open("d", &DiskOptions::with_wal());
         let disk = open().unwrap();
         // What may come back: the contents at the last sync, and after each batch since.
         let mut versions = vec![contents(&*disk)];
         for _ in 0..20 {
             let mut batch = Batch::new();
-            for _ in 0..=chance.below(3) {
-                let key = vec![chance.below(6) as u8];
-                match chance.below(4) {
+            for _ in 0..=rng.below(3) {
+                let key = vec![rng.below(6) as u8];
+                match rng.below(4) {
                     0 => batch.delete(key),
                     1 => batch.delete_range(key, vec![5]),
-                    _ => batch.put(key, vec![chance.below(200) as u8]),
+                    _ => batch.put(key, vec![rng.below(200) as u8]),
                 }
             }
-            let synced = chance.happens(200_000);
+            let synced = rng.happens(200_000);
             let how = if synced { Synced::Yes } else { Synced::No };
             disk.write(batch, how).unwrap();
             if synced {
