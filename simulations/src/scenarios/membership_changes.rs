@@ -385,7 +385,7 @@ fn of_the_last_two_that_vote_one_stays() {
             };
             let both = join(remove(leader, late_ms), remove(1 - leader, 0));
             let (one, other) = both.await;
-            let last = "the only server that votes";
+            let last = "the only voter";
             let refused = [&one, &other].map(|answer| answer.to_string().contains(last));
             assert!(refused[0] != refused[1], "{late_ms} ms: {one}; {other}");
             let left = stage.until("one to be left", 20, async || {
