@@ -1,7 +1,14 @@
-//! Reads of the past and restore (`timetravel`), backups (`archive`), and work on the directory of a stopped server (`offline`).
+//! The cluster's history: reading it (`audit`), restoring from it (`restore`), backing it up (`archive`), and working on the data directory
+//! of a stopped server (`offline`). This package names no kind: kinds take part through `kinds::restore::RestoreHooks`.
 
 pub mod archive;
+pub mod audit;
+mod local_proposal;
 pub mod offline;
+pub mod restore;
+mod routes;
+mod status;
 #[cfg(test)]
 mod test_entry;
-pub mod timetravel;
+
+pub use routes::HistoryRoutes;

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use history::archive::{Archive, restore};
+use history::archive::Archive;
+use history::restore::new_cluster;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -137,13 +138,13 @@ fn is_undone(answer: &Value) -> bool {
 async fn from_backup(args: &Args, from: &str, data_dir: &Path) -> Result<ExitCode> {
     let archive = Archive::open(from)?;
     let bar = progress(0);
-    let asked = restore::Asked {
+    let asked = new_cluster::Asked {
         cluster: args.cluster,
         at: args.at.clone(),
         gap: args.revision_gap,
         user: operator(),
     };
-    let made = restore::restore(&archive, data_dir, &asked, |revision, last| {
+    let made = new_cluster::restore(&archive, data_dir, &asked, |revision, last| {
         bar.set_length(last);
         bar.set_position(revision);
     })

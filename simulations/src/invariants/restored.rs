@@ -7,8 +7,8 @@ use super::Violation;
 use crate::fakes::{SimClock, SimDisks, SimRng};
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
-use history::archive::restore::{Asked, Outside, Restored, restore_in};
 use history::archive::{Archive, OfStore, merge, write};
+use history::restore::new_cluster::{Asked, Outside, Restored, restore_in};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

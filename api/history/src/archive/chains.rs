@@ -3,7 +3,7 @@
 //! There are several where archiving was broken off for longer than history was kept: the next stretch begins with a new base, and of what
 //! was between nothing is left. A moment is of the stretch that provably holds it, or it is refused: it is never answered by another one.
 
-use super::flaws::{Gap, Wrong};
+use super::defects::{Gap, Wrong};
 use super::load::read_segment;
 use super::{Archive, ArchiveError, BaseFiles, Chain, Contents, SegmentName, Stored};
 use eventstore::{Digest, Envelope, Time, decode};

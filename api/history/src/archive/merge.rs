@@ -8,10 +8,10 @@
 //! once. Readers take the longest, and look again where a file has gone (`chains`, `load`). The newest segment is left as it is: writers go
 //! on behind it, and programs that know no merged ones still find it.
 
+use super::archiver::looks_after;
 use super::contents::Merged;
-use super::keep::looks_after;
 use super::load::read_segment;
-use super::opening::Opening;
+use super::opener::Opening;
 use super::{Archive, ArchiveError, READS, SEGMENT_BYTES, SegmentName, Stored};
 use eventstore_disk::backup::{FileError, Merge, Segment, SegmentHead};
 use futures::{StreamExt, TryStreamExt};

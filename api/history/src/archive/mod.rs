@@ -8,24 +8,24 @@
 //!
 //! What is in the files is `eventstore_disk::backup`'s.
 
+pub mod archiver;
 mod chains;
 mod cloud;
 mod contents;
-mod flaws;
-pub mod keep;
+mod defects;
+pub(crate) mod download;
+pub mod integrity;
 pub mod load;
 pub mod merge;
-pub mod opening;
-pub mod restore;
+pub mod opener;
 mod verify;
-pub mod whole;
 pub mod write;
 
+pub use archiver::{Archiving, OfStore, keep};
+pub use archiver::{METHOD_ARCHIVED, SEGMENT_BYTES, Shown, begun, shown, told};
 pub use chains::{Chains, Moment};
 pub use contents::{Contents, SegmentName, Stored};
-pub use flaws::{Gap, Wrong};
-pub use keep::{Archiving, OfStore, keep};
-pub use keep::{METHOD_ARCHIVED, SEGMENT_BYTES, Shown, begun, shown, told};
+pub use defects::{Gap, Wrong};
 pub use load::{BaseFiles, Chain, Loaded, load};
 pub use merge::merge;
 pub use verify::{Report, Verified, verify};

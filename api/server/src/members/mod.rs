@@ -16,7 +16,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use eventstore::{Intent, View};
 use futures::future::BoxFuture;
-use history::timetravel;
+use history::audit;
 use kinds::error::StatusError;
 use raft::Standing;
 use replica::membership::reconcile;
@@ -206,7 +206,7 @@ async fn history(call: &RequestContext, text: &str) -> Result<Reply, StatusError
     let records = record::all(&view);
     let is = |record: &&Record| record.name == text || text.parse() == Ok(record.id);
     match records.iter().rev().find(is) {
-        Some(record) => timetravel::history_of(call, &record::key(record.id)),
+        Some(record) => audit::object_history(call, &record::key(record.id)),
         // A first member that nobody has ever acted on has none.
         None => {
             named(replica, &view, text)?;

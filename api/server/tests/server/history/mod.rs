@@ -1,4 +1,5 @@
 //! Tests of api/history.
 
 mod archive;
-mod timetravel;
+mod audit;
+mod restore;

@@ -1,6 +1,6 @@
 //! Archives whose files are not all there, or not what their names say.
 
-use super::stretches::Scene;
+use super::chains::Scene;
 use super::*;
 use eventstore::{Act, Body, Cause, Change, Digest, Intent, Key, What};
 use eventstore_disk::backup::{Merge, Segment, SegmentHead};

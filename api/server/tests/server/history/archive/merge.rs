@@ -1,10 +1,10 @@
 //! Archives whose small files become longer ones, while others write and read them, and wherever that is stopped.
 
-use super::stretches::{Scene, Was};
+use super::chains::{Scene, Was};
 use super::*;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use history::archive::opening::Opening;
+use history::archive::opener::Opening;
 use history::archive::write::left;
 use history::archive::{Chains, OfStore, SegmentName, load, merge, verify};
 use object_store::memory::InMemory;

@@ -1,12 +1,12 @@
 //! Archives of a server whose horizon moves while they are made.
 
+mod archiver;
+mod chains;
 mod files;
-mod keep;
-mod mended;
+mod integrity;
 mod merge;
-mod restored;
-mod stretches;
-mod whole;
+mod new_cluster;
+mod repair;
 
 use crate::harness::{Server, cluster, server};
 use async_trait::async_trait;
@@ -14,9 +14,9 @@ use bytes::Bytes;
 use eventstore::{Actor, Happened, Time};
 use eventstore_disk::backup::Continue;
 use eventstore_disk::{ReadError, Store, StoreConfig};
-use history::archive::restore::{Asked, Restored, restore};
 use history::archive::write::{Next, Source, write};
 use history::archive::{Archive, ArchiveError, OfStore, SEGMENT_BYTES};
+use history::restore::new_cluster::{Asked, Restored, restore};
 use raft_storage::FileDirectory;
 use replica::config::{HistoryRetention, Retain};
 use replica::{compaction, pins};

@@ -1,8 +1,8 @@
 //! `--archive URL`: the leader writes history away as it is made.
 
-use super::opening::Opening;
+use super::opener::Opening;
 use super::write::{Next, Source, Written, left, write};
-use super::{Archive, ArchiveError, merge, whole};
+use super::{Archive, ArchiveError, integrity, merge};
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Time, decode, encode};
@@ -78,7 +78,11 @@ pub async fn keep(replica: Replica, url: String, shown: Shown) {
     let written = keep_every(INTERVAL, &replica, &url, &shown, opening.clone(), &severed);
     // Beside, for what is new must not wait for them.
     let merged = merge::keep(&replica, opening.clone());
-    tokio::join!(written, merged, whole::keep(&replica, opening, &severed));
+    tokio::join!(
+        written,
+        merged,
+        integrity::keep(&replica, opening, &severed)
+    );
 }
 
 /// Whether the archive is this server's to look after. The history of one that is fenced is not the majority's.

@@ -7,8 +7,8 @@
 //! With `?lines=true` the answer comes in lines while it goes on, so that nobody has to guess for how long to wait: the restore's id, how much
 //! of it is done after each event, and at the end what is left. One that broke off goes on where its `id` is given.
 
-use super::forward::{self, Left, Scope, Shown, Step};
-use super::{exchange, resume};
+use super::plan::{self, Left, Scope, Shown, Step};
+use super::{reallocate, resume};
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
@@ -64,7 +64,7 @@ struct Asked {
     id: Option<Uuid>,
 }
 
-pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     if call.info.verb != "create" {
         return Err(StatusError::method_not_allowed());
     }
@@ -176,7 +176,7 @@ impl Restore {
             };
             self.catch_up()?;
             let plan = blocking(|| {
-                forward::plan(&self.call, &view, &self.then, &self.scope, &self.restored)
+                plan::plan(&self.call, &view, &self.then, &self.scope, &self.restored)
             })?;
             self.plans += 1;
             if plan.steps.is_empty() {
@@ -417,7 +417,7 @@ impl Onto {
     ) -> Result<Option<u64>, ProposeError> {
         let expectations = steps.iter().flat_map(|step| step.expectations.clone());
         let intent = Intent::Restore { at };
-        let draft = Draft::objects(intent, expectations.collect(), exchange::changes(steps));
+        let draft = Draft::objects(intent, expectations.collect(), reallocate::changes(steps));
         match self {
             Self::Log(request) => {
                 let deadline = Instant::now() + REQUEST_TIMEOUT;

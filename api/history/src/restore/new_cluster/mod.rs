@@ -6,14 +6,17 @@
 //! make desired state what it was. A small file says from the first that this is not done, whatever a crash leaves of the rest, and at last
 //! lets a server begin as the only member; what broke off before is of no use, and is said to be.
 
-use super::{Archive, ArchiveError, Chain, Chains, Loaded, Moment, load};
-use crate::timetravel::reborn::{self, Then};
+pub(crate) mod plan;
+
+use crate::archive::{Archive, ArchiveError, Chain, Chains, Loaded, Moment, load};
+use crate::local_proposal::{drawn, operator, random};
 use eventstore::{
-    Act, Actor, Cause, Change, Entry, Intent, MOST_GAP, Outcome, Position, Proposal, ProposalId,
-    Salt, Time, encode,
+    Act, Cause, Change, Entry, Intent, MOST_GAP, Outcome, Position, Proposal, ProposalId, Salt,
+    Time, encode,
 };
 use eventstore_disk::{ReadError, Store, StoreConfig};
 use kinds::kind::Context;
+use plan::Then;
 use raft::WhoseDisk;
 use raft_storage::FileDirectory;
 use seams::{Clock, Directory, Entropy, Peer, SystemClock, SystemEntropy};
@@ -342,7 +345,7 @@ fn make(writing: &mut Writing, then: &Then) -> Result<(), ArchiveError> {
         suffix: String::new(),
     };
     for _ in 0..PLANS_MAX {
-        let steps = reborn::plan(then, &writing.store.view(), &context)
+        let steps = plan::plan(then, &writing.store.view(), &context)
             .map_err(|error| refused(error.message.clone()))?;
         if steps.is_empty() {
             return Ok(());
@@ -362,31 +365,6 @@ fn make(writing: &mut Writing, then: &Then) -> Result<(), ArchiveError> {
     Err(refused(format!(
         "what is restored does not come to rest in {PLANS_MAX} plans"
     )))
-}
-
-/// A new id, and its first attempt.
-pub(crate) fn drawn(entropy: &dyn Entropy) -> ProposalId {
-    ProposalId {
-        uuid: uuid::Builder::from_random_bytes(random(entropy)).into_uuid(),
-        attempt: 0,
-    }
-}
-
-pub(crate) fn random(entropy: &dyn Entropy) -> [u8; 16] {
-    let mut bytes = [0; 16];
-    entropy.fill(&mut bytes);
-    bytes
-}
-
-/// Who works on a server's directory, where no request tells it.
-pub(crate) fn operator(user: &str) -> Actor {
-    Actor::User {
-        user: user.into(),
-        groups: Vec::new(),
-        impersonator: None,
-        client: concat!("reckon/", env!("CARGO_PKG_VERSION")).into(),
-        address: "".into(),
-    }
 }
 
 /// The revisions of an event.

@@ -4,8 +4,8 @@
 //! report or a server's own act has no cause and ends the chain; a restore's further events name the one before. Where the rest lies
 //! before the horizon, the links up to there are told.
 
-use super::item::{self, Restores};
-use super::{before_horizon, named, number};
+use super::event_json::{self, Restores};
+use super::query::{before_horizon, named, number};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, Event, Folded, Key};
@@ -19,7 +19,7 @@ const LINKS_MAX: usize = 64;
 const VERSIONS: usize = 256;
 
 /// `?resource=&namespace=&name=[&revision=]`
-pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     call.replica()
         .linearizable(call.deadline)
         .await
@@ -99,7 +99,7 @@ fn link(restores: &Restores, event: &Event, revision: u64, wanted: Option<&Key>)
         .or_else(|| by(&|folded| folded.revision == revision && !folded.key.hidden()))
         .or_else(|| by(&|folded| !folded.key.hidden()));
     match meant {
-        Some(folded) => item::with_change(
+        Some(folded) => event_json::with_change(
             own,
             &folded.key,
             folded.revision,

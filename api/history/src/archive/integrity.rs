@@ -3,9 +3,9 @@
 //! Whoever writes sees the last file only. Older ones may go meanwhile, by a bucket's rule for old objects or by an operator who removes what
 //! is damaged, and then nothing behind them is of use. What is found is said, and mended by whoever writes (`write`): history may still have it.
 
+use super::archiver::looks_after;
 use super::chains::Heads;
-use super::keep::looks_after;
-use super::opening::Opening;
+use super::opener::Opening;
 use super::{ArchiveError, Chains};
 use replica::Replica;
 use std::sync::atomic::{AtomicBool, Ordering};

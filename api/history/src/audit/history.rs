@@ -1,7 +1,7 @@
 //! `GET /reckon/v1/history`: an object's changes, newest first; or what came of a request by its Audit-Id. `…/events`: all events.
 
-use super::item::{self, Restores};
-use super::{before_horizon, named, number};
+use super::event_json::{self, Restores};
+use super::query::{before_horizon, named, number};
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
@@ -16,7 +16,7 @@ const LIMIT: u64 = 100;
 const LIMIT_MAX: u64 = 1_000;
 
 /// `?resource=&namespace=&name=[&limit=&before=]`, or `?id=`. `before` is the `changeRevision` behind which the page before ended.
-pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     call.replica()
         .linearizable(call.deadline)
         .await
@@ -45,7 +45,7 @@ pub fn of_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusError> {
     let items: Vec<Value> = versions
         .iter()
         .map(|version| {
-            item::with_change(
+            event_json::with_change(
                 restores.item(&version.event.envelope),
                 key,
                 version.revision,
@@ -58,7 +58,7 @@ pub fn of_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusError> {
 }
 
 /// `?from=&to=&limit=`: events in order, each with the keys it changed. Without `from` they begin where history does.
-pub(super) async fn events(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn events(call: &RequestContext) -> Result<Reply, StatusError> {
     let view = call
         .replica()
         .linearizable(call.deadline)

@@ -1,7 +1,7 @@
 //! Archives of which something has gone: it is archived again as far as history has it, and what lay behind it is of use again.
 
+use super::chains::Scene;
 use super::merge::{is_whole, with_cold};
-use super::stretches::Scene;
 use super::*;
 use history::archive::{Written, merge, verify};
 use object_store::memory::InMemory;

@@ -2,8 +2,8 @@
 
 use crate::harness::server;
 use history::archive::ArchiveError;
-use history::archive::opening::Opening;
-use history::archive::whole::{INTERVAL, keep_every};
+use history::archive::integrity::{INTERVAL, keep_every};
+use history::archive::opener::Opening;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -3,17 +3,17 @@
 //! To say at which revision it would stand, the log behind what `state/` has flushed is folded in memory: nothing is applied, for
 //! what is in the log may be taken back once the server meets its leader.
 
-mod succession;
+mod recovery_entries;
 
 use eventstore::{LevelTooHigh, Position, State};
 use eventstore_disk::{Store, StoreConfig, StoreError};
 use raft::{Applied, Member, Offline};
 use raft_storage::FileDirectory;
+use recovery_entries::{Succession, succession};
 use seams::{Directory, DiskError, SystemClock, SystemEntropy};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use succession::{Succession, succession};
 
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {

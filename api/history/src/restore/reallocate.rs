@@ -2,7 +2,7 @@
 //!
 //! Both go in one event, so that no two ever hold the same, and so that two may exchange theirs, which no order of events could do.
 
-use super::forward::{Left, Plan, Step};
+use super::plan::{Left, Plan, Step};
 use eventstore::{Change, Key, What};
 use std::collections::BTreeSet;
 

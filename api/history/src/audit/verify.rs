@@ -22,7 +22,7 @@ pub const LINES_MAX: usize = 64;
 /// Held by the check that goes on. A process is one server; only tests have several, which take turns too.
 pub static TURN: Mutex<()> = Mutex::const_new(());
 
-pub(super) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let replica = call.replica().clone();
     let (sender, receiver) = mpsc::channel::<Value>(LINES_MAX);
     tokio::spawn(async move {

@@ -21,7 +21,7 @@ struct Hold {
     at: Option<String>,
 }
 
-pub(super) async fn serve(call: &RequestContext, name: Option<&str>) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext, name: Option<&str>) -> Result<Reply, StatusError> {
     match (call.info.verb, name) {
         ("get", None) => list(call).await,
         ("create", None) => hold(call).await,

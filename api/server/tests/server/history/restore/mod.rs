@@ -1,10 +1,8 @@
 //! Restores on one server without sockets, its reconcilers running.
 
-mod exchange;
-mod forward;
-mod object_history;
-mod restore;
-mod verify;
+mod batches;
+mod reallocate;
+mod skipped;
 
 use crate::harness::{Server, server};
 use eventstore::{Act, Actor, Cause, Intent};

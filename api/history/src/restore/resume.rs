@@ -1,7 +1,7 @@
 //! A restore that broke off goes on, through whichever server is asked: what it has done is in the log, under its id.
 
-use super::diff::{changed, whole};
-use super::forward::Shown;
+use super::plan::Shown;
+use crate::audit::diff::{changed, whole};
 use apiserver::request::RequestContext;
 use apiserver::response::{past_error, propose_error};
 use eventstore::{Cause, Event, Intent, Key, Object, Outcome};

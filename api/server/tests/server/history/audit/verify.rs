@@ -1,7 +1,7 @@
 //! Cancellation and queueing of `/reckon/v1/verify`.
 
 use crate::harness::server;
-use history::timetravel::verify::{LINES_MAX, TURN, check};
+use history::audit::verify::{LINES_MAX, TURN, check};
 use http_body_util::BodyExt;
 use serde_json::Value;
 use std::time::Duration;

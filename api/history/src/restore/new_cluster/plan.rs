@@ -6,7 +6,7 @@
 //!
 //! A plan is made from one view, and made again after its changes were made it holds the rest: what waits for its owner's new uid.
 
-use super::owners::{self, has_controller};
+use crate::restore::owners::{self, has_controller};
 use apiserver::registry::write;
 use eventstore::{Body, Change, Key, Object, View, What};
 use kinds::catalog::Catalog;
@@ -142,12 +142,12 @@ fn comes(object: &Object, value: &Value) -> bool {
 }
 
 /// A pod that is through with its work. Made anew, it would do it once more.
-pub(super) fn has_ended(object: &Object, value: &Value) -> bool {
+pub(crate) fn has_ended(object: &Object, value: &Value) -> bool {
     let phase = value["status"]["phase"].as_str();
     &*object.key.resource == "pods" && matches!(phase, Some("Succeeded" | "Failed"))
 }
 
-pub(super) fn is_owned(object: &Value) -> bool {
+pub(crate) fn is_owned(object: &Value) -> bool {
     let owners = object["metadata"]["ownerReferences"].as_array();
     owners.is_some_and(|owners| !owners.is_empty())
 }

@@ -8,7 +8,7 @@
 //! sessions, under new epochs: one whose agent does not come back is lost after the grace, as ever.
 
 use super::{Asked, OfflineError};
-use crate::archive::restore::{drawn, operator, random};
+use crate::local_proposal::{drawn, operator, random};
 use bytes::Bytes;
 use eventstore::{
     Act, Cause, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt, State, Time,

@@ -6,11 +6,11 @@ use kinds::kind::Kind;
 use serde_json::{Value, json};
 
 /// An owner of then: its kind, its key and the uid that it had.
-pub(super) type Then<'a> = (&'a Kind, &'a Key, &'a str);
+pub(crate) type Then<'a> = (&'a Kind, &'a Key, &'a str);
 
 /// The references to owners that live now and may own; None while one that comes back is not there yet. What is of a kind that is not
 /// known owns nothing.
-pub(super) fn references(
+pub(crate) fn references(
     catalog: &Catalog,
     object: &Value,
     now: &View,
@@ -49,7 +49,7 @@ pub(super) fn references(
 }
 
 /// Who has a controller is left to it.
-pub(super) fn has_controller(object: &Value) -> bool {
+pub(crate) fn has_controller(object: &Value) -> bool {
     object["metadata"]["ownerReferences"]
         .as_array()
         .is_some_and(|owners| owners.iter().any(|owner| owner["controller"] == true))

@@ -1,6 +1,6 @@
 //! `GET /reckon/v1/backup/base` and `/backup/events`: the files of a backup, for `reckon backup create` to put where its user keeps them.
 
-use crate::archive::SEGMENT_BYTES;
+use super::SEGMENT_BYTES;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore_disk::backup::Continue;
@@ -11,7 +11,7 @@ use serde_json::json;
 const FILE: &str = "application/octet-stream";
 
 /// JSON says that there is nothing: no base is needed, no event is there yet.
-pub(super) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, StatusError> {
     // All that was acknowledged before it was asked for is in the backup.
     call.replica()
         .linearizable(call.deadline)

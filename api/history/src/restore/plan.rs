@@ -6,10 +6,10 @@
 //! observes it. An object that has another's name becomes what that was, unless that takes what may not change of a living one.
 
 use super::desired::{as_new, drop_empty, forget_claims, take_desired};
-use super::diff::{changed, whole};
-use super::exchange;
+use super::new_cluster::plan::{has_ended, is_owned};
 use super::owners::{self, has_controller};
-use super::reborn::{has_ended, is_owned};
+use super::reallocate;
+use crate::audit::diff::{changed, whole};
 use apiserver::handlers::delete::{self, DeleteOptions};
 use apiserver::registry::namespaces::NAMESPACES;
 use apiserver::registry::read_at::Moment;
@@ -115,7 +115,7 @@ pub(super) fn plan(
         planner.kind(kind)?;
     }
     let mut plan = planner.plan;
-    exchange::mark(&mut plan);
+    reallocate::mark(&mut plan);
     // What goes, last.
     plan.steps.sort_by_key(|step| match step.change {
         _ if step.exchanges => 1,
@@ -163,7 +163,7 @@ impl Planner<'_> {
     /// Updates by which addresses and ports change hands: what one gives back, or what goes since the step `first`, another may take. Who
     /// can't have what it had stays as it is, and gives nothing back.
     fn exchange(&mut self, kind: &Kind, first: usize, mut updates: Vec<Update>) {
-        let gone = self.plan.steps[first..].iter().flat_map(exchange::given);
+        let gone = self.plan.steps[first..].iter().flat_map(reallocate::given);
         let gone: BTreeSet<Key> = gone.cloned().collect();
         loop {
             let given = updates.iter().flat_map(|update| {
@@ -177,7 +177,7 @@ impl Planner<'_> {
             for update in updates {
                 match self.update(kind, &update) {
                     Ok(step) => {
-                        self.hands.taken.extend(exchange::taken(&step).cloned());
+                        self.hands.taken.extend(reallocate::taken(&step).cloned());
                         steps.push(step);
                         stay.push(update);
                     }
@@ -337,7 +337,7 @@ impl Planner<'_> {
             exchanges: false,
         };
         claims.join(&mut step.expectations, &mut step.changes);
-        self.hands.taken.extend(exchange::taken(&step).cloned());
+        self.hands.taken.extend(reallocate::taken(&step).cloned());
         if &*key.resource == "namespaces" {
             self.namespaces.insert(key.clone());
         }

@@ -3,26 +3,26 @@
 use serde_json::{Value, json};
 
 /// What is shown of one change at most.
-pub(super) const LINES_MAX: usize = 20;
+pub(crate) const LINES_MAX: usize = 20;
 /// Of every change something moves here, and it says nothing.
 const LEFT_OUT: &[&str] = &["metadata.managedFields", "metadata.resourceVersion"];
 
 /// `{"path": "spec.replicas", "from": 3, "to": 10}`, in the order of the newer version's fields; null where there was nothing.
-pub(super) fn diff(before: &Value, after: &Value) -> Vec<Value> {
+pub(crate) fn diff(before: &Value, after: &Value) -> Vec<Value> {
     let mut lines = Vec::new();
     walk("", before, after, LINES_MAX, &mut lines);
     lines
 }
 
 /// The same, and all of it: for who decides by it.
-pub(super) fn changed(before: &Value, after: &Value) -> Vec<Value> {
+pub(crate) fn changed(before: &Value, after: &Value) -> Vec<Value> {
     let mut lines = Vec::new();
     walk("", before, after, usize::MAX, &mut lines);
     lines
 }
 
 /// An object that comes or goes as a side of `changed`, which names its fields one by one; nothing as the other.
-pub(super) fn whole(object: &Value) -> Value {
+pub(crate) fn whole(object: &Value) -> Value {
     let mut fields = object.as_object().cloned().unwrap_or_default();
     if let Some(metadata) = fields.get_mut("metadata").and_then(Value::as_object_mut) {
         for field in LEFT_OUT {

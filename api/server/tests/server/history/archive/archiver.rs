@@ -3,10 +3,10 @@
 use super::goes_on;
 use crate::harness::{Server, cluster, lead, server};
 use eventstore_disk::backup::Merge;
-use history::archive::keep::{Archiving, Shown, keep_every, shown};
+use history::archive::archiver::{Archiving, Shown, keep_every, shown};
 use history::archive::load::read_segment;
-use history::archive::opening::Opening;
-use history::archive::{Archive, ArchiveError, Chains, Contents, whole};
+use history::archive::opener::Opening;
+use history::archive::{Archive, ArchiveError, Chains, Contents, integrity};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
@@ -43,7 +43,7 @@ fn keeping(server: &Server, archive: &Archive, fails: &Arc<AtomicBool>) -> JoinH
 /// As `keep`, but that it looks all the time whether something is missing.
 async fn keep_whole(replica: Replica, seen: Shown, opening: Opening) {
     let severed = AtomicBool::new(false);
-    let looked = whole::keep_every(OFTEN, OFTEN, &replica, opening.clone(), &severed);
+    let looked = integrity::keep_every(OFTEN, OFTEN, &replica, opening.clone(), &severed);
     let written = keep_every(OFTEN, &replica, "memory:", &seen, opening, &severed);
     tokio::join!(written, looked);
 }

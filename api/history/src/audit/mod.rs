@@ -1,0 +1,13 @@
+//! What happened to an object, who did it and why; the check of the history's digests; and holds, which keep history from being pruned.
+//!
+//! A request that reaches before the horizon (the oldest retained revision) is refused, never answered from partial data.
+
+pub(crate) mod diff;
+mod event_json;
+pub(crate) mod history;
+pub(crate) mod holds;
+mod query;
+pub mod verify;
+pub(crate) mod why;
+
+pub use history::of_key as object_history;

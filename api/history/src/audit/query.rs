@@ -1,0 +1,52 @@
+//! The query parameters that the audit endpoints share.
+
+use apiserver::request::RequestContext;
+use eventstore::Key;
+use kinds::error::StatusError;
+use kinds::kind::Kind;
+
+/// The object that `resource`, `namespace` and `name` of the query name.
+pub(super) fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
+    let resource = call.query.text("resource");
+    let name = call.query.text("name");
+    let kind = call
+        .catalog
+        .by_resource(resource)
+        .or_else(|| call.catalog.by_word(resource))
+        .ok_or_else(|| {
+            StatusError::bad_request(format!(
+                "resource {resource:?} is not known; name it as in apps/deployments"
+            ))
+        })?;
+    if name.is_empty() {
+        return Err(StatusError::bad_request(
+            "name an object: resource=apps/deployments&namespace=default&name=web",
+        ));
+    }
+    let namespace = match call.query.text("namespace") {
+        _ if !kind.namespaced => "",
+        "" => "default",
+        namespace => namespace,
+    };
+    Ok((kind, Key::new(kind.resource(), namespace, name)))
+}
+
+/// Refuses to say that nothing ever happened to an object where history does not reach back to the first event.
+pub(super) fn before_horizon(call: &RequestContext, key: &Key) -> Result<(), StatusError> {
+    match call.replica().view().retention.horizon_of(&key.resource) {
+        0 => Ok(()),
+        horizon => Err(StatusError::expired(format!(
+            "whatever happened to it lies before the horizon {horizon}"
+        ))),
+    }
+}
+
+/// A number of the query that is no sign and no fraction.
+pub(super) fn number(call: &RequestContext, name: &str) -> Result<Option<u64>, StatusError> {
+    match call.query.text(name) {
+        "" => Ok(None),
+        text => text.parse().map(Some).map_err(|_| {
+            StatusError::bad_request(format!("{name} must be a number, and is {text:?}"))
+        }),
+    }
+}

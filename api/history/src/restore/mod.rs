@@ -1,0 +1,11 @@
+//! Makes desired state what it was at a past revision, in a running cluster (`live`) or in a new one from a backup (`new_cluster`).
+//!
+//! A restore only appends events, so it is audited, and can be undone, like any other change.
+
+mod desired;
+pub mod live;
+pub mod new_cluster;
+mod owners;
+mod plan;
+mod reallocate;
+mod resume;

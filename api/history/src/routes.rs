@@ -1,0 +1,53 @@
+//! Reading the past: any read as of any moment (`/at/…`), what happened to an object, and why.
+//!
+//! `GET /reckon/v1/history|why|events|status|verify`, JSON, for `reckon` itself; `holds` keeps history from being pruned, `restore`
+//! writes the past forward. What is before the horizon is refused, never answered wrong.
+
+use crate::archive::{self, download};
+use crate::audit::{history, holds, verify, why};
+use crate::restore::live;
+use crate::status;
+use apiserver::Routes;
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
+use futures::future::BoxFuture;
+use kinds::error::StatusError;
+
+/// Serves `/reckon/v1/…`, apart from the paths that other routes claim.
+pub struct HistoryRoutes {
+    pub archiving: archive::Shown,
+}
+
+impl Routes for HistoryRoutes {
+    fn paths(&self) -> &'static [&'static str] {
+        &["/reckon/v1/"]
+    }
+
+    fn serve<'a>(&'a self, call: &'a RequestContext) -> BoxFuture<'a, Result<Reply, StatusError>> {
+        Box::pin(serve(call, &self.archiving))
+    }
+}
+
+async fn serve(call: &RequestContext, archiving: &archive::Shown) -> Result<Reply, StatusError> {
+    let path = call.info.path.trim_start_matches("/reckon/v1/");
+    match path.split_once('/') {
+        None if path == "holds" => return holds::serve(call, None).await,
+        None if path == "restore" => return live::serve(call).await,
+        Some(("holds", name)) => return holds::serve(call, Some(name)).await,
+        _ => {}
+    }
+    if call.info.verb != "get" {
+        return Err(StatusError::method_not_allowed());
+    }
+    if let Some(("backup", what)) = path.split_once('/') {
+        return download::serve(call, what).await;
+    }
+    match path {
+        "history" => history::serve(call).await,
+        "events" => history::events(call).await,
+        "why" => why::serve(call).await,
+        "status" => status::serve(call, archiving),
+        "verify" => verify::serve(call).await,
+        _ => Err(StatusError::no_such_path()),
+    }
+}

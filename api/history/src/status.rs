@@ -1,0 +1,46 @@
+//! `GET /reckon/v1/status`: this server's state, with warnings about its archive.
+
+use crate::archive;
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
+use kinds::error::StatusError;
+use serde_json::json;
+
+/// An archive that is behind by so much is late, though nothing has failed.
+const LATE_S: u64 = 30;
+
+/// This server's own state, as it stands: it answers though no leader is known.
+pub(crate) fn serve(
+    call: &RequestContext,
+    archiving: &archive::Shown,
+) -> Result<Reply, StatusError> {
+    let replica = call.replica();
+    let mut status = serde_json::to_value(replica.status())
+        .map_err(|error| StatusError::internal(&error.to_string()))?;
+    status["clock"] = json!(replica.now().milli());
+    let view = replica.view();
+    status["horizon"] = json!(view.retention.horizon());
+    let horizons = view.retention.resources();
+    status["horizons"] = horizons
+        .map(|(resource, at)| (resource.to_string(), json!(at)))
+        .collect();
+    status["level"] = json!(view.level);
+    status["cluster"] = json!(view.cluster);
+    if let Some(archive) = archive::shown(replica, archiving) {
+        let why = match &archive.error {
+            Some(error) => Some(error.as_str()),
+            None if archive.lag_s >= LATE_S => Some("what was begun does not come to an end"),
+            None => None,
+        };
+        if let (Some(why), Some(warnings)) = (why, status["warnings"].as_array_mut()) {
+            let late = match archive.revision {
+                Some(_) if archive.lag_s == 0 => "the archive can't be used".to_owned(),
+                Some(_) => format!("history is not archived since {} s", archive.lag_s),
+                None => "it is not known how far history is archived".to_owned(),
+            };
+            warnings.push(json!(format!("{late}: {why}")));
+        }
+        status["archive"] = json!(archive);
+    }
+    Ok(Reply::json(200, &status))
+}

@@ -1,0 +1,4 @@
+//! The audit endpoints of one server.
+
+mod object_history;
+mod verify;
