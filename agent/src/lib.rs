@@ -4,36 +4,24 @@
 //! runtime shows, and a shell carries the difference out. `simulated` is the same protocol with nothing behind it.
 //! This crate knows nothing of the log, of servers or of reconcilers.
 
-pub mod cni;
-pub mod containerd;
-pub mod dial;
 pub mod env;
 pub mod images;
-mod jitter;
-pub mod link;
-pub mod logs;
-mod network;
-pub mod network_config;
+pub mod network;
 pub mod node;
 pub mod objects;
-pub mod outbox;
-pub mod plan;
-pub mod pod_network;
-pub mod probes;
+pub mod pods;
 mod run;
 pub mod runtime;
 pub mod session;
 pub mod simulated;
-pub mod status;
-pub mod streams;
+pub mod streaming;
 pub mod unverified_tls;
 pub mod volumes;
-pub mod worker;
 
 use std::sync::Arc;
 
-pub use dial::{Connection, Credentials, DialError, Dialer, TonicDialer};
 pub use run::{AgentConfig, AgentError, StopMode, preflight, run};
+pub use session::dial::{Connection, Credentials, DialError, Dialer, TonicDialer};
 pub use simulated::{SimulatedConfig, run_simulated, run_simulated_node};
 
 pub use agent_protocol::proto;

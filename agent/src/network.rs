@@ -3,7 +3,10 @@
 //! What is written to the kernel stays there when the agent stops. Only [`NodeNetwork::remove`] takes it away.
 
 mod attach;
+pub mod cni;
+pub mod config;
 mod host;
+pub mod pod_network;
 mod watch;
 
 use std::io;
@@ -21,11 +24,11 @@ use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::cni::{self, CniDir, Names};
-use crate::dial::Dialer;
-use crate::network_config::{NetworkConfig, PodNetworkMode};
-use crate::pod_network::{Attachment, PodNetwork};
+use crate::network::cni::{CniDir, Names};
+use crate::network::config::{NetworkConfig, PodNetworkMode};
+use crate::network::pod_network::{Attachment, PodNetwork};
 use crate::session::Seen;
+use crate::session::dial::Dialer;
 
 /// Where the DNS server listens if the agent has no bridge of its own. NodeLocal DNSCache uses the same address.
 const LINK_LOCAL_DNS: Ipv4Addr = Ipv4Addr::new(169, 254, 20, 10);

@@ -1,8 +1,8 @@
 //! Puts an agent together and runs it: containerd, network and images, then the session, a worker for each pod, and the rounds that notice
 //! what changes by itself. On the way out, what `StopMode` says.
 
+mod background;
 mod node_loop;
-mod rounds;
 mod stop;
 
 use std::collections::BTreeMap;
@@ -20,23 +20,23 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::WallClock;
-use crate::cni::Names;
-use crate::containerd::{self, Containerd, ContainerdError};
-use crate::dial::Dialer;
 use crate::images::{self, ImageError, Importer};
-use crate::jitter::Jitter;
-use crate::link::{self, LinkConfig};
 use crate::network::NodeNetwork;
-use crate::network_config::{NetworkConfig, PodNetworkMode};
+use crate::network::cni::Names;
+use crate::network::config::{NetworkConfig, PodNetworkMode};
 use crate::node::{Health, Machine};
 use crate::objects::Objects;
-use crate::outbox::Outbox;
+use crate::pods::worker::NodeContext;
 use crate::runtime::configs::NodeFacts;
+use crate::runtime::containerd::{self, Containerd, ContainerdError};
 use crate::runtime::cri::CriRuntime;
 use crate::runtime::features::NodeFeatures;
 use crate::runtime::{ContainerRuntime, RuntimeError};
 use crate::session::Seen;
-use crate::worker::NodeContext;
+use crate::session::dial::Dialer;
+use crate::session::jitter::Jitter;
+use crate::session::link::{self, LinkConfig};
+use crate::session::outbox::Outbox;
 use node_loop::NodeLoop;
 
 /// Commands that wait for the agent: a snapshot of a full node with its objects. Past it its link, and so its server, waits.
@@ -273,7 +273,7 @@ impl Agent {
         dialer: Arc<dyn Dialer>,
         shutdown: impl Future<Output = StopMode> + Send,
     ) -> Result<(), AgentError> {
-        let health = Arc::new(Mutex::new(rounds::health(&self.context).await));
+        let health = Arc::new(Mutex::new(background::health(&self.context).await));
         let (commands, received) = mpsc::channel(COMMAND_QUEUE);
         let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
         let status = Arc::new(Mutex::new(Value::Null));
@@ -295,8 +295,8 @@ impl Agent {
             self.describe(&health, &status),
             self.remember(opened),
         ));
-        tasks.spawn(rounds::import(self.context.clone()));
-        tasks.spawn(rounds::rotate_logs(self.context.clone()));
+        tasks.spawn(background::import(self.context.clone()));
+        tasks.spawn(background::rotate_logs(self.context.clone()));
         let mut node = NodeLoop::new(
             self.context.clone(),
             self.machine.clone(),
@@ -306,7 +306,7 @@ impl Agent {
             streams,
         );
         let (listed, looks) = mpsc::channel(1);
-        tasks.spawn(rounds::list(
+        tasks.spawn(background::list(
             self.context.clone(),
             self.containerd.clone(),
             listed,
@@ -379,4 +379,4 @@ fn recall(data_dir: &Path) -> Seen {
 }
 
 /// Workers by pod uid.
-type Pods = BTreeMap<String, (crate::worker::Handle, tokio::task::JoinHandle<()>)>;
+type Pods = BTreeMap<String, (crate::pods::worker::Handle, tokio::task::JoinHandle<()>)>;

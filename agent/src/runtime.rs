@@ -4,10 +4,13 @@
 //! crictl and its like show pods as anywhere.
 
 pub mod configs;
+pub mod containerd;
 pub mod cri;
 #[cfg(test)]
 pub mod fake;
 pub mod features;
+pub mod logs;
+pub mod observed;
 pub mod unsupported;
 
 use std::collections::BTreeMap;
@@ -17,7 +20,7 @@ use async_trait::async_trait;
 use k8s_cri::v1::{AuthConfig, ContainerConfig, PodSandboxConfig};
 use thiserror::Error;
 
-use crate::plan::Observed;
+use crate::runtime::observed::Observed;
 
 pub const LABEL_POD_NAME: &str = "io.kubernetes.pod.name";
 pub const LABEL_POD_NAMESPACE: &str = "io.kubernetes.pod.namespace";

@@ -4,6 +4,11 @@
 //! newer one fenced, a server that lags behind), and any pod or object below the revision already held for its key.
 //! It does no I/O, holds no containers, and never decides what to do with a pod: that is `plan`.
 
+pub mod dial;
+pub(crate) mod jitter;
+pub mod link;
+pub mod outbox;
+
 use agent_protocol::has_nodes_of;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +16,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::proto::{self, server_message::Kind};
-use crate::streams::Uplink;
+use crate::session::dial::Uplink;
 
 /// Heartbeats when Welcome leaves it to the agent.
 pub const DEFAULT_HEARTBEAT_MS: u32 = 2_000;

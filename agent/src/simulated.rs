@@ -14,11 +14,11 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use types::conditions::Condition;
 
-use crate::dial::Dialer;
-use crate::jitter::Jitter;
-use crate::link::{self, LinkConfig};
-use crate::outbox::Outbox;
 use crate::proto;
+use crate::session::dial::Dialer;
+use crate::session::jitter::Jitter;
+use crate::session::link::{self, LinkConfig};
+use crate::session::outbox::Outbox;
 use crate::session::{Command, Seen, StreamCommand};
 use crate::{Timestamp, WallClock, rfc3339};
 
@@ -477,5 +477,4 @@ fn containers(pod: &SimulatedPod, field: &str, at: &str) -> Value {
 }
 
 #[cfg(test)]
-#[path = "simulated_tests.rs"]
 mod tests;

@@ -23,7 +23,7 @@ use types::quantity::Quantity;
 
 use crate::env::{Downward, EnvError};
 use crate::objects::{Missing, Objects};
-pub use container_mounts::mounts;
+pub use container_mounts::{MountSupport, mounts};
 pub use disk_usage::disk_usage;
 pub use mount_table::{mounts_below, unmount_below};
 

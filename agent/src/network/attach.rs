@@ -9,8 +9,8 @@ use ipnet::Ipv4Net;
 use tokio::time::{Instant, sleep_until};
 
 use super::{LINK_LOCAL_DNS, NodeNetwork, host};
-use crate::cni;
-use crate::pod_network::Attachment;
+use crate::network::cni;
+use crate::network::pod_network::Attachment;
 
 /// Everything is written again this often, which repairs what somebody removed.
 const RESYNC: Duration = Duration::from_secs(30);

@@ -11,9 +11,9 @@ use futures::TryStreamExt;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::dial::{DialError, Dialer};
 use crate::proto::WatchClusterRequest;
 use crate::session::Seen;
+use crate::session::dial::{DialError, Dialer};
 
 const RETRY: Duration = Duration::from_secs(1);
 

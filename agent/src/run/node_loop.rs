@@ -12,14 +12,14 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use types::pod::Pod;
 
 use super::Pods;
-use super::rounds::Look;
+use super::background::Look;
 use crate::node::{Health, Machine, without_heartbeat};
 use crate::objects;
+use crate::pods::worker::{self, NodeContext};
 use crate::proto;
 use crate::runtime::Held;
 use crate::session::{Command, ObjectKey};
-use crate::streams::Streams;
-use crate::worker::{self, NodeContext};
+use crate::streaming::Streams;
 
 const NODE_STATUS_INTERVAL: Duration = Duration::from_secs(10);
 /// An unchanged node status is repeated this often (the kubelet's nodeStatusReportFrequency).

@@ -10,11 +10,11 @@ use nix::unistd::Pid;
 use tokio::time::timeout;
 
 use super::{AgentError, Pods};
-use crate::cni::Names;
-use crate::containerd::Containerd;
 use crate::network::NodeNetwork;
+use crate::network::cni::Names;
+use crate::pods::worker::NodeContext;
+use crate::runtime::containerd::Containerd;
 use crate::volumes;
-use crate::worker::NodeContext;
 
 /// How long all pods together may take to stop, their graces included.
 const HALT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -10,7 +10,7 @@ use types::quantity::Quantity;
 
 use super::features::NodeFeatures;
 use super::*;
-use crate::plan::spec_hash;
+use crate::runtime::observed::spec_hash;
 use crate::volumes;
 
 pub const CPU_PERIOD_US: i64 = 100_000;
@@ -22,7 +22,7 @@ pub struct NodeFacts {
     pub cgroup_parent: String,
     pub memory_bytes: i64,
     pub features: NodeFeatures,
-    pub network: crate::pod_network::PodNetwork,
+    pub network: crate::network::pod_network::PodNetwork,
 }
 
 /// The parent of the cgroups of the pod's sandbox and containers.

@@ -20,7 +20,7 @@ use tower::service_fn;
 
 use super::*;
 use crate::Timestamp;
-use crate::plan::{Container, Sandbox, State};
+use crate::runtime::observed::{Container, Sandbox, State};
 
 /// A call that has nothing to wait for.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use super::*;
 use crate::Timestamp;
-use crate::plan::{Container, Sandbox, State};
+use crate::runtime::observed::{Container, Sandbox, State};
 
 #[derive(Default)]
 pub struct FakeRuntime {

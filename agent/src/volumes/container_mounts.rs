@@ -8,7 +8,13 @@ use k8s_cri::v1 as cri;
 use types::pod::{Container, Pod};
 
 use super::{PodDirs, VolumeError, at, hosts, remove_tree, sub_path};
-use crate::runtime::features::NodeFeatures;
+
+/// The mount options that this node supports.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MountSupport {
+    pub recursive_read_only_mounts: bool,
+    pub se_linux: bool,
+}
 
 /// `expand` resolves `subPathExpr`.
 pub fn mounts(
@@ -16,7 +22,7 @@ pub fn mounts(
     container: &Container,
     attempt: u32,
     dirs: &PodDirs,
-    node: &NodeFeatures,
+    node: &MountSupport,
     expand: &dyn Fn(&str) -> String,
 ) -> Result<Vec<cri::Mount>, VolumeError> {
     let sub_paths = dirs.root().join("subpaths").join(&container.name);
@@ -85,7 +91,7 @@ pub fn mounts(
     Ok(mounts)
 }
 
-fn file_mount(container_path: &str, host_path: &Path, node: &NodeFeatures) -> cri::Mount {
+fn file_mount(container_path: &str, host_path: &Path, node: &MountSupport) -> cri::Mount {
     cri::Mount {
         container_path: container_path.to_owned(),
         host_path: host_path.to_string_lossy().into_owned(),

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use types::pod::Pod;
 
 use super::*;
-use crate::runtime::features::NodeFeatures;
 use crate::session::ObjectKey;
 
 /// A temporary directory for a test that mounts. It unmounts before it is removed.
@@ -260,7 +259,7 @@ fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
             &pod.spec.containers[0],
             number,
             &dirs,
-            &NodeFeatures::default(),
+            &MountSupport::default(),
             &expand,
         )
     };
@@ -303,7 +302,7 @@ fn cleaning_up_leaves_the_files_and_mounts_of_a_host_path() {
         &pod.spec.containers[0],
         0,
         &dirs,
-        &NodeFeatures::default(),
+        &MountSupport::default(),
         &str::to_owned,
     )
     .unwrap();
@@ -332,10 +331,9 @@ fn mount_options_follow_the_features_of_the_node() {
     }));
     let dirs = made(&pod, &Objects::default(), root.path()).unwrap();
     for has in [false, true] {
-        let node = NodeFeatures {
+        let node = MountSupport {
             se_linux: has,
             recursive_read_only_mounts: has,
-            ..NodeFeatures::default()
         };
         let found = mounts(
             &pod,

@@ -166,7 +166,8 @@ async fn pods_run_in_real_containers() {
         }
     };
     let bridge =
-        agent::cni::Names::derive(&format!("test-{}", std::process::id()), "node-1").bridge();
+        agent::network::cni::Names::derive(&format!("test-{}", std::process::id()), "node-1")
+            .bridge();
     // /sys shows the links of the namespace that mounted it, not those of the test.
     let has_bridge = || !lines_of("ip", &["-brief", "link"], &bridge).is_empty();
     assert!(has_bridge());

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use agent::network_config::{NetworkConfig, PodNetworkMode};
+use agent::network::config::{NetworkConfig, PodNetworkMode};
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Mode {

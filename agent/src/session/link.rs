@@ -12,12 +12,12 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
-use crate::dial::{Connection, Dialer};
-use crate::jitter::Jitter;
-use crate::outbox::Outbox;
 use crate::proto::{self, AgentMessage, agent_message::Kind};
+use crate::session::dial::Uplink;
+use crate::session::dial::{Connection, Dialer};
+use crate::session::jitter::Jitter;
+use crate::session::outbox::Outbox;
 use crate::session::{Command, Refusal, Seen, Session, StreamCommand};
-use crate::streams::Uplink;
 
 /// The first wait after all servers were tried; doubles up to the longest.
 pub const BACKOFF_FIRST: Duration = Duration::from_millis(100);
@@ -213,7 +213,7 @@ impl Link<'_> {
 
     async fn receive(
         &mut self,
-        message: Option<Result<proto::ServerMessage, crate::dial::DialError>>,
+        message: Option<Result<proto::ServerMessage, crate::session::dial::DialError>>,
     ) -> Result<(), String> {
         let message = match message {
             None => return Err("closed by the server".to_owned()),

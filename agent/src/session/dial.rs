@@ -224,6 +224,19 @@ fn describe(error: &dyn std::error::Error) -> String {
     text
 }
 
+/// The server and epoch of the current session, for opening tunnels.
+#[derive(Clone)]
+pub struct Uplink {
+    pub dialer: Arc<dyn Dialer>,
+    pub server: String,
+    pub epoch: u64,
+}
+
+impl std::fmt::Debug for Uplink {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} at epoch {}", self.server, self.epoch)
+    }
+}
+
 #[cfg(test)]
-#[path = "dial_tests.rs"]
 mod tests;

@@ -8,12 +8,12 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use crate::containerd::Containerd;
-use crate::logs;
 use crate::node::Health;
-use crate::plan::State;
+use crate::pods::worker::NodeContext;
 use crate::runtime::Held;
-use crate::worker::NodeContext;
+use crate::runtime::containerd::Containerd;
+use crate::runtime::logs;
+use crate::runtime::observed::State;
 
 /// How often the runtime is looked at for what changed by itself.
 const LIST_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,7 +1,7 @@
 //! The worker's part in a pod's restrictions: reporting those that the node cannot enforce, and evicting for storage limits.
 
-use super::{Worker, storage};
-use crate::plan::Fate;
+use super::{Worker, eviction};
+use crate::pods::plan::Fate;
 use crate::runtime::unsupported;
 
 impl Worker {
@@ -36,10 +36,10 @@ impl Worker {
             self.event("Warning", "Evicted", message.as_str(), "");
             self.memory.eviction = Some(message);
         } else if self.storage_watch.is_none()
-            && storage::has_limits(&self.desired.pod)
+            && eviction::has_limits(&self.desired.pod)
             && self.dirs.limits_marker().exists()
         {
-            let watch = storage::watch(self.context.clone(), self.handle.clone());
+            let watch = eviction::watch(self.context.clone(), self.handle.clone());
             self.storage_watch = Some(tokio::spawn(watch).abort_handle());
         }
     }

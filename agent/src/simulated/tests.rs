@@ -6,10 +6,10 @@ use futures::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::*;
-use crate::dial::{Connection, DialError};
 use crate::proto::agent_message::Kind as Up;
 use crate::proto::server_message::Kind as Down;
 use crate::proto::{AgentMessage, ServerMessage};
+use crate::session::dial::{Connection, DialError};
 
 type Accepted = (mpsc::Receiver<AgentMessage>, mpsc::Sender<ServerMessage>);
 

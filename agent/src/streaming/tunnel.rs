@@ -2,7 +2,6 @@
 //! (proxy), and then carries the bytes over a `Tunnel` call.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use agent_protocol::tunnel::{BACKEND_LINGER, CHUNK_BYTES, FRAME_QUEUE, pump};
@@ -14,32 +13,18 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Refused, view};
-use crate::dial::Dialer;
-use crate::plan::{Observed, Sandbox, State};
-use crate::probes::encrypted;
+use crate::pods::probes::encrypted;
+use crate::pods::worker::NodeContext;
 use crate::proto::tunnel_request::Target;
 use crate::proto::{
     PodPort, RemoteCommand, TunnelAccept, TunnelFrame, TunnelRequest, tunnel_frame,
 };
 use crate::runtime::StreamRequest;
-use crate::worker::NodeContext;
+use crate::runtime::observed::{Observed, Sandbox, State};
+use crate::session::dial::Uplink;
 
 /// For the runtime's answers and the connection together, and again for the `Tunnel` call.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The session that asks for tunnels, and the way to its server.
-#[derive(Clone)]
-pub struct Uplink {
-    pub dialer: Arc<dyn Dialer>,
-    pub server: String,
-    pub epoch: u64,
-}
-
-impl fmt::Debug for Uplink {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at epoch {}", self.server, self.epoch)
-    }
-}
 
 /// What a tunnel leads to, connected.
 enum Backend {

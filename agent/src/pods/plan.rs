@@ -5,15 +5,15 @@
 //! ended or deleted: containers stop, then sidecars in reverse, then the sandbox; deleted: nothing is left, and that is reported.
 //! Behaviour is the kubelet's (Pod lifecycle, KEP-753 for sidecars), unless a comment says otherwise.
 
-pub mod observed;
+mod memory;
 mod stop;
 
 use chrono::TimeDelta;
-use sha2::{Digest, Sha256};
 use types::pod::{self, Pod, RestartPolicy};
 
 use crate::Timestamp;
-pub use observed::{Container, Fate, Memory, Observed, Problem, Sandbox, State, Verdict};
+use crate::runtime::observed::{Container, Observed, Sandbox, State, spec_hash};
+pub use memory::{Fate, Memory, Problem, Verdict};
 
 /// The wait before a container's second restart; doubles with each.
 pub const BACKOFF_FIRST_S: u32 = 10;
@@ -97,15 +97,6 @@ pub fn plan(input: &Input<'_>) -> Plan {
         }
         Fate::Run => input.run(),
     }
-}
-
-/// What decides whether a running container still is what its spec asks for. Only the image of a pod's container may change.
-pub fn spec_hash(container: &pod::Container) -> String {
-    let digest = Sha256::digest(format!("{}\0{}", container.name, container.image));
-    digest[..8]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
 }
 
 /// What comes next for a container, by what its newest attempt shows.

@@ -3,8 +3,9 @@
 use serde_json::Value;
 
 use super::Worker;
-use crate::plan::{Fate, State};
-use crate::probes::{self, Finding};
+use crate::pods::plan::Fate;
+use crate::pods::probes::{self, Finding};
+use crate::runtime::observed::State;
 
 impl Worker {
     /// A probing task for each running container that has probes, none for others.

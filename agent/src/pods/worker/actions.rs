@@ -16,9 +16,9 @@ use types::pod::{self, Pod};
 
 use super::{NodeContext, pod_cgroup};
 use crate::env::Downward;
-use crate::logs;
-use crate::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem, Stop};
-use crate::probes;
+use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem, Stop};
+use crate::pods::probes;
+use crate::runtime::logs;
 use crate::runtime::{Held, RuntimeError, configs, unsupported};
 use crate::volumes::{self, PodDirs};
 

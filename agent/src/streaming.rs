@@ -12,12 +12,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::logs::{self, Wanted};
-use crate::plan::State;
+use crate::pods::worker::{NodeContext, View};
 use crate::proto::{Logs, StreamData, TunnelRequest};
+use crate::runtime::logs::{self, Wanted};
+use crate::runtime::observed::State;
 use crate::session::StreamCommand;
-use crate::worker::{NodeContext, View};
-pub use tunnel::Uplink;
+use crate::session::dial::Uplink;
 
 /// Streams open at once. Past it a new one is refused.
 pub const MAX_STREAMS: usize = 256;

@@ -472,7 +472,7 @@ fn told(spec: Value, fate: Fate, memory: &Memory, shown: &str) -> String {
         memory,
         now: now(),
     };
-    let status = crate::status::pod_status(&input, "192.0.2.1", &Value::Null);
+    let status = crate::pods::status::pod_status(&input, "192.0.2.1", &Value::Null);
     let ready = status["conditions"]
         .as_array()
         .unwrap()
@@ -669,7 +669,7 @@ fn a_condition_keeps_its_time_while_it_holds() {
             memory: &memory,
             now,
         };
-        crate::status::pod_status(&input, "192.0.2.1", before)
+        crate::pods::status::pod_status(&input, "192.0.2.1", before)
     };
     let first = at(ago(50), &Value::Null);
     let second = at(now(), &first);
@@ -682,7 +682,7 @@ fn a_condition_keeps_its_time_while_it_holds() {
         memory: &memory,
         now: now(),
     };
-    let third = crate::status::pod_status(&input, "192.0.2.1", &second);
+    let third = crate::pods::status::pod_status(&input, "192.0.2.1", &second);
     let time = |status: &Value, kind: &str| {
         let conditions = status["conditions"].as_array().unwrap();
         conditions.iter().find(|held| held["type"] == kind).unwrap()["lastTransitionTime"]

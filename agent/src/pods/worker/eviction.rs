@@ -10,7 +10,7 @@ use types::pod::{Container, EmptyDir, Pod};
 use types::quantity::Quantity;
 
 use super::{Handle, NodeContext};
-use crate::logs;
+use crate::runtime::logs;
 use crate::volumes::{PodDirs, disk_usage};
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::{Act, Done};
 use crate::env::{self, Downward};
-use crate::probes;
+use crate::pods::probes;
+use crate::pods::worker::pod_cgroup;
 use crate::runtime::{Image, configs};
 use crate::volumes;
-use crate::worker::pod_cgroup;
 use types::pod::Container;
 
 /// A postStart hook has no grace period of its own in Kubernetes; this is ours.
@@ -105,15 +105,13 @@ impl Act {
                     .map(|(_, value)| value.clone())
             })
         };
-        let mounts = volumes::mounts(
-            &self.pod,
-            spec,
-            attempt,
-            &self.dirs,
-            &self.context.facts.features,
-            &expand,
-        )
-        .map_err(|error| config(error.to_string()))?;
+        let features = &self.context.facts.features;
+        let support = volumes::MountSupport {
+            recursive_read_only_mounts: features.recursive_read_only_mounts,
+            se_linux: features.se_linux,
+        };
+        let mounts = volumes::mounts(&self.pod, spec, attempt, &self.dirs, &support, &expand)
+            .map_err(|error| config(error.to_string()))?;
         let create = |message: String| ("CreateContainerError", "CreateContainerError", message);
         let _ = std::fs::create_dir_all(self.log_dir().join(&spec.name));
         let attempt = configs::Attempt {

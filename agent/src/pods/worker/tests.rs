@@ -307,7 +307,7 @@ async fn an_eviction_frees_the_disk_and_outlasts_the_agent() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_created_until_the_network_is_ready() {
-    use crate::pod_network::{Attachment, PodNetwork};
+    use crate::network::pod_network::{Attachment, PodNetwork};
     use tokio::sync::watch;
 
     let mut bench = bench();

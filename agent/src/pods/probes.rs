@@ -3,7 +3,7 @@
 //!
 //! Counting is pure (`Tally`), asking is not. A probe never kills or restarts anything.
 
-mod ask;
+mod request;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 use types::pod::{Container, Probe};
 
-use crate::plan::Verdict;
+use crate::pods::plan::Verdict;
 use crate::runtime::ContainerRuntime;
-pub(crate) use ask::encrypted;
-pub use ask::{Answer, run_hook};
+pub(crate) use request::encrypted;
+pub use request::{Answer, run_hook};
 
 /// Verdicts that wait for a pod's worker. Past it the probes wait.
 pub const VERDICT_QUEUE: usize = 16;
@@ -68,7 +68,7 @@ pub async fn run(target: Target, from: Verdict, age: Duration, findings: mpsc::S
         sleep_until(delay(&probe)).await;
         let mut tally = Tally::new(&probe, None);
         loop {
-            let answer = ask::ask(&target, &probe).await;
+            let answer = request::ask(&target, &probe).await;
             let outcome = tally.count(answer.ok);
             let complaint = answer.complaint("Startup");
             match outcome {
@@ -121,7 +121,7 @@ async fn steady(
             return;
         };
         sleep_until(*due).await;
-        let answer = ask::ask(target, probe).await;
+        let answer = request::ask(target, probe).await;
         let outcome = tally.count(answer.ok);
         *due = (*due + period(probe)).max(Instant::now());
         match (live_first, outcome) {

@@ -8,7 +8,8 @@ use serde_json::{Map, Value, json};
 use types::conditions::{Condition, status_of};
 use types::pod::{self, RestartPolicy};
 
-use crate::plan::{Container, Input, Next, State};
+use crate::pods::plan::{Input, Next};
+use crate::runtime::observed::{Container, State};
 use crate::{Timestamp, rfc3339};
 
 /// Conditions that this agent writes; all others are kept.
@@ -137,7 +138,7 @@ fn phase(input: &Input<'_>, inits: &[Value], mains: &[Value], before: &Value) ->
             waiting += 1;
         }
     }
-    let stopping = matches!(input.fate, crate::plan::Fate::Stop { .. });
+    let stopping = matches!(input.fate, crate::pods::plan::Fate::Stop { .. });
     match (waiting, running) {
         (1.., _) if input.memory.ended => "Failed",
         (1.., _) => "Pending",
@@ -321,7 +322,7 @@ fn state(
         json!({"waiting": waiting})
     };
     let blocked = input.current_sandbox().is_none()
-        && input.fate == crate::plan::Fate::Run
+        && input.fate == crate::pods::plan::Fate::Run
         && !input.memory.ended
         && latest.is_none_or(|latest| latest.state == State::Exited);
     if let Some(message) = input.memory.unsupported.as_ref().filter(|_| blocked) {
@@ -364,7 +365,7 @@ fn state(
         ),
         State::Unknown | State::Exited => {
             let stopping =
-                matches!(input.fate, crate::plan::Fate::Stop { .. }) || input.memory.ended;
+                matches!(input.fate, crate::pods::plan::Fate::Stop { .. }) || input.memory.ended;
             if stopping {
                 return (json!({"terminated": terminated(latest)}), false);
             }

@@ -10,7 +10,7 @@ use k8s_cri::v1 as cri;
 use tokio::sync::watch;
 use types::pod::Pod;
 
-use crate::network_config::NetworkConfig;
+use crate::network::config::NetworkConfig;
 
 /// Whether the node can give a pod an address. `dns` is where the agent's DNS server listens.
 #[derive(Debug, Clone, PartialEq, Eq)]

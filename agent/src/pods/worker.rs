@@ -3,13 +3,13 @@
 //!
 //! It decides nothing that `plan` could decide, and keeps nothing that the runtime could tell it after a restart.
 
-mod act;
+mod actions;
 mod events;
+mod eviction;
 mod handle;
 mod limits;
 mod pod_cgroup;
 mod probing;
-mod storage;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,13 +25,16 @@ use tokio_util::sync::CancellationToken;
 use crate::env::Downward;
 use crate::images::Importer;
 use crate::objects::Objects;
-use crate::outbox::Outbox;
-use crate::plan::{self, Fate, Input, Memory, Observed, State};
-use crate::probes::{self, Finding};
+use crate::pods::plan::{self, Fate, Input, Memory};
+use crate::pods::probes::{self, Finding};
+use crate::pods::status;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
+use crate::runtime::logs;
+use crate::runtime::observed::{Observed, State};
+use crate::session::outbox::Outbox;
 use crate::volumes::{self, PodDirs};
-use crate::{Timestamp, WallClock, logs, proto, status};
+use crate::{Timestamp, WallClock, proto};
 use handle::Desired;
 pub use handle::Handle;
 use types::pod::Pod;
@@ -127,7 +130,7 @@ pub fn spawn_orphan(
     uid: &str,
     held: &crate::runtime::Held,
 ) -> (Handle, tokio::task::JoinHandle<()>) {
-    spawn(context, act::orphan(uid, held), 0)
+    spawn(context, actions::orphan(uid, held), 0)
 }
 
 struct Worker {
@@ -183,10 +186,10 @@ impl Worker {
                 continue;
             }
             match self.act(plan.actions).await {
-                act::Done::All | act::Done::Told => {}
-                act::Done::Failed => self.pause(RUNTIME_RETRY).await,
-                act::Done::NetworkNotReady => self.pause(NETWORK_RETRY).await,
-                act::Done::Gone => break,
+                actions::Done::All | actions::Done::Told => {}
+                actions::Done::Failed => self.pause(RUNTIME_RETRY).await,
+                actions::Done::NetworkNotReady => self.pause(NETWORK_RETRY).await,
+                actions::Done::Gone => break,
             }
         }
         let uid = &self.desired.pod.metadata.uid;
@@ -427,10 +430,10 @@ impl Worker {
     }
 
     /// Carries the actions out, one after another, while listening.
-    async fn act(&mut self, actions: Vec<plan::Action>) -> act::Done {
+    async fn act(&mut self, actions: Vec<plan::Action>) -> actions::Done {
         let interrupt = CancellationToken::new();
         let mut act = Box::pin(
-            act::Act {
+            actions::Act {
                 context: self.context.clone(),
                 pod: self.desired.pod.clone(),
                 dirs: self.dirs.clone(),
@@ -458,7 +461,7 @@ impl Worker {
         drop(act);
         self.memory = memory;
         heard.into_iter().for_each(|finding| self.learn(finding));
-        if matches!(done, act::Done::Gone) {
+        if matches!(done, actions::Done::Gone) {
             self.say_gone();
         }
         done
