@@ -1,8 +1,8 @@
-//! What the hub reads of a pod: which node it is on, and which objects it refers to. Read with a shape that skips the rest.
+//! What the hub needs to route a pod: its node, and the ConfigMaps and Secrets that it refers to.
 
 use eventstore::{Key, Object};
-use serde::Deserialize;
 use std::collections::BTreeSet;
+use types::pod::{Fields, Pod, Reference};
 
 pub(super) const PODS: &str = "pods";
 const CONFIG_MAPS: &str = "configmaps";
@@ -24,176 +24,22 @@ pub(super) struct Placed {
 impl Placed {
     /// A pod that does not parse is on no node: the API never stores one.
     pub fn of(object: &Object) -> Self {
-        let Ok(pod) = serde_json::from_slice::<Pod>(&object.bytes) else {
-            return Self {
-                node: String::new(),
-                refers: BTreeSet::new(),
+        let decode = |json: &[u8]| Pod::decode(json, Fields::REFERENCES);
+        // `managedFields` may be nested deeper than serde_json reads.
+        let pod = decode(&object.bytes).or_else(|_| decode(&object.shallow_bytes()));
+        let spec = pod.unwrap_or_default().spec;
+        let refers = spec.references().into_iter().map(|reference| {
+            let (resource, name) = match reference {
+                Reference::ConfigMap(name) => (CONFIG_MAPS, name),
+                Reference::Secret(name) => (SECRETS, name),
             };
-        };
-        let mut refers = BTreeSet::new();
-        let mut refer = |resource: &str, name: Option<&String>| {
-            if let Some(name) = name.filter(|name| !name.is_empty()) {
-                refers.insert(Key::new(
-                    resource,
-                    object.key.namespace.clone(),
-                    name.as_str(),
-                ));
-            }
-        };
-        for volume in &pod.spec.volumes {
-            refer(
-                CONFIG_MAPS,
-                volume
-                    .config_map
-                    .as_ref()
-                    .and_then(|source| source.name.as_ref()),
-            );
-            refer(
-                SECRETS,
-                volume
-                    .secret
-                    .as_ref()
-                    .and_then(|source| source.secret_name.as_ref()),
-            );
-            for source in volume
-                .projected
-                .iter()
-                .flat_map(|projected| &projected.sources)
-            {
-                refer(
-                    CONFIG_MAPS,
-                    source
-                        .config_map
-                        .as_ref()
-                        .and_then(|source| source.name.as_ref()),
-                );
-                refer(
-                    SECRETS,
-                    source
-                        .secret
-                        .as_ref()
-                        .and_then(|source| source.name.as_ref()),
-                );
-            }
-        }
-        for container in pod.spec.init_containers.iter().chain(&pod.spec.containers) {
-            for from in &container.env_from {
-                refer(
-                    CONFIG_MAPS,
-                    from.config_map_ref
-                        .as_ref()
-                        .and_then(|source| source.name.as_ref()),
-                );
-                refer(
-                    SECRETS,
-                    from.secret_ref
-                        .as_ref()
-                        .and_then(|source| source.name.as_ref()),
-                );
-            }
-            for from in container
-                .env
-                .iter()
-                .filter_map(|variable| variable.value_from.as_ref())
-            {
-                refer(
-                    CONFIG_MAPS,
-                    from.config_map_key_ref
-                        .as_ref()
-                        .and_then(|source| source.name.as_ref()),
-                );
-                refer(
-                    SECRETS,
-                    from.secret_key_ref
-                        .as_ref()
-                        .and_then(|source| source.name.as_ref()),
-                );
-            }
-        }
-        for secret in &pod.spec.image_pull_secrets {
-            refer(SECRETS, secret.name.as_ref());
-        }
+            Key::new(resource, object.key.namespace.clone(), name)
+        });
         Self {
-            node: pod.spec.node_name,
-            refers,
+            refers: refers.collect(),
+            node: spec.node_name,
         }
     }
-}
-
-#[derive(Deserialize)]
-struct Pod {
-    spec: Spec,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-#[derive(Default)]
-struct Spec {
-    node_name: String,
-    volumes: Vec<Volume>,
-    init_containers: Vec<Container>,
-    containers: Vec<Container>,
-    image_pull_secrets: Vec<Named>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct Volume {
-    config_map: Option<Named>,
-    secret: Option<SecretVolume>,
-    projected: Option<Projected>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(default)]
-struct Projected {
-    sources: Vec<Source>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct Source {
-    config_map: Option<Named>,
-    secret: Option<Named>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct SecretVolume {
-    secret_name: Option<String>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(default)]
-struct Named {
-    name: Option<String>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct Container {
-    env: Vec<Variable>,
-    env_from: Vec<EnvFrom>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct Variable {
-    value_from: Option<ValueFrom>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct ValueFrom {
-    config_map_key_ref: Option<Named>,
-    secret_key_ref: Option<Named>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct EnvFrom {
-    config_map_ref: Option<Named>,
-    secret_ref: Option<Named>,
 }
 
 #[cfg(test)]

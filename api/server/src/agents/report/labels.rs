@@ -1,8 +1,8 @@
 //! Which labels an agent may put on its own Node. The rules are those of Kubernetes' NodeRestriction admission plugin: a node
 //! that could give itself any label could attract any pod, and with it the pod's Secrets.
 
-use kinds::resources::names;
 use serde_json::Value;
+use types::names;
 
 /// Marks a Node that the certificate of simulated nodes may open a session for.
 pub(super) const SIMULATED: &str = "reckon.dev/simulated";

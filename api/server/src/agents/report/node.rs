@@ -5,6 +5,7 @@ use crate::agents::pods::{PODS, Placed};
 use agent_protocol::proto::{Hello, NodeStatus};
 use eventstore::{Expectation, Expected, Intent, Key, View};
 use serde_json::{Map, Value, json};
+use types::events::{InvolvedObject, Severity};
 
 const NODES: &str = "nodes";
 /// Refused labels of one Hello that are reported.
@@ -104,9 +105,14 @@ impl Writer {
         }
         let message = format!("The agent's label {name:?} was not set: {why}");
         tracing::warn!(node = self.node, label = ?name, why, "refused a node label");
-        let involved =
-            json!({"kind": "Node", "name": self.node, "uid": node.uid(), "apiVersion": "v1"});
-        self.write_event(&involved, "Warning", "LabelRefused", &message)
+        let involved = InvolvedObject {
+            api_version: "v1",
+            kind: "Node",
+            name: &self.node,
+            uid: &node.uid().to_string(),
+            ..InvolvedObject::default()
+        };
+        self.write_event(&involved, Severity::Warning, "LabelRefused", &message)
             .await
     }
 

@@ -45,7 +45,7 @@ pub(super) async fn admit(
     certificate_request: &str,
     Candidate { name }: &Candidate,
 ) -> Result<Reply, StatusError> {
-    if let Some(why) = kinds::resources::names::subdomain(name).first() {
+    if let Some(why) = types::names::subdomain(name).first() {
         return Err(StatusError::bad_request(format!(
             "{name:?} is not a valid node name: {why}"
         )));
