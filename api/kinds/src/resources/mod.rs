@@ -12,6 +12,7 @@ pub mod metadata;
 #[cfg(test)]
 pub mod recorded;
 pub mod reviews;
+pub mod selector;
 pub mod strategy;
 
 pub use types::names;

@@ -4,12 +4,11 @@ use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod;
-use crate::resources::metadata;
+use crate::resources::selector::label_selector;
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, selector};
 use serde_json::{Map, Value, json};
 use types::json::{items, map_at, object_at, set_default, text};
-use types::names;
 use types::selector::LabelSelector;
 
 pub static KIND: KindRow = KindRow {
@@ -162,48 +161,6 @@ pub fn validate_selector(selector: &Value, of: &str, found: &mut Findings) {
             selector.clone(),
             format!("empty selector is invalid for {of}"),
         );
-    }
-}
-
-/// A LabelSelector object, wherever one stands.
-pub fn label_selector(selector: &Value, path: &str, found: &mut Findings) {
-    metadata::validate_labels(
-        &selector["matchLabels"],
-        &format!("{path}.matchLabels"),
-        found,
-    );
-    for (index, expression) in items(&selector["matchExpressions"]).iter().enumerate() {
-        let at = format!("{path}.matchExpressions[{index}]");
-        let values = items(&expression["values"]);
-        match text(&expression["operator"]) {
-            "In" | "NotIn" if values.is_empty() => {
-                found.required(
-                    format!("{at}.values"),
-                    "must be specified when `operator` is 'In' or 'NotIn'",
-                );
-            }
-            "Exists" | "DoesNotExist" if !values.is_empty() => {
-                found.forbidden(
-                    format!("{at}.values"),
-                    "may not be specified when `operator` is 'Exists' or 'DoesNotExist'",
-                );
-            }
-            "In" | "NotIn" | "Exists" | "DoesNotExist" => {}
-            operator => found.invalid(
-                format!("{at}.operator"),
-                operator,
-                "not a valid selector operator",
-            ),
-        }
-        let key = text(&expression["key"]);
-        found.all(&format!("{at}.key"), key, names::qualified_name(key));
-        for (index, value) in values.iter().enumerate() {
-            found.all(
-                &format!("{at}.values[{index}]"),
-                text(value),
-                names::label_value(text(value)),
-            );
-        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Where a pod may go: affinity, tolerations, spreading.
 
-use crate::resources::apps::replicaset::label_selector;
 use crate::resources::checks::Findings;
+use crate::resources::selector::label_selector;
 use serde_json::Value;
 use types::json::{items, text};
 use types::names;
