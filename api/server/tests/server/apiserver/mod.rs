@@ -2,6 +2,7 @@
 
 mod at_once;
 mod bad_input;
+mod catalog;
 mod connect;
 mod depth;
 mod objects;
