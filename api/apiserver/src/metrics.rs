@@ -40,16 +40,20 @@ impl Metrics {
     pub fn new(collectors: Vec<Box<dyn Collector>>) -> Self {
         let mut registry = Registry::default();
         let requests = Family::default();
-        registry.register("reckon_api_requests", "Requests answered", requests.clone());
+        registry.register(
+            "reckon_api_requests",
+            "Completed API requests",
+            requests.clone(),
+        );
         let constructor: fn() -> Histogram = || Histogram::new(BUCKETS_S);
         let seconds = Family::new_with_constructor(constructor);
         registry.register(
             "reckon_api_request_duration_seconds",
-            "Time until the answer's first byte",
+            "Time until the first byte of the response",
             seconds.clone(),
         );
         let watches = Gauge::default();
-        registry.register("reckon_api_watches", "Watches open", watches.clone());
+        registry.register("reckon_api_watches", "Open watches", watches.clone());
         for collector in collectors {
             registry.register_collector(collector);
         }

@@ -23,7 +23,7 @@ use futures::future::BoxFuture;
 use http::{Request, Response, header};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
-use kinds::kind::Subresource;
+use kinds::kind::{ALL_VERBS, Subresource};
 use prometheus_client::collector::Collector;
 use replica::{AUDIT_ID, Replica};
 use std::sync::Arc;
@@ -150,12 +150,12 @@ impl Api {
             None => None,
             Some(_) if call.info.verb == "watch" => {
                 return Err(StatusError::bad_request(
-                    "the past does not change: a watch needs the present; leave out /at/…",
+                    "watch is not supported under /at/; remove the prefix and set resourceVersion to watch from a revision",
                 ));
             }
             Some(_) if !matches!(call.info.verb, "get" | "list" | "head" | "options") => {
                 let mut error = StatusError::method_not_allowed();
-                error.message = "the past can only be read".into();
+                error.message = "/at/ is read-only; only get and list are supported".into();
                 return Err(error);
             }
             Some(at) => Some(Moment::named(call.replica(), &at, call.deadline).await?),
@@ -217,6 +217,9 @@ async fn resource(
     }
     let across = kind.namespaced && target.namespace.is_empty();
     match call.info.verb {
+        verb if ALL_VERBS.contains(&verb) && !kind.allows(verb) => {
+            Err(StatusError::method_not_allowed())
+        }
         "list" => read::list(call, &target, moment).await,
         "watch" => watch::serve(call, &target).await,
         // Below here something is named, or made: not across all namespaces.
@@ -232,9 +235,7 @@ async fn resource(
         "update" if !target.name.is_empty() => update::serve(call, &target).await,
         "patch" if !target.name.is_empty() => patch::serve(call, &target).await,
         "delete" => delete::serve(call, &target).await,
-        "deletecollection" if kind.allows("deletecollection") && !across => {
-            delete_collection::serve(call, &target).await
-        }
+        "deletecollection" if !across => delete_collection::serve(call, &target).await,
         _ => Err(StatusError::method_not_allowed()),
     }
 }

@@ -249,7 +249,7 @@ fn a_damaged_server_says_how_it_is_rebuilt_and_is() {
         &*database.to_string_lossy(),
         "object configmaps/default/past",
         &format!("revision {revision}"),
-        "'reckon status' says what is to be done",
+        "run 'reckon status' for repair steps",
     ] {
         assert!(message.contains(part), "{part:?} is not in {message}");
     }

@@ -136,7 +136,10 @@ fn one_object_back_and_forth() {
             ["--at", &red, "--dry-run"],
             "'-n default' to restore that namespace",
         ),
-        (["configmap/a", "--at", "soon"], "no moment"),
+        (
+            ["configmap/a", "--at", "soon"],
+            "is not a revision or a time",
+        ),
         (
             ["configmap/b", "--at", &red],
             r#"configmaps "b" not found, neither now nor at revision"#,

@@ -1,4 +1,4 @@
-//! What is no resource: discovery, OpenAPI, version, health, metrics.
+//! The non-resource paths: discovery and OpenAPI, from the request's catalog, and version, health and metrics.
 
 use crate::request::RequestContext;
 use crate::request::negotiate::{Accept, Encoding};

@@ -34,7 +34,7 @@ pub(crate) async fn serve(
 ) -> Result<Reply, StatusError> {
     if moment.is_some() {
         return Err(StatusError::bad_request(
-            "logs are kept by the node and not by the log of changes: their past can't be read by /at/…",
+            "container logs are stored on the node and are not available under /at/",
         ));
     }
     let request = options(call)?;

@@ -1,7 +1,10 @@
-//! Get and list: now, at a named revision, or at a moment of the past; in pages that all show the same revision.
+//! Get and list: of the present, at a named revision, or at a moment in the past.
 //!
-//! A read without `resourceVersion` sees everything that was acknowledged before it, on whichever server. `resourceVersion=0` takes
-//! this server's fold as it stands. A continue token names the revision of its first page, and every later page reads at it.
+//! A read without `resourceVersion` sees every write that any server acknowledged before it. `resourceVersion=0` reads this server's
+//! current state. All pages of a list are read at the revision of the first.
+
+mod continue_token;
+mod page;
 
 use crate::conversion;
 use crate::registry::read_at::{Moment, Place};
@@ -9,19 +12,13 @@ use crate::request::negotiate::{Accept, Form};
 use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
-use crate::response::{Reply, ResponseObject, errors, through};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use crate::response::{Reply, ResponseObject, errors};
+use continue_token::ContinueToken;
 use eventstore::{Object, Time, View};
 use kinds::error::{FieldError, StatusError};
-use serde::{Deserialize, Serialize};
+use page::page;
 use serde_json::{Value, json};
 use std::sync::Arc;
-
-/// Objects looked at between two looks at the store.
-const CHUNK: usize = 1_024;
-/// Objects of the past counted at most for `remainingItemCount`, which is left out beyond: each costs a read of the disk.
-const COUNT_PAST_MAX: usize = 50;
 
 pub(crate) async fn get(
     call: &RequestContext,
@@ -137,145 +134,6 @@ pub(crate) async fn select(
     Ok(page(moment, target, selection, None, 0).await?.objects)
 }
 
-struct Page {
-    objects: Vec<Arc<Object>>,
-    /// (namespace, name) of the last object, when there are more.
-    more_after: Option<(String, String)>,
-    /// How many more; unknown under a selector, as in Kubernetes.
-    remaining: Option<usize>,
-}
-
-/// One page in the target's version. `limit` 0 means all.
-async fn page(
-    moment: &Moment,
-    target: &Target,
-    selection: &Selection,
-    mut after: Option<Place>,
-    limit: usize,
-) -> Result<Page, StatusError> {
-    if !selection.depends_on_version() {
-        let mut page = stored_page(moment, target, selection, after, limit)?;
-        page.objects = conversion::to_served(&target.kind, page.objects).await?;
-        return Ok(page);
-    }
-    let (by_key, mut objects) = (selection.by_key(), Vec::new());
-    loop {
-        let candidates = stored_page(moment, target, &by_key, after, CHUNK)?;
-        let served = conversion::to_served(&target.kind, candidates.objects).await?;
-        through(served.len(), || {
-            objects.extend(
-                served
-                    .into_iter()
-                    .filter(|object| selection.matches(object)),
-            )
-        });
-        after = candidates
-            .more_after
-            .map(|(namespace, name)| (namespace.as_str().into(), name.as_str().into()));
-        let is_full = limit > 0 && objects.len() > limit;
-        if is_full {
-            objects.truncate(limit);
-        }
-        if is_full || after.is_none() {
-            let last = objects.last().filter(|_| is_full).map(|object| &object.key);
-            let more_after = last.map(|key| (key.namespace.to_string(), key.name.to_string()));
-            return Ok(Page {
-                objects,
-                more_after,
-                remaining: None,
-            });
-        }
-    }
-}
-
-/// One page of objects as they are stored.
-fn stored_page(
-    moment: &Moment,
-    target: &Target,
-    selection: &Selection,
-    after: Option<Place>,
-    limit: usize,
-) -> Result<Page, StatusError> {
-    let resource = target.kind.resource();
-    let work = || page_of(moment, target, &resource, selection, after, limit);
-    through(moment.count_at_most(&resource), work)
-}
-
-fn page_of(
-    moment: &Moment,
-    target: &Target,
-    resource: &str,
-    selection: &Selection,
-    after: Option<Place>,
-    limit: usize,
-) -> Result<Page, StatusError> {
-    let namespace = match target.namespace.as_str() {
-        "" if target.kind.namespaced => selection.namespace(),
-        "" => None,
-        namespace => Some(namespace),
-    };
-    // A list of one name in one namespace is a get.
-    if let (Some(name), Some(namespace), None) = (
-        selection.name(),
-        namespace.or((!target.kind.namespaced).then_some("")),
-        &after,
-    ) {
-        let found = moment.get(&eventstore::Key::new(resource, namespace, name))?;
-        let objects = found
-            .into_iter()
-            .filter(|object| selection.matches(object))
-            .collect();
-        return Ok(Page {
-            objects,
-            more_after: None,
-            remaining: None,
-        });
-    }
-    let mut page = Page {
-        objects: Vec::new(),
-        more_after: None,
-        remaining: None,
-    };
-    let at_once = match limit {
-        1.. if moment.is_past() => limit.saturating_add(COUNT_PAST_MAX + 1).min(CHUNK),
-        _ => CHUNK,
-    };
-    let (mut after, mut more) = (after, 0);
-    loop {
-        let chunk = moment.chunk(resource, namespace, after.as_ref(), at_once)?;
-        after = chunk
-            .objects
-            .last()
-            .map(|object| (object.key.namespace.clone(), object.key.name.clone()));
-        for object in chunk
-            .objects
-            .into_iter()
-            .filter(|object| selection.matches(object))
-        {
-            if limit == 0 || page.objects.len() < limit {
-                page.objects.push(object);
-            } else {
-                more += 1;
-            }
-        }
-        // Under a selector it is enough to know that there are more.
-        let enough =
-            more > 0 && (!selection.is_empty() || (moment.is_past() && more > COUNT_PAST_MAX));
-        if !chunk.more || enough {
-            if more > 0 {
-                page.more_after = page.objects.last().map(|object| {
-                    (
-                        object.key.namespace.to_string(),
-                        object.key.name.to_string(),
-                    )
-                });
-                page.remaining = (selection.is_empty() && !enough).then_some(more);
-            }
-            return Ok(page);
-        }
-    }
-}
-
 /// The moment that a list reads, and what was the last object of the page before.
 async fn starting_point(
     call: &RequestContext,
@@ -292,7 +150,7 @@ async fn starting_point(
         let moment = match moment {
             Some(named) if named.revision() != token.rv => {
                 return Err(StatusError::bad_request(
-                    "the continue token belongs to another moment than /at/ names",
+                    "the continue token is for a different revision than /at/ names; start the list again without it",
                 ));
             }
             Some(named) => named,
@@ -396,46 +254,6 @@ pub(crate) fn list_options(errors: &[FieldError]) -> StatusError {
     options_invalid("ListOptions", errors)
 }
 
-/// Where the next page goes on: opaque to clients.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct ContinueToken {
-    v: String,
-    /// The revision of all pages.
-    rv: u64,
-    /// (namespace, name) of the last object shown.
-    start: (String, String),
-}
-
-impl ContinueToken {
-    const VERSION: &str = "reckon/1";
-
-    fn print(&self) -> String {
-        let json = json!(self).to_string();
-        URL_SAFE_NO_PAD.encode(json)
-    }
-
-    fn read(text: &str) -> Result<Self, StatusError> {
-        let invalid = |why: String| {
-            StatusError::bad_request(format!(
-                "invalid continue token: continue key is not valid: {why}"
-            ))
-        };
-        let bytes = URL_SAFE_NO_PAD
-            .decode(text)
-            .map_err(|error| invalid(error.to_string()))?;
-        let token: Self =
-            serde_json::from_slice(&bytes).map_err(|error| invalid(error.to_string()))?;
-        if token.v == Self::VERSION {
-            Ok(token)
-        } else {
-            Err(invalid(format!(
-                "server does not recognize this encoded version {:?}",
-                token.v
-            )))
-        }
-    }
-}
-
 /// The metadata of a list that is no page.
 pub(crate) fn list_metadata(revision: u64) -> Value {
     json!({"resourceVersion": revision.to_string()})
@@ -444,28 +262,6 @@ pub(crate) fn list_metadata(revision: u64) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn continue_tokens_come_back_or_are_refused() {
-        let token = ContinueToken {
-            v: ContinueToken::VERSION.into(),
-            rv: 42,
-            start: ("a".into(), "b\"/c".into()),
-        };
-        assert_eq!(ContinueToken::read(&token.print()), Ok(token));
-        let other = URL_SAFE_NO_PAD.encode(r#"{"v":"meta.k8s.io/v1","rv":1,"start":["a","b"]}"#);
-        for bad in ["garbage", "%%", "e30", other.as_str()] {
-            let error = ContinueToken::read(bad).unwrap_err();
-            assert_eq!(
-                (
-                    error.code,
-                    error.message.starts_with("invalid continue token: ")
-                ),
-                (400, true),
-                "{bad}"
-            );
-        }
-    }
 
     #[test]
     fn version_matches_are_checked_as_kubernetes_checks_them() {

@@ -69,7 +69,7 @@ impl Moment {
         }
         let time = Time::parse(text).ok_or_else(|| {
             StatusError::bad_request(format!(
-                "{text:?} is no moment: name a revision (1207) or a time (2026-11-21T08:00:00Z)"
+                "{text:?} is not a revision or a time; specify a revision (1207) or an RFC 3339 time (2026-11-21T08:00:00Z)"
             ))
         })?;
         replica
@@ -79,7 +79,7 @@ impl Moment {
         let now = replica.now();
         if time > now {
             return Err(StatusError::bad_request(format!(
-                "{text} is in the future: it is {}",
+                "{text} is in the future; the current time is {}",
                 now.milli()
             )));
         }
@@ -90,7 +90,7 @@ impl Moment {
         let lost = replica.store().lost_since(revision, time);
         if let Some(ends) = lost.map_err(past_error)? {
             return Err(StatusError::expired(format!(
-                "{text} is of what the cluster before may have done beyond what this one was made of, which ends at revision {revision}, {}: it is lost",
+                "history at {text} was lost in a restore: this cluster was restored from history that ends at revision {revision}, {}",
                 ends.milli()
             )));
         }

@@ -53,7 +53,7 @@ pub(crate) async fn read_body(
         let (mut over, mut passed) = (false, 0);
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| {
-                StatusError::bad_request(format!("the body could not be read: {error}"))
+                StatusError::bad_request(format!("failed to read the request body: {error}"))
             })?;
             let Ok(piece) = frame.into_data() else {
                 continue;
@@ -78,7 +78,7 @@ pub(crate) async fn read_body(
     match tokio::time::timeout_at(deadline, reading).await {
         Ok(read) => read,
         Err(_) => Err(StatusError::timeout(
-            "the request's body did not arrive in time",
+            "the request body did not arrive in time",
             0,
         )),
     }

@@ -1,4 +1,4 @@
-//! How the inside of a server says no, in Kubernetes' words. One place, so that a cause has one code wherever it arises.
+//! Maps the errors of the replica and the store to a Kubernetes `Status`, so that a cause has the same code wherever it arises.
 
 use eventstore::Rejection;
 use eventstore_disk::{ReadError, StoreError};
@@ -16,13 +16,13 @@ pub fn propose(error: ProposeError) -> StatusError {
             retry_after_s,
         ),
         ProposeError::TooLarge { bytes, most } => {
-            StatusError::too_large(&format!("the change has {bytes} bytes, the most is {most}"))
+            StatusError::too_large(&format!("the change is {bytes} bytes; the limit is {most}"))
         }
         ProposeError::NoRoom(why) => StatusError::insufficient_storage(why),
         ProposeError::Unavailable(why) => unavailable_for(&why),
         ProposeError::Unknown(id) => StatusError::timeout(
             &format!(
-                "the outcome of this request is not known: it may have been done, or may still be; ask /reckon/v1/history?id={id} (Audit-Id {id})"
+                "the outcome of this request is unknown: it may have been applied, or may still be; check /reckon/v1/history?id={id} (Audit-Id {id})"
             ),
             0,
         ),
@@ -33,7 +33,7 @@ pub fn propose(error: ProposeError) -> StatusError {
 fn rejected(rejection: Rejection) -> StatusError {
     match rejection {
         Rejection::TooOld { .. } => StatusError::timeout(
-            "the request took so long that its outcome can no longer be told",
+            "the request took too long and its outcome is unknown; read the object before you retry",
             0,
         ),
         rejection @ (Rejection::Expectation { .. }
@@ -82,7 +82,7 @@ pub fn past(error: ReadError) -> StatusError {
         }
         // This disk's alone, so that another server is worth asking.
         ReadError::Store(error) if error.is_corrupt() => StatusError::internal(&format!(
-            "{error}; 'reckon status' says what is to be done, and another server may have it whole"
+            "{error}; run 'reckon status' for repair steps, or retry on another server"
         )),
         ReadError::Store(error) => StatusError::internal(&error.to_string()),
     }

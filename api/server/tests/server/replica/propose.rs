@@ -172,7 +172,7 @@ async fn check_unknown_and_told(
     );
     let path = format!("/reckon/v1/history?id={id}");
     let answer = propose_error(error);
-    let not_known = "the outcome of this request is not known: it may have been done";
+    let not_known = "the outcome of this request is unknown: it may have been applied";
     assert_eq!((answer.code, answer.reason), (504, "Timeout"));
     assert!(
         answer.message.contains(not_known) && answer.message.contains(&path),

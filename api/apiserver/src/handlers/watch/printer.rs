@@ -1,0 +1,89 @@
+//! Writes watch events as lines of JSON, in the form that the client asked for.
+
+use crate::request::Target;
+use crate::request::negotiate::{Accept, Form};
+use bytes::{Bytes, BytesMut};
+use eventstore::Object;
+use kinds::error::StatusError;
+use kinds::table::{self, IncludeObject};
+use replica::Replica;
+use serde_json::{Value, json};
+
+/// The most bytes that an event has besides its object.
+pub(super) const AROUND_BYTES: usize = 32;
+
+pub(super) struct Printer {
+    pub accept: Accept,
+    pub target: Target,
+    pub include: IncludeObject,
+    /// The first table of a watch has the columns.
+    pub with_columns: bool,
+}
+
+impl Printer {
+    pub fn event(&mut self, into: &mut BytesMut, what: &str, object: &Object, replica: &Replica) {
+        let kind = &self.target.kind;
+        match self.accept.form {
+            Form::Whole => frame(into, what, &object.bytes),
+            Form::Partial => {
+                let value = object.to_value();
+                let partial = table::partial(&value);
+                frame(into, what, partial.to_string().as_bytes());
+            }
+            Form::Table => {
+                let value = object.to_value();
+                let columns = std::mem::take(&mut self.with_columns);
+                let table = table::table(
+                    kind,
+                    [&value],
+                    table::single_metadata(&value),
+                    self.include,
+                    columns,
+                    replica.now().ms(),
+                );
+                frame(into, what, table.to_string().as_bytes());
+            }
+        }
+    }
+
+    pub fn bookmark(&self, revision: u64, ends_initial: bool) -> Bytes {
+        let kind = &self.target.kind;
+        let mut metadata = json!({"resourceVersion": revision.to_string()});
+        if ends_initial {
+            metadata["annotations"] = json!({"k8s.io/initial-events-end": "true"});
+        }
+        let object = match self.accept.form {
+            Form::Whole => {
+                json!({"kind": kind.kind, "apiVersion": kind.api_version(), "metadata": metadata})
+            }
+            Form::Partial => {
+                json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata})
+            }
+            Form::Table => {
+                json!({"kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": metadata, "columnDefinitions": Value::Null, "rows": []})
+            }
+        };
+        one("BOOKMARK", &object)
+    }
+}
+
+pub(super) fn error_frame(error: &StatusError) -> Bytes {
+    one("ERROR", &error.to_value())
+}
+
+/// A frame that is sent alone.
+fn one(what: &str, object: &Value) -> Bytes {
+    let mut bytes = BytesMut::new();
+    frame(&mut bytes, what, object.to_string().as_bytes());
+    bytes.freeze()
+}
+
+/// `{"type":"ADDED","object":{…}}` and a line's end.
+fn frame(into: &mut BytesMut, what: &str, object: &[u8]) {
+    into.reserve(object.len() + AROUND_BYTES);
+    into.extend_from_slice(b"{\"type\":\"");
+    into.extend_from_slice(what.as_bytes());
+    into.extend_from_slice(b"\",\"object\":");
+    into.extend_from_slice(object);
+    into.extend_from_slice(b"}\n");
+}
