@@ -54,7 +54,15 @@ impl Api {
         settings: Settings,
         extensions: Extensions,
     ) -> Self {
+        let plugins = kinds::admission::Chain::builtin(settings.default_not_ready_toleration_s);
+        let registry = crate::registry::Registry::new(
+            replica.clone(),
+            catalogs.clone(),
+            plugins,
+            &settings.service_cidr,
+        );
         let state = Arc::new(ApiState {
+            registry,
             replica,
             catalogs,
             settings,

@@ -3,6 +3,7 @@
 use crate::catalogs::Catalogs;
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
+use crate::registry::Registry;
 use replica::Replica;
 use std::sync::Arc;
 
@@ -28,6 +29,7 @@ pub struct ReadinessCheck {
 pub struct ApiState {
     pub replica: Replica,
     pub(crate) catalogs: Catalogs,
+    pub(crate) registry: Registry,
     pub(crate) settings: Settings,
     pub(crate) node_streams: Arc<dyn NodeStreams>,
     pub(crate) readiness: Vec<ReadinessCheck>,
@@ -41,6 +43,10 @@ impl ApiState {
 
     pub fn catalogs(&self) -> &Catalogs {
         &self.catalogs
+    }
+
+    pub fn registry(&self) -> &Registry {
+        &self.registry
     }
 
     pub fn settings(&self) -> &Settings {

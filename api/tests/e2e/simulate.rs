@@ -28,7 +28,10 @@ fn a_seed_that_fails_is_an_error_that_says_how_to_see_it_again() {
     let why = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let again = "reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
-    assert!(why.contains("monotonic revisions and time") && why.contains(again), "{why}");
+    assert!(
+        why.contains("monotonic revisions and time") && why.contains(again),
+        "{why}"
+    );
     // As it says.
     let arguments: Vec<_> = again.split(' ').skip(2).collect();
     let output = simulate(&arguments);

@@ -4,6 +4,7 @@ use super::headers::text;
 use super::negotiate::Accept;
 use super::request_info::RequestInfo;
 use super::{Query, User};
+use crate::registry::Registry;
 use crate::state::ApiState;
 use bytes::Bytes;
 use eventstore::Key;
@@ -66,6 +67,10 @@ impl Target {
 impl RequestContext {
     pub fn replica(&self) -> &Replica {
         self.api.replica()
+    }
+
+    pub fn registry(&self) -> &Registry {
+        self.api.registry()
     }
 
     pub fn request(&self) -> Request {

@@ -1,0 +1,88 @@
+//! The `Registry` handle: what every write needs besides the objects.
+
+use super::Webhook;
+use crate::catalogs::Catalogs;
+use eventstore::{Actor, Key};
+use kinds::admission::{Chain, Random};
+use kinds::error::StatusError;
+use kinds::write::{Environment, Origin, Write};
+use replica::Replica;
+use std::sync::{Arc, PoisonError, RwLock};
+use types::write::Operation;
+
+/// The way into the log for every writer of objects. Cheap to clone.
+#[derive(Clone)]
+pub struct Registry(Arc<Inner>);
+
+struct Inner {
+    replica: Replica,
+    catalogs: Catalogs,
+    plugins: Arc<Chain>,
+    webhooks: RwLock<Arc<[Arc<dyn Webhook>]>>,
+    service_cidr: Arc<str>,
+    random: Random,
+}
+
+impl Registry {
+    /// `service_cidr`: where Services get their addresses.
+    pub fn new(replica: Replica, catalogs: Catalogs, plugins: Chain, service_cidr: &str) -> Self {
+        let entropy = replica.seams().entropy.clone();
+        Self(Arc::new(Inner {
+            replica,
+            catalogs,
+            plugins: Arc::new(plugins),
+            webhooks: RwLock::default(),
+            service_cidr: service_cidr.into(),
+            random: Random::new(move || entropy.next_u64()),
+        }))
+    }
+
+    pub fn replica(&self) -> &Replica {
+        &self.0.replica
+    }
+
+    pub fn catalogs(&self) -> &Catalogs {
+        &self.0.catalogs
+    }
+
+    /// Replaces this server's webhooks. They are called in this order.
+    pub fn set_webhooks(&self, webhooks: Vec<Arc<dyn Webhook>>) {
+        *self
+            .0
+            .webhooks
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = webhooks.into();
+    }
+
+    pub fn webhooks(&self) -> Arc<[Arc<dyn Webhook>]> {
+        self.0
+            .webhooks
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub fn environment(&self, origin: Origin, actor: &Actor) -> Environment {
+        Environment {
+            origin,
+            actor: actor.clone(),
+            dry_run: false,
+            now: self.0.replica.now(),
+            random: self.0.random.clone(),
+            plugins: self.0.plugins.clone(),
+            service_cidr: self.0.service_cidr.clone(),
+        }
+    }
+
+    /// A write in the storage version of the key's resource, for writers that work on stored objects.
+    pub fn resolve(&self, key: Key, operation: Operation) -> Result<Write, StatusError> {
+        let catalog = self.0.catalogs.current();
+        match catalog.by_resource(&key.resource) {
+            Some(kind) => Ok(Write::new(kind, key, operation)),
+            None => Err(StatusError::bad_request(format!(
+                "the resource {} is not served",
+                key.resource
+            ))),
+        }
+    }
+}
