@@ -1,8 +1,7 @@
-//! What a request is called, its `Audit-Id`, and the id under which that is done once.
+//! A request's `Audit-Id`, and the proposal id that is derived from it.
 //!
-//! As at kube-apiserver, a caller may name its request itself, by whatever text, so that it can ask what came of it though no answer
-//! reached it. Nobody keeps callers from naming two requests alike, and to take the second for a repetition of the first would be to lose it.
-//! So the name is half of the id, and the other half is drawn; who asks by the name is told of all that were named so.
+//! As with kube-apiserver, a client may choose the id, and can then ask for the outcome of a request whose response it lost. Two requests
+//! may carry the same one and must both be executed, so half of the proposal id is its digest and the other half is random.
 
 use crate::IdGenerator;
 use eventstore::Digest;

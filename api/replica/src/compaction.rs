@@ -1,14 +1,12 @@
-//! What history is kept: the leader moves the horizons as its flags say, and every server removes what lies before them.
+//! Compaction of history: the leader moves the horizons as its retention flags say, and every server removes what lies before them.
 //!
-//! Where the horizons stand is in the log, so that all servers refuse the same reads. Removing is each server's own, a little at a time,
-//! on a thread of its own.
+//! The horizons are in the log, so all servers refuse the same reads. Each server removes the data in small steps, on a thread of its own.
 
 use crate::config::{HistoryRetention, Retain};
 use crate::{Draft, Replica, pins};
 use eventstore::{Act, Actor, Cause, Happened, Horizons, Intent, Text};
 use eventstore_disk::{Pruned, ReadError};
 use seams::Worker;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -34,48 +32,6 @@ const PRUNE_REST: Duration = Duration::from_secs(2);
 /// After a failure; twice as long after each further one, up to the most.
 const PRUNE_RETRY: Duration = Duration::from_secs(1);
 const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
-
-/// What removing has come to since this server's start.
-#[derive(Clone, Debug, Default)]
-pub struct Removed {
-    /// Events that were gone through.
-    pub events: u64,
-    pub failures: u64,
-    /// What went wrong the last time, and since when it has gone wrong each time.
-    failing: Option<(Instant, String)>,
-}
-
-#[derive(Clone, Default)]
-pub struct Pruning(Arc<Mutex<Removed>>);
-
-impl Pruning {
-    pub fn read(&self) -> Removed {
-        self.lock().clone()
-    }
-
-    /// For how many seconds it has failed now, and why.
-    pub fn failing(&self) -> Option<(u64, String)> {
-        let failing = self.lock().failing.clone();
-        failing.map(|(since, error)| (since.elapsed().as_secs(), error))
-    }
-
-    fn removed(&self, pruned: Pruned) {
-        let mut removed = self.lock();
-        removed.events += pruned.events;
-        removed.failing = None;
-    }
-
-    fn failed(&self, error: String) {
-        let mut removed = self.lock();
-        removed.failures += 1;
-        let since = removed.failing.take().map(|(since, _)| since);
-        removed.failing = Some((since.unwrap_or_else(Instant::now), error));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Removed> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Moves the horizons while this server leads. Never returns.
 pub async fn run(replica: Replica, retention: HistoryRetention) {

@@ -1,14 +1,13 @@
-//! A disk that has not kept what was written to it: what the server says of it, the same wherever it is found.
+//! Reports disk corruption, with the same advice wherever it is found.
 //!
-//! What is damaged is an error to whoever reads it, and never an answer. Nothing is mended in place: with a disk that has lost one thing
-//! nobody knows what else it has lost. A server that can't start or go on ends with this; one that came upon it in the past that
-//! somebody asked for goes on, for the others of its records are as good as their checksums, and warns.
+//! Nothing is repaired in place, because a disk that lost one record may have lost others. A server that cannot start or apply exits. One
+//! that finds corruption while reading history fails that read, warns, and goes on, because every other record has its own checksum.
 
 use crate::Replica;
 use raft::how_to_rebuild;
 
 /// What to do, behind what is damaged; `name` is the server's.
-pub fn way_out(name: &str) -> String {
+pub fn recovery_advice(name: &str) -> String {
     format!(
         "What is damaged is not served. To rebuild {name} from the other servers, {}. The only server of a cluster is rebuilt from a \
          backup, as another cluster: 'reckon restore --from URL --data-dir DIR'",
@@ -17,7 +16,7 @@ pub fn way_out(name: &str) -> String {
 }
 
 /// Damage of one kind that was found since the start.
-pub struct Found {
+pub struct DamageCount {
     pub of: &'static str,
     pub times: u64,
     pub first: Option<String>,
@@ -25,8 +24,8 @@ pub struct Found {
 
 impl Replica {
     /// What was found damaged on this server's disk since its start.
-    pub fn damages(&self) -> [Found; 3] {
-        let found = |of, damages: &seams::Damages| Found {
+    pub fn damages(&self) -> [DamageCount; 3] {
+        let found = |of, damages: &seams::Damages| DamageCount {
             of,
             times: damages.found(),
             first: damages.first(),
@@ -40,7 +39,7 @@ impl Replica {
     }
 
     /// One sentence for each kind that is damaged, and what to do.
-    pub fn says_damaged(&self) -> Option<String> {
+    pub fn damage_warning(&self) -> Option<String> {
         let found = self.damages();
         let said: Vec<_> = found
             .iter()
@@ -49,7 +48,7 @@ impl Replica {
                 Some(format!("the disk of {} is damaged: {first}", self.name()))
             })
             .collect();
-        (!said.is_empty()).then(|| format!("{}. {}", said.join(". "), way_out(self.name())))
+        (!said.is_empty()).then(|| format!("{}. {}", said.join(". "), recovery_advice(self.name())))
     }
 }
 
@@ -59,7 +58,7 @@ mod tests {
 
     #[test]
     fn it_says_both_ways_out() {
-        let said = way_out("server-2");
+        let said = recovery_advice("server-2");
         for part in [
             "not served",
             "reckon member remove server-2",

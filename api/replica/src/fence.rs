@@ -1,9 +1,7 @@
-//! A server that knows that it is not what the others are serves nobody: not a read, not a write, and it does not lead.
+//! Fencing: a server whose state has diverged serves no reads or writes, and does not lead.
 //!
-//! It lasts: a restart finds the same wrong state on the disk, so why is written beside it, and goes only with the directory. The log
-//! stays as good as anybody's, for what differs is what was made of it: such a server goes on voting and storing entries, so
-//! that the others do not lose their majority over it. Only one from whose disk a whole cluster is recovered is let out: there is no
-//! other history then.
+//! The reason is stored in the data directory, so it survives a restart. The server still votes and stores entries, because its log is
+//! intact and the others need the majority. Only the recovery of a whole cluster from this disk removes the fence.
 
 use crate::Replica;
 use seams::Directory;

@@ -1,12 +1,7 @@
-//! Proposals on their way from this server to the leader: those that wait while others are under way go together in one message.
+//! Forwards proposals to the leader in batches, over one lane for each term, so that a dead leader delays nothing sent to the next.
 //!
-//! A message costs both ends about what a client's call costs, so one a proposal would cost the cluster more than storing it. A lane for
-//! each leader there was, so that what hangs on the way to one that died holds up nobody who goes to the next. The answer comes as soon
-//! as all of a message is queued, and says of each proposal whether it was taken: what comes of it is in the log, which this server
-//! folds, and messages are under way for as long as the way takes and no longer.
-//!
-//! A message is read once: whoever was told that nothing was taken must not find it done because the message came a second time. So it
-//! names the term whose leader it is for, which no other server and no later life of that one leads, and a number of its own in that term.
+//! The leader answers as soon as a batch is queued; the outcome comes back through the log. A message carries its term and a sequence
+//! number and is read at most once, because a proposal that was reported as not taken must not be executed from a duplicate.
 
 use crate::Replica;
 use crate::propose::SendFailure;
@@ -52,14 +47,14 @@ pub(crate) struct Forward {
     lanes: Arc<Mutex<Lanes>>,
     /// What tells this life of this server from all others.
     life: u64,
-    read: Arc<Mutex<Read>>,
+    read: Arc<Mutex<SeenMessages>>,
 }
 
 type Lanes = BTreeMap<(u64, NodeId), mpsc::Sender<Waiting>>;
 
 /// Ahead of a message's proposals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Once {
+pub struct MessageId {
     /// In which it is to be read.
     pub term: u64,
     /// The sender, since it was started.
@@ -70,29 +65,29 @@ pub struct Once {
 
 /// The messages read in one term, by sender; who sent last stands last.
 #[derive(Default)]
-struct Read {
+struct SeenMessages {
     term: u64,
     senders: VecDeque<(u64, BTreeSet<u64>)>,
 }
 
-impl Read {
+impl SeenMessages {
     /// False: it was read before, or so long ago that it can't be told.
-    fn is_first(&mut self, once: Once) -> bool {
-        if once.term != self.term {
+    fn is_first(&mut self, id: MessageId) -> bool {
+        if id.term != self.term {
             *self = Self {
-                term: once.term,
+                term: id.term,
                 ..Self::default()
             };
         }
-        let known = self.senders.iter().position(|(life, _)| *life == once.life);
+        let known = self.senders.iter().position(|(life, _)| *life == id.life);
         let known = known.and_then(|at| self.senders.remove(at));
         let (_, mut numbers) = known.unwrap_or_default();
         let newest = numbers.last().copied().unwrap_or_default();
-        let is_first = once.number + NUMBERS_MAX > newest && numbers.insert(once.number);
+        let is_first = id.number + NUMBERS_MAX > newest && numbers.insert(id.number);
         if numbers.len() as u64 > NUMBERS_MAX {
             numbers.pop_first();
         }
-        self.senders.push_back((once.life, numbers));
+        self.senders.push_back((id.life, numbers));
         if self.senders.len() > SENDERS_MAX {
             // It ended long since: a cluster has few servers.
             self.senders.pop_front();
@@ -118,38 +113,38 @@ struct Waiting {
 
 /// What the leader did with one proposal of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Became {
+pub enum ForwardResult {
     Queued,
     /// It was not taken.
     Busy,
     /// It was not taken, and why.
-    NoRoom(String),
+    NoSpace(String),
     /// It was not taken: the one asked does not lead.
     NotLeader,
     /// It may have been taken.
     Unknown,
 }
 
-impl From<Result<(), SendError>> for Became {
+impl From<Result<(), SendError>> for ForwardResult {
     fn from(result: Result<(), SendError>) -> Self {
         match result {
             Ok(()) => Self::Queued,
             Err(SendError::Full) => Self::Busy,
-            Err(SendError::NoRoom(why)) => Self::NoRoom(why.to_string()),
+            Err(SendError::NoSpace(why)) => Self::NoSpace(why.to_string()),
             Err(SendError::NotLeader) => Self::NotLeader,
             Err(SendError::Unknown) => Self::Unknown,
         }
     }
 }
 
-impl From<Became> for Result<Sent, SendFailure> {
-    fn from(became: Became) -> Self {
-        match became {
-            Became::Queued => Ok(Sent::Queued),
-            Became::Busy => Err(SendFailure::Busy),
-            Became::NoRoom(why) => Err(SendFailure::NoRoom(why)),
-            Became::NotLeader => Err(SendFailure::NoLeader),
-            Became::Unknown => Err(SendFailure::Lost),
+impl From<ForwardResult> for Result<Sent, SendFailure> {
+    fn from(results: ForwardResult) -> Self {
+        match results {
+            ForwardResult::Queued => Ok(Sent::Queued),
+            ForwardResult::Busy => Err(SendFailure::Busy),
+            ForwardResult::NoSpace(why) => Err(SendFailure::NoSpace(why)),
+            ForwardResult::NotLeader => Err(SendFailure::NoLeader),
+            ForwardResult::Unknown => Err(SendFailure::Lost),
         }
     }
 }
@@ -166,9 +161,9 @@ impl Forward {
         }
     }
 
-    fn is_first(&self, once: Once) -> bool {
+    fn is_first(&self, id: MessageId) -> bool {
         let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
-        read.is_first(once)
+        read.is_first(id)
     }
 
     /// Sends an encoded proposal to the leader of this term. Returns if the proposal was refused, or if a leader of an earlier release
@@ -199,7 +194,7 @@ impl Forward {
         let mut lanes = self.lanes.lock().unwrap_or_else(PoisonError::into_inner);
         let begin = || {
             let (sender, receiver) = mpsc::channel(self.limits.proposals);
-            let first = Once {
+            let first = MessageId {
                 term,
                 life: self.life,
                 number: 1,
@@ -215,7 +210,7 @@ impl Forward {
     }
 }
 
-async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut once: Once) {
+async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: MessageId) {
     let in_flight = Arc::new(Semaphore::new(MESSAGES_IN_FLIGHT_MAX));
     let mut held: Option<Waiting> = None;
     loop {
@@ -244,17 +239,17 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut once: Onc
             continue;
         };
         let asking = node.clone();
-        let this = once;
-        once.number += 1;
+        let this = id;
+        id.number += 1;
         node.strand().spawn(async move {
             let encoded = group
                 .iter()
                 .map(|waiting| waiting.encoded.clone())
                 .collect();
-            let became = ask(&asking, &to, this, encoded).await;
-            for (waiting, became) in group.into_iter().zip(became) {
+            let results = ask(&asking, &to, this, encoded).await;
+            for (waiting, results) in group.into_iter().zip(results) {
                 // The caller may have its outcome from the log already.
-                let _ = waiting.reply.send(became);
+                let _ = waiting.reply.send(results);
             }
             drop(permit);
         });
@@ -265,21 +260,21 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut once: Onc
 async fn ask(
     node: &Node,
     to: &Peer,
-    once: Once,
+    id: MessageId,
     proposals: Vec<Bytes>,
 ) -> Vec<Result<Sent, SendFailure>> {
     let count = proposals.len();
     let len: usize = proposals.iter().map(Bytes::len).sum();
     let timeout = FORWARD_TIMEOUT * (1 + len / FORWARD_BYTES_A_TIMEOUT) as u32;
-    let message = encode_large(&(once, &proposals), len).into();
+    let message = encode_large(&(id, &proposals), len).into();
     let mut answer = node.call(to, METHOD_PROPOSE_ONCE, message, timeout).await;
     if is_unknown_method(&answer) {
         let message = encode_large(&proposals, len).into();
         answer = node.call(to, METHOD_PROPOSE_ALL, message, timeout).await;
     }
     match answer {
-        Ok(answer) => match decode::<Vec<Became>>(&answer) {
-            Ok(became) if became.len() == count => became.into_iter().map(Into::into).collect(),
+        Ok(answer) => match decode::<Vec<ForwardResult>>(&answer) {
+            Ok(results) if results.len() == count => results.into_iter().map(Into::into).collect(),
             Ok(_) | Err(_) => (0..count).map(|_| Err(SendFailure::Lost)).collect(),
         },
         Err(_) if is_unknown_method(&answer) => {
@@ -313,7 +308,7 @@ fn failure(error: NetworkError) -> SendFailure {
             code: RefusalCode::NoRoom,
             message,
             ..
-        } => SendFailure::NoRoom(message),
+        } => SendFailure::NoSpace(message),
         NetworkError::Refused {
             code: RefusalCode::Unavailable,
             ..
@@ -334,9 +329,9 @@ impl Replica {
             let submitted = self.queue().submit(&proposal, body).await;
             return submitted.map(|()| Bytes::new()).map_err(refusal);
         }
-        let (once, proposals): (Option<Once>, Vec<Bytes>) = if method == METHOD_PROPOSE_ONCE {
-            let (once, proposals) = decode(&body).map_err(|error| invalid(error.to_string()))?;
-            (Some(once), proposals)
+        let (id, proposals): (Option<MessageId>, Vec<Bytes>) = if method == METHOD_PROPOSE_ONCE {
+            let (id, proposals) = decode(&body).map_err(|error| invalid(error.to_string()))?;
+            (Some(id), proposals)
         } else {
             let proposals = decode(&body).map_err(|error| invalid(error.to_string()))?;
             (None, proposals)
@@ -352,18 +347,18 @@ impl Replica {
         let Some((term, _)) = leads else {
             return Err(refusal(SendError::NotLeader));
         };
-        if once.is_some_and(|once| once.term != term) {
+        if id.is_some_and(|id| id.term != term) {
             return Err(refusal(SendError::NotLeader));
         }
         let proposals: Vec<(Proposal, Bytes)> = proposals
             .into_iter()
             .map(|encoded| Ok((read(&encoded)?, encoded)))
             .collect::<Result<_, Refusal>>()?;
-        if once.is_some_and(|once| !self.forward().is_first(once)) {
+        if id.is_some_and(|id| !self.forward().is_first(id)) {
             // Whoever sent it has its answer, or will ask again.
             return Err(refusal(SendError::Unknown));
         }
-        let became: Vec<Became> = proposals
+        let results: Vec<ForwardResult> = proposals
             .into_iter()
             .map(|(proposal, encoded)| {
                 self.queue()
@@ -371,7 +366,7 @@ impl Replica {
                     .into()
             })
             .collect();
-        Ok(encode(&became).into())
+        Ok(encode(&results).into())
     }
 }
 
@@ -388,7 +383,7 @@ fn read(encoded: &Bytes) -> Result<Proposal, Refusal> {
 fn refusal(error: SendError) -> Refusal {
     match error {
         SendError::Full => Refusal::new(RefusalCode::Busy, "the queue is full"),
-        SendError::NoRoom(why) => Refusal::new(RefusalCode::NoRoom, &*why),
+        SendError::NoSpace(why) => Refusal::new(RefusalCode::NoRoom, &*why),
         SendError::NotLeader => Refusal::new(RefusalCode::Unavailable, "this server does not lead"),
         SendError::Unknown => Refusal::new(
             RefusalCode::Failed,
@@ -407,7 +402,7 @@ mod tests {
 
     #[test]
     fn a_number_is_read_once_in_its_term() {
-        let mut read = Read::default();
+        let mut read = SeenMessages::default();
         let last = 2 * NUMBERS_MAX;
         // term, sender, number; whether it is read
         for (term, life, number, first) in [
@@ -425,17 +420,17 @@ mod tests {
             (2, 7, 1, true),
             (2, 7, 1, false),
         ] {
-            let once = Once { term, life, number };
-            assert_eq!(read.is_first(once), first, "{once:?}");
+            let id = MessageId { term, life, number };
+            assert_eq!(read.is_first(id), first, "{id:?}");
         }
         for life in 0..1_000 {
             for number in 1..10 {
-                let once = Once {
+                let id = MessageId {
                     term: 2,
                     life,
                     number,
                 };
-                read.is_first(once);
+                read.is_first(id);
             }
         }
         assert_eq!(read.senders.len(), SENDERS_MAX);

@@ -1,9 +1,7 @@
-//! Servers compare the digests of their histories as they go, and one that differs from a majority fences itself.
+//! Detects divergence: each server compares its history's digest with the other voters', and fences itself if a majority disagrees.
 //!
-//! Each asks every other member for the digest at one revision, its own of a while ago, which all but those that lag have; no one is told
-//! that he is wrong, for the wrong one finds out by itself, from the same answers. The chain makes one late comparison as good as
-//! all before: what once differed differs for ever. A server is fenced only by a majority of all voting members that agree among
-//! themselves on another digest. Where there is none, one against one, nobody can tell who is wrong: it is said, and nothing is done.
+//! Digests are chained, so one late comparison covers all earlier revisions. Without a majority for any digest, the difference is only
+//! reported.
 
 use crate::Replica;
 use bytes::Bytes;
@@ -11,7 +9,6 @@ use eventstore::{Digest, decode, encode};
 use raft::how_to_rebuild;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -27,42 +24,16 @@ const HAND_OVER_EVERY: Duration = Duration::from_secs(1);
 
 /// Where a history stands at a revision: the last revision of the event that holds it, and the digest there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Stands {
+struct RevisionDigest {
     last: u64,
     digest: Digest,
 }
 
-impl std::fmt::Display for Stands {
+impl std::fmt::Display for RevisionDigest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let mut digest = self.digest.to_string();
         digest.truncate(16);
         write!(f, "{digest}… at revision {}", self.last)
-    }
-}
-
-/// What the comparisons came to so far.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Compared {
-    /// Answers by other members: as here, other than here, none that could be compared.
-    pub equal: u64,
-    pub differing: u64,
-    pub unknown: u64,
-    /// What differs with nobody to tell who is wrong, as of the last round.
-    pub unclear: Option<String>,
-    /// The members whose digest differed from this server's in the last round.
-    pub differing_members: Vec<String>,
-}
-
-#[derive(Clone, Default)]
-pub struct Comparisons(Arc<Mutex<Compared>>);
-
-impl Comparisons {
-    pub fn read(&self) -> Compared {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Compared> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -102,13 +73,13 @@ pub async fn run(replica: Replica) {
 /// The answer to a peer: where the history here stands at a revision.
 pub fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, eventstore::CodecError> {
     let revision: u64 = decode(body)?;
-    Ok(encode(&stands(replica, revision)).into())
+    Ok(encode(&digest_at(replica, revision)).into())
 }
 
 /// None: it is not that far, or has pruned it.
-fn stands(replica: &Replica, revision: u64) -> Option<Stands> {
+fn digest_at(replica: &Replica, revision: u64) -> Option<RevisionDigest> {
     let recorded = replica.store().recorded_at(revision).ok().flatten()?;
-    Some(Stands {
+    Some(RevisionDigest {
         last: recorded.revision(),
         digest: recorded.digest,
     })
@@ -116,7 +87,7 @@ fn stands(replica: &Replica, revision: u64) -> Option<Stands> {
 
 /// False: there are others, and none could be compared with.
 async fn round(replica: &Replica, revision: u64) -> bool {
-    let Some(own) = stands(replica, revision) else {
+    let Some(own) = digest_at(replica, revision) else {
         return false;
     };
     let status = replica.node().status();
@@ -131,9 +102,9 @@ async fn round(replica: &Replica, revision: u64) -> bool {
             .node()
             .call(&member.peer, METHOD_DIGEST, question, ASK_TIMEOUT)
             .await;
-        let answer: Option<Stands> = asked
+        let answer: Option<RevisionDigest> = asked
             .ok()
-            .and_then(|bytes| decode::<Option<Stands>>(&bytes).ok())
+            .and_then(|bytes| decode::<Option<RevisionDigest>>(&bytes).ok())
             .flatten();
         (member.peer.name.clone(), answer)
     });
@@ -166,8 +137,13 @@ async fn round(replica: &Replica, revision: u64) -> bool {
 }
 
 /// `voters`: how many vote in all, this server too if it does.
-fn judge(name: &str, own: Stands, answers: &[(String, Option<Stands>)], voters: usize) -> Verdict {
-    let mut differing: BTreeMap<Stands, Vec<&str>> = BTreeMap::new();
+fn judge(
+    name: &str,
+    own: RevisionDigest,
+    answers: &[(String, Option<RevisionDigest>)],
+    voters: usize,
+) -> Verdict {
+    let mut differing: BTreeMap<RevisionDigest, Vec<&str>> = BTreeMap::new();
     for (other, answer) in answers {
         if let Some(answer) = answer
             && *answer != own
@@ -177,7 +153,7 @@ fn judge(name: &str, own: Stands, answers: &[(String, Option<Stands>)], voters: 
     }
     let said: Vec<_> = differing
         .iter()
-        .map(|(stands, who)| format!("{stands} on {}", who.join(" and ")))
+        .map(|(digest, who)| format!("{digest} on {}", who.join(" and ")))
         .collect();
     let said = said.join(", ");
     if differing.is_empty() {
@@ -200,8 +176,8 @@ fn judge(name: &str, own: Stands, answers: &[(String, Option<Stands>)], voters: 
 mod tests {
     use super::*;
 
-    fn at(byte: u8) -> Stands {
-        Stands {
+    fn at(byte: u8) -> RevisionDigest {
+        RevisionDigest {
             last: 7,
             digest: Digest([byte; 32]),
         }

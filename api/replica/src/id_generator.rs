@@ -1,4 +1,4 @@
-//! What a server draws by chance: ids, salts, the ends of generated names. All from the entropy seam, so that a seed repeats it.
+//! Generates ids, salts and name suffixes. All randomness comes from the entropy seam, so that a seed repeats it.
 
 use eventstore::Salt;
 use seams::Entropy;

@@ -1,5 +1,4 @@
-//! What only the leader knows of the members, asked for from any server; and the one act on them that is no change of the log: handing
-//! over leadership.
+//! Calls that any server can make to the leader: read the replication status, and transfer leadership.
 
 use crate::{Replica, Unavailable};
 use bytes::Bytes;
@@ -10,8 +9,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// The peers' methods.
-pub const METHOD_STANDING: &str = "members.standing";
-pub const METHOD_HAND_OVER: &str = "members.hand-over";
+pub const METHOD_REPLICATION_STATUS: &str = "members.standing";
+pub const METHOD_TRANSFER_LEADERSHIP: &str = "members.hand-over";
 
 /// Between two tries to find a leader.
 const RETRY: Duration = Duration::from_millis(100);
@@ -23,7 +22,7 @@ const LEADER_WAIT: Duration = Duration::from_secs(10);
 
 impl Replica {
     /// How the members stand, from whoever leads.
-    pub async fn standing(&self, deadline: Instant) -> Result<Standing, Unavailable> {
+    pub async fn replication_status(&self, deadline: Instant) -> Result<Standing, Unavailable> {
         let deadline = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
             if let Some(standing) = self.node().settled_standing().await {
@@ -33,7 +32,12 @@ impl Replica {
             if let Some(leader) = status.leader.filter(|leader| leader.id != status.id) {
                 let asked = self
                     .node()
-                    .call(&leader, METHOD_STANDING, Bytes::new(), ASK_TIMEOUT)
+                    .call(
+                        &leader,
+                        METHOD_REPLICATION_STATUS,
+                        Bytes::new(),
+                        ASK_TIMEOUT,
+                    )
                     .await;
                 if let Some(standing) = asked.ok().and_then(|bytes| decode(&bytes).ok()) {
                     return Ok(standing);
@@ -52,7 +56,7 @@ impl Replica {
     }
 
     /// Has `from`, if it still leads, hand leadership to this member, or to whichever is furthest.
-    pub async fn hand_over(
+    pub async fn transfer_leadership(
         &self,
         from: NodeId,
         to: Option<NodeId>,
@@ -70,7 +74,12 @@ impl Replica {
         let limit = HAND_OVER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
         let asked = self
             .node()
-            .call(&leader, METHOD_HAND_OVER, encode(&to).into(), limit)
+            .call(
+                &leader,
+                METHOD_TRANSFER_LEADERSHIP,
+                encode(&to).into(),
+                limit,
+            )
             .await;
         match asked {
             Ok(_) => Ok(()),
@@ -84,9 +93,9 @@ impl Replica {
     }
 
     /// The leader's side of both.
-    pub async fn asked_about_members(&self, method: &str, body: &[u8]) -> Result<Bytes, Refusal> {
+    pub async fn serve_leadership_call(&self, method: &str, body: &[u8]) -> Result<Bytes, Refusal> {
         let unavailable = |why: String| Refusal::new(RefusalCode::Unavailable, why);
-        if method == METHOD_STANDING {
+        if method == METHOD_REPLICATION_STATUS {
             let standing = self.node().settled_standing().await;
             let standing =
                 standing.ok_or_else(|| unavailable("this server does not lead".to_owned()))?;

@@ -4,10 +4,11 @@
 //! change the membership.
 
 mod audit_id;
+mod batch_linger;
 pub mod compaction;
 pub mod config;
-mod counts;
 pub mod damage;
+pub mod disk_check;
 pub mod disk_space;
 mod fence;
 pub mod forward;
@@ -23,13 +24,14 @@ mod propose;
 mod queue;
 mod replica;
 mod request;
+mod stats;
 mod status;
 
 pub use audit_id::{AUDIT_ID, called};
 pub use fence::{lower_fence, why_fenced};
 pub use forward::{METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE};
 pub use id_generator::IdGenerator;
-pub use leadership::{METHOD_HAND_OVER, METHOD_STANDING};
+pub use leadership::{METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP};
 pub use machine::current_database;
 pub use queue::QueueLimits;
 pub use replica::{Replica, ReplicaConfig, StartError, Tamper};

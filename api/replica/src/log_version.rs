@@ -1,8 +1,7 @@
-//! The log's level: a cluster begins at one that every member can read, and it goes up once every member can read the next one.
+//! The log format version (`level` in the log): the leader raises it to the highest version that every member supports.
 //!
-//! The leader asks each member, learners included, which level its program knows, and proposes the lowest of them. A member that does
-//! not answer may be an old one that comes back: while one is silent, the level stays. A new cluster does not wait for it: it begins at
-//! the first level, which every program reads.
+//! Learners count too. While a member does not answer, the version stays, because that member may run an older release. A new cluster with
+//! such a member starts at version 1.
 
 use crate::{Draft, Replica};
 use bytes::Bytes;
@@ -12,13 +11,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The peers' method that asks a server which level it knows: four bytes, little endian.
-pub const METHOD_LEVEL: &str = "level";
+pub const METHOD_LOG_VERSION: &str = "level";
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a new cluster waits for what all its members say: servers that are started together are up by then.
-const FOUND_WAIT: Duration = Duration::from_secs(5);
+const BOOTSTRAP_WAIT: Duration = Duration::from_secs(5);
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 /// Every program reads it, one that is too old to be asked too.
 const FIRST_LEVEL: u32 = 1;
@@ -28,7 +27,10 @@ pub async fn run(replica: Replica) {
     loop {
         sleep(LOOK_EVERY).await;
         let level = replica.view().level;
-        if level == 0 || level >= replica.most_level() || !replica.node().status().leads() {
+        if level == 0
+            || level >= replica.max_supported_version()
+            || !replica.node().status().leads()
+        {
             continue;
         }
         if let Some(level) = due(level, known(&replica).await) {
@@ -47,7 +49,7 @@ pub async fn first(replica: &Replica) -> u32 {
             sleep(ASK_AGAIN).await;
         }
     };
-    timeout(FOUND_WAIT, all_say).await.unwrap_or_else(|_| {
+    timeout(BOOTSTRAP_WAIT, all_say).await.unwrap_or_else(|_| {
         tracing::info!(
             level = FIRST_LEVEL,
             "a member is silent: the cluster begins at the first level of the log, which is raised when it answers"
@@ -57,7 +59,7 @@ pub async fn first(replica: &Replica) -> u32 {
 }
 
 pub fn answer(replica: &Replica) -> Bytes {
-    Bytes::copy_from_slice(&replica.most_level().to_le_bytes())
+    Bytes::copy_from_slice(&replica.max_supported_version().to_le_bytes())
 }
 
 /// The highest level that every member knows. None of a member: it does not say, and so neither can anybody.
@@ -92,7 +94,7 @@ pub async fn reads(replica: &Replica, member: &Peer) -> Result<(), String> {
 async fn knows(replica: &Replica, member: &Peer) -> Option<u32> {
     let asked = replica
         .node()
-        .call(member, METHOD_LEVEL, Bytes::new(), ASK_TIMEOUT)
+        .call(member, METHOD_LOG_VERSION, Bytes::new(), ASK_TIMEOUT)
         .await;
     let says = said(&asked);
     if says.is_none() {
@@ -105,7 +107,7 @@ async fn knows(replica: &Replica, member: &Peer) -> Option<u32> {
 /// What each member knows, this one first; up to the first that does not say, for nobody can tell then.
 async fn known(replica: &Replica) -> Vec<Option<u32>> {
     let status = replica.node().status();
-    let mut known = vec![Some(replica.most_level())];
+    let mut known = vec![Some(replica.max_supported_version())];
     for member in &status.members {
         if member.peer.id == status.id {
             continue;

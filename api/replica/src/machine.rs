@@ -1,4 +1,4 @@
-//! The store as raft drives it: groups of committed entries go in, and the database is what a snapshot is a copy of.
+//! The event store as Raft's state machine: it applies groups of committed entries, and a snapshot is a copy of its database.
 
 use crate::Tamper;
 use bytes::Bytes;

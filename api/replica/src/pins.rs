@@ -1,9 +1,7 @@
-//! History that is read for a backup: no horizon passes it while it is read on.
+//! Pins keep compaction from passing the revision that a backup is reading.
 //!
-//! All pages of a base are of one moment, and the events behind it follow; a horizon that moves on meanwhile would make the backup begin anew,
-//! over and over. So each look tells the leader from where on history is still wanted, and the leader, who alone moves horizons, waits
-//! for it. That is in its memory and runs out by itself: a backup that broke off holds nothing for long, and one that leads anew is told with
-//! the next look. It must never hold history for good: that is what holds are for.
+//! Each read renews its pin on the leader, which alone moves horizons. Pins are in memory and expire, so an abandoned backup holds nothing
+//! for long. To keep history permanently there are holds.
 
 use crate::Replica;
 use bytes::Bytes;

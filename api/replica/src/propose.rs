@@ -1,7 +1,6 @@
-//! The receiving server's side of a proposal: send it to the leader until its outcome is folded here, or time is up.
+//! Sends a proposal to the leader until this server has applied its outcome, or the deadline passes.
 //!
-//! The outcome never travels back by itself: it is in the log, and this server folds the log. So a reply that is lost, a leader that
-//! dies and a server that forwarded and died cost nothing but time, and sending the same id again is always right.
+//! The outcome is read from the log and never from a reply, so sending the same id again is always safe.
 
 use crate::queue::SendError;
 use crate::{Draft, ProposeError, Replica, Request};
@@ -77,7 +76,9 @@ impl Replica {
         deadline: Instant,
     ) -> Result<Arc<Event>, ProposeError> {
         let is_new = std::mem::replace(&mut request.is_new, false);
-        let settled = self.settle(proposal, is_new, lost, deadline).await?;
+        let settled = self
+            .send_until_applied(proposal, is_new, lost, deadline)
+            .await?;
         match (settled.outcome, settled.event) {
             (Outcome::Accepted { .. }, Some(event)) => Ok(event),
             // The event is older than what history keeps: it was done, and no more can be said.
@@ -111,7 +112,7 @@ impl Replica {
     }
 
     /// `lost`: set once a leader may have taken it that did not say so. It is sent again, and the log may come to have several copies.
-    async fn settle(
+    async fn send_until_applied(
         &self,
         proposal: &Proposal,
         is_new: bool,
@@ -167,8 +168,8 @@ impl Replica {
                         retry_after_s: RETRY_AFTER_S,
                     });
                 }
-                SendFailure::NoRoom(why) if !*lost => return Err(ProposeError::NoRoom(why)),
-                SendFailure::Busy | SendFailure::NoRoom(_) | SendFailure::NoLeader => {}
+                SendFailure::NoSpace(why) if !*lost => return Err(ProposeError::NoRoom(why)),
+                SendFailure::Busy | SendFailure::NoSpace(_) | SendFailure::NoLeader => {}
                 SendFailure::Lost => *lost = true,
             }
             tokio::select! {
@@ -239,7 +240,7 @@ pub(crate) enum SendFailure {
     /// The leader's queue is full; it was not taken.
     Busy,
     /// The disks are too full for it; it was not taken.
-    NoRoom(String),
+    NoSpace(String),
     /// Nobody leads, or the one asked does not; it was not taken.
     NoLeader,
     /// It may have been taken.
@@ -250,7 +251,7 @@ impl From<SendError> for SendFailure {
     fn from(error: SendError) -> Self {
         match error {
             SendError::Full => Self::Busy,
-            SendError::NoRoom(why) => Self::NoRoom(why.to_string()),
+            SendError::NoSpace(why) => Self::NoSpace(why.to_string()),
             SendError::NotLeader => Self::NoLeader,
             SendError::Unknown => Self::Lost,
         }

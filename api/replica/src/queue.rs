@@ -1,11 +1,12 @@
-//! The leader's queue: proposals from everywhere become entries.
+//! The leader's queue, which batches proposals into log entries.
 //!
-//! What waits while an entry is under way goes into the next one together, so entries grow with load and throughput with them.
-//! Bounded by count and by bytes; past that callers are told, at once.
+//! Proposals that arrive while an entry is in flight share the next one. The queue is bounded by count and by bytes, and rejects at once
+//! when it is full.
 
-use crate::counts::{Begun, UnderWay};
-use crate::disk_space::Rooms;
+use crate::batch_linger::{Appended, BatchLinger};
+use crate::disk_space::DiskMonitor;
 use crate::fence::Fence;
+use crate::stats::{Begun, UnderWay};
 use bytes::Bytes;
 use eventstore::{Act, Entry, Proposal, Time, encode};
 use futures::StreamExt;
@@ -13,7 +14,6 @@ use futures::stream::FuturesUnordered;
 use raft::{AppendError, Counted, Durations, Node, Position, Proposer};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
@@ -22,17 +22,6 @@ const ENTRIES_IN_FLIGHT_MAX: usize = 2;
 /// What has to wait before another entry goes beside one that is under way.
 const GATHER_PROPOSALS: usize = 128;
 const GATHER_BYTES: usize = 256 << 10;
-/// Those whose proposals an entry carried are waited for again, if there were so many,
-const COME_AGAIN_MIN: usize = 4;
-/// and for half as long as the entry took, for where the disks are slow a follower's clients hear late of what it brought: those of the leader would
-/// write again and again before them, and where all write one object, in their place. But for no less and no more than this.
-const COME_AGAIN_WAIT_MIN: Duration = Duration::from_millis(5);
-const COME_AGAIN_WAIT_MAX: Duration = Duration::from_millis(100);
-/// Of so many or more the last quarter is not waited for: they are answered and come again while the others' entry is synced, when the
-/// processors have nothing else to do. Of fewer, the additional entries cost more than that gains.
-const STRAGGLERS_FROM: usize = 32;
-/// Entries that go at once when they did not come, at most.
-const COME_AGAIN_PAUSE_MAX: u32 = 31;
 
 /// Past either, callers are told to come again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +48,7 @@ pub struct Queue {
     bytes: Arc<Semaphore>,
     limits: QueueLimits,
     fence: Fence,
-    rooms: Rooms,
+    disk_monitor: DiskMonitor,
     meters: Arc<Meters>,
 }
 
@@ -102,7 +91,7 @@ pub enum SendError {
     /// Not taken.
     Full,
     /// Not taken: the disks are too full for users' writes.
-    NoRoom(Arc<str>),
+    NoSpace(Arc<str>),
     /// Not taken.
     NotLeader,
     /// Leadership was lost while it was under way.
@@ -110,7 +99,7 @@ pub enum SendError {
 }
 
 impl Queue {
-    pub fn start(node: Node, limits: QueueLimits, fence: Fence, rooms: Rooms) -> Self {
+    pub fn start(node: Node, limits: QueueLimits, fence: Fence, disk_monitor: DiskMonitor) -> Self {
         let (sender, receiver) = mpsc::channel(limits.proposals);
         let meters = Arc::<Meters>::default();
         node.strand()
@@ -121,7 +110,7 @@ impl Queue {
             bytes: Arc::new(Semaphore::new(limits.bytes)),
             limits,
             fence,
-            rooms,
+            disk_monitor,
             meters,
         }
     }
@@ -156,8 +145,8 @@ impl Queue {
         if self.fence.why().is_some() {
             return Err(SendError::NotLeader);
         }
-        if let Some(why) = self.rooms.refuses(proposal) {
-            return Err(SendError::NoRoom(why));
+        if let Some(why) = self.disk_monitor.refuses(proposal) {
+            return Err(SendError::NoSpace(why));
         }
         let permit = self
             .bytes
@@ -229,19 +218,17 @@ async fn append_entry(
 
 /// Makes entries of what waits. With none under way one goes at once; while one is, those that come wait for it together, or until
 /// there are so many that another is worth what an entry costs: a message to each follower and a sync on each disk.
-///
-/// Clients that propose again as soon as they are answered would so fall into two groups, each of which waits for the other's entry: twice
-/// as many entries as there need be. So the next one waits a little for those whom the last one answered.
 async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<Meters>) {
     let mut waiting = VecDeque::new();
     let mut received = Vec::new();
     let mut under_way = FuturesUnordered::new();
-    let mut again = ComeAgain::new();
+    let mut linger = BatchLinger::new();
     loop {
         let now = Instant::now();
-        if may_go(&waiting, under_way.len()) && !again.expected(waiting.len(), under_way.len(), now)
+        if may_go(&waiting, under_way.len())
+            && !linger.should_wait(waiting.len(), under_way.len(), now)
         {
-            again.goes(waiting.len());
+            linger.sent(waiting.len());
             let group = take(&mut waiting);
             if !group.is_empty() {
                 let appended = append(node.clone(), group, meters.clone());
@@ -254,87 +241,15 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<M
             biased;
             Some(done) = under_way.next() => {
                 // One that panicked says nothing of itself.
-                again.answered(done.unwrap_or_default(), waiting.len(), Instant::now());
+                linger.committed(done.unwrap_or_default(), waiting.len(), Instant::now());
             }
-            () = sleep_until(again.until), if again.until > now && !waiting.is_empty() => {}
+            () = sleep_until(linger.until), if linger.until > now && !waiting.is_empty() => {}
             count = receiver.recv_many(&mut received, room), if room > 0 => match count {
                 // Nobody asks any more; what is under way goes on.
                 0 => return,
                 _ => waiting.extend(received.drain(..)),
             },
         }
-    }
-}
-
-/// Whether those whom an entry answered propose again at once, as clients do that have nothing else to do.
-struct ComeAgain {
-    /// When the last entry was answered: how many waited, and how many will if all come that are waited for.
-    before: usize,
-    together: usize,
-    until: Instant,
-    /// Entries before it is tried again, and how many it was the last time: twice as many each time that they did not come.
-    pause: u32,
-    paused: u32,
-}
-
-impl ComeAgain {
-    fn new() -> Self {
-        Self {
-            before: 0,
-            together: 0,
-            until: Instant::now(),
-            pause: 0,
-            paused: 0,
-        }
-    }
-
-    /// An entry of `count` proposals was answered, while so many others waited.
-    fn answered(
-        &mut self,
-        Appended {
-            count,
-            contended,
-            took,
-        }: Appended,
-        waiting: usize,
-        now: Instant,
-    ) {
-        self.together = 0;
-        if self.pause > 0 {
-            self.pause -= 1;
-        } else if count >= COME_AGAIN_MIN {
-            let all = waiting + count;
-            // Where they race for an object, who is always an entry late would never win.
-            let stragglers = if all >= STRAGGLERS_FROM && !contended {
-                all / 4
-            } else {
-                0
-            };
-            self.before = waiting;
-            self.together = (all - stragglers).min(Entry::MOST_PROPOSALS).max(waiting);
-            self.until = now + (took / 2).clamp(COME_AGAIN_WAIT_MIN, COME_AGAIN_WAIT_MAX);
-        }
-    }
-
-    /// Whether to wait for more than wait already. While an entry is under way there is time anyway.
-    fn expected(&self, waiting: usize, under_way: usize, now: Instant) -> bool {
-        under_way == 0 && waiting < self.together && now < self.until
-    }
-
-    /// The next entry goes, with so many that waited.
-    fn goes(&mut self, waiting: usize) {
-        if self.together == 0 {
-            return;
-        }
-        let wanted = self.together - self.before;
-        let came = waiting.saturating_sub(self.before);
-        self.paused = if 4 * came >= 3 * wanted {
-            0
-        } else {
-            (2 * self.paused + 1).min(COME_AGAIN_PAUSE_MAX)
-        };
-        self.pause = self.paused;
-        self.together = 0;
     }
 }
 
@@ -369,15 +284,6 @@ fn take(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
     }
     group.sort_by_key(|waiting| (waiting.is_last, waiting.first_sent));
     group
-}
-
-/// An entry that is answered: of how many proposals it was.
-#[derive(Default)]
-struct Appended {
-    count: usize,
-    /// Whether any of them had lost a race before.
-    contended: bool,
-    took: Duration,
 }
 
 async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appended {
@@ -470,107 +376,6 @@ mod tests {
         waiting[7].is_last = true;
         assert!(!may_go(&waiting, 1));
         assert!(may_go(&waiting, 0));
-    }
-
-    fn of(count: usize) -> Appended {
-        Appended {
-            count,
-            ..Appended::default()
-        }
-    }
-
-    #[tokio::test]
-    async fn those_who_were_answered_are_waited_for_a_little() {
-        const FULL: usize = Entry::MOST_PROPOSALS;
-        let [least, most] =
-            [COME_AGAIN_WAIT_MIN, COME_AGAIN_WAIT_MAX].map(|wait| wait.as_millis() as u64);
-        // ms that the last entry took, and ms since it was answered; whether more are waited for
-        for (took, since, expected) in [
-            (1, least - 1, true),
-            (1, least, false),
-            (30, 14, true),
-            (30, 15, false),
-            (5_000, most - 1, true),
-            (5_000, most, false),
-        ] {
-            let (mut again, now) = (ComeAgain::new(), Instant::now());
-            let took = Duration::from_millis(took);
-            again.answered(Appended { took, ..of(10) }, 0, now);
-            let since = Duration::from_millis(since);
-            assert_eq!(
-                again.expected(9, 0, now + since),
-                expected,
-                "{took:?}, {since:?}"
-            );
-        }
-        // proposals of the last entry, others waiting then; waiting now, under way; whether more are waited for
-        for (count, others, waiting, under_way, expected) in [
-            // A lone writer waits for nobody.
-            (1, 0, 1, 0, false),
-            (COME_AGAIN_MIN - 1, 0, 1, 0, false),
-            (COME_AGAIN_MIN, 0, 1, 0, true),
-            (COME_AGAIN_MIN, 0, COME_AGAIN_MIN, 0, false),
-            (10, 20, 29, 0, true),
-            (10, 20, 30, 0, false),
-            (10, 20, 29, 1, false),
-            // No entry has room for more.
-            (FULL, 30, FULL, 0, false),
-        ] {
-            let (mut again, now) = (ComeAgain::new(), Instant::now());
-            again.answered(of(count), others, now);
-            assert_eq!(
-                again.expected(waiting, under_way, now),
-                expected,
-                "{count}, {others}; {waiting}, {under_way}"
-            );
-        }
-    }
-
-    #[tokio::test]
-    async fn stragglers_are_waited_for_only_where_writers_race() {
-        // proposals of the last entry, others waiting then, whether they race; with how many the next goes
-        for (count, others, contended, goes) in [
-            (STRAGGLERS_FROM - 1, 0, false, STRAGGLERS_FROM - 1),
-            (48, 16, false, 48),
-            (48, 16, true, 64),
-            (4, 60, false, 60),
-        ] {
-            let (mut again, now) = (ComeAgain::new(), Instant::now());
-            again.answered(
-                Appended {
-                    contended,
-                    ..of(count)
-                },
-                others,
-                now,
-            );
-            let first = (others..).find(|waiting| !again.expected(*waiting, 0, now));
-            assert_eq!(first, Some(goes), "{count}, {others}, {contended}");
-            again.goes(goes);
-            assert_eq!(again.pause, 0, "all came who were waited for");
-        }
-    }
-
-    #[tokio::test]
-    async fn those_who_do_not_come_again_are_waited_for_less_and_less() {
-        let (mut again, now) = (ComeAgain::new(), Instant::now());
-        // Which of so many entries of ten, behind which so many come again, were waited for.
-        let mut waits = |entries: usize, came: usize| -> Vec<usize> {
-            let mut waited = Vec::new();
-            for entry in 0..entries {
-                again.answered(of(10), 5, now);
-                if again.expected(6, 0, now) {
-                    waited.push(entry);
-                }
-                again.goes(5 + came);
-            }
-            waited
-        };
-        assert_eq!(waits(80, 2), [0, 2, 6, 14, 30, 62]);
-        // One more is tried within the longest pause, and as they come, each is.
-        let waited = waits(40, 8);
-        assert_eq!(waited, (waited[0]..40).collect::<Vec<_>>());
-        assert!(waited[0] <= COME_AGAIN_PAUSE_MAX as usize);
     }
 
     #[tokio::test]

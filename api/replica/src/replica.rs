@@ -1,14 +1,12 @@
 //! `Replica` joins Raft and the event store. The API, the agents' hub, the controller loop and the simulation all propose and read through it.
 
-use crate::compaction::Pruning;
 use crate::config::DiskReserve;
-use crate::counts::Outcomes;
-use crate::disk_space::Rooms;
+use crate::disk_space::DiskMonitor;
 use crate::fence::Fence;
 use crate::forward::Forward;
-use crate::hash_check::Comparisons;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
+use crate::stats::{CompactionStats, HashCheckStats, Outcomes};
 use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};
 
 use eventstore::{Actor, Cause, Entry, Position, Time, View};
@@ -37,13 +35,13 @@ pub(crate) struct Inner {
     queue: Queue,
     forward: Forward,
     ids: IdGenerator,
-    most_level: u32,
+    max_supported_version: u32,
     snapshots_installed: Arc<AtomicU64>,
     outcomes: Outcomes,
     pub fence: Fence,
-    comparisons: Comparisons,
-    pruning: Pruning,
-    rooms: Rooms,
+    comparisons: HashCheckStats,
+    pruning: CompactionStats,
+    disk_monitor: DiskMonitor,
     pins: Pins,
     /// Unix time. Told by whoever listens with the certificate; in the simulation there is none.
     pub(crate) certificate_ends_s: OnceLock<i64>,
@@ -69,21 +67,27 @@ impl Replica {
         let fence = Fence::read(&*seams.directory).map_err(eventstore_disk::StoreError::from)?;
         config.raft.aside = fence.why().is_some();
         let database = machine::current_database(&*seams.directory)?;
-        let most_level = config.store.most_level;
+        let max_supported_version = config.store.most_level;
         let store = Store::open(seams.directory.clone(), &database, config.store)?;
         let directory = seams.directory.clone();
         let machine = machine::StoreMachine::new(store.clone(), directory, database, config.tamper);
         let snapshots_installed = machine.installed();
         let machine = Box::new(machine);
-        let rooms = Rooms::new(&config.name, config.disk_reserve, seams.directory.clone());
-        config.raft.keep_free = rooms.floor();
+        let disk_monitor =
+            DiskMonitor::new(&config.name, config.disk_reserve, seams.directory.clone());
+        config.raft.keep_free = disk_monitor.floor();
         let node = Node::start(config.raft, seams.clone(), machine).await;
         // What is applied again on the way reads the state too.
         let node = node.map_err(|error| match store.damages().first() {
             Some(damage) => StartError::Damaged { damage, error },
             None => error.into(),
         })?;
-        let queue = Queue::start(node.clone(), config.queue, fence.clone(), rooms.clone());
+        let queue = Queue::start(
+            node.clone(),
+            config.queue,
+            fence.clone(),
+            disk_monitor.clone(),
+        );
         let forward = Forward::new(node.clone(), config.queue, seams.entropy.next_u64());
         let ids = IdGenerator::new(seams.entropy.clone());
         Ok(Self(Arc::new(Inner {
@@ -95,13 +99,13 @@ impl Replica {
             queue,
             forward,
             ids,
-            most_level,
+            max_supported_version,
             snapshots_installed,
             outcomes: Outcomes::default(),
             fence,
-            comparisons: Comparisons::default(),
-            pruning: Pruning::default(),
-            rooms,
+            comparisons: HashCheckStats::default(),
+            pruning: CompactionStats::default(),
+            disk_monitor,
             pins: Pins::default(),
             certificate_ends_s: OnceLock::new(),
         })))
@@ -112,8 +116,8 @@ impl Replica {
     }
 
     /// The highest level of the log that this server reads.
-    pub fn most_level(&self) -> u32 {
-        self.0.most_level
+    pub fn max_supported_version(&self) -> u32 {
+        self.0.max_supported_version
     }
 
     /// How often this server's state was replaced by a snapshot that it received, since its start.
@@ -153,17 +157,17 @@ impl Replica {
     }
 
     /// What comparing digests with the other servers came to.
-    pub fn comparisons(&self) -> &Comparisons {
+    pub fn comparisons(&self) -> &HashCheckStats {
         &self.0.comparisons
     }
 
     /// How removing what lies before the horizons goes here.
-    pub fn pruning(&self) -> &Pruning {
+    pub fn pruning(&self) -> &CompactionStats {
         &self.0.pruning
     }
 
-    pub fn rooms(&self) -> &Rooms {
-        &self.0.rooms
+    pub fn disk_monitor(&self) -> &DiskMonitor {
+        &self.0.disk_monitor
     }
 
     /// What backups read of the history, as they told this server when it led.

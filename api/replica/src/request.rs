@@ -1,4 +1,4 @@
-//! What a caller asks of `Replica`, and how it is told no.
+//! A caller's request, the draft that it proposes, and the errors of proposing and reading.
 
 use crate::Replica;
 use eventstore::{Act, Actor, Cause, Change, Event, Expectation, Intent, ProposalId, Rejection};

@@ -1,7 +1,7 @@
-//! What a server says about itself: `reckon status` and the metrics read it.
+//! The status and warnings of one server, for `reckon status`.
 
 use crate::Replica;
-use crate::disk_space::HasRoom;
+use crate::disk_space::DiskUsage;
 use eventstore::Time;
 use raft::Role;
 use serde::Serialize;
@@ -82,7 +82,7 @@ impl Replica {
     }
 
     /// Takes in when the certificate ends that this server listens with.
-    pub fn hear_certificate_ends(&self, at_s: i64) {
+    pub fn set_certificate_expiry(&self, at_s: i64) {
         // It is read once, at the start.
         let _ = self.0.certificate_ends_s.set(at_s);
     }
@@ -95,7 +95,10 @@ impl Replica {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let room = self.rooms().own().filter(HasRoom::is_short);
+        let room = self
+            .disk_monitor()
+            .own()
+            .filter(DiskUsage::is_below_reserve);
         let room = room.map(|room| {
             format!("{room}: make room, or keep less history (--history-retention). While it leads, or with a majority of such servers, users' writes are refused")
         });
@@ -112,7 +115,7 @@ impl Replica {
                 "{name} falls behind the others: {why}. It catches up by itself when there is room"
             )
         });
-        let worst = self.says_damaged().into_iter().chain(lags).chain(room);
+        let worst = self.damage_warning().into_iter().chain(lags).chain(room);
         let worst = worst.chain(self.diverges());
         let warnings = worst.chain(self.certificate_warning()).chain(off);
         warnings.chain(unpruned).collect()

@@ -281,7 +281,7 @@ fn disk(page: &mut Page, replica: &Replica) -> fmt::Result {
             ("history_compaction", store.compaction_bytes),
         ],
     )?;
-    let Some(own) = replica.rooms().own() else {
+    let Some(own) = replica.disk_monitor().own() else {
         return Ok(());
     };
     page.gauge(

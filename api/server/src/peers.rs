@@ -1,18 +1,17 @@
-//! What this server does for the others of its cluster, besides raft: takes proposals when it leads, hears which agents' sessions they
-//! hold, reads logs from and opens tunnels to the agents whose sessions it holds, says how the members stand, what its history's digest is and how much room
-//! its disk has and how far history is archived, and hears what backups read.
+//! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs and tunnels, leadership,
+//! log version, digests, disk usage, backup pins and the archive's position.
 
-use crate::agents::{Hub, METHOD_LOGS, METHOD_TUNNEL, METHOD_VOUCH, WeakHub};
+use crate::agents::{Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, WeakHub};
 use async_trait::async_trait;
 use bytes::Bytes;
 use history::archive::{self, METHOD_ARCHIVED};
-use replica::disk_space::{self, METHOD_ROOM};
+use replica::disk_check::{self, METHOD_DISK_USAGE};
 use replica::hash_check::{self, METHOD_DIGEST};
-use replica::log_version::{self, METHOD_LEVEL};
+use replica::log_version::{self, METHOD_LOG_VERSION};
 use replica::pins::{self, METHOD_PIN};
 use replica::{
-    METHOD_HAND_OVER, METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_STANDING,
-    Replica,
+    METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS,
+    METHOD_TRANSFER_LEADERSHIP, Replica,
 };
 use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 use std::sync::Arc;
@@ -34,14 +33,14 @@ impl Peers {
             METHOD_PROPOSE,
             METHOD_PROPOSE_ALL,
             METHOD_PROPOSE_ONCE,
-            METHOD_VOUCH,
+            METHOD_SESSION_LIVENESS,
             METHOD_LOGS,
             METHOD_TUNNEL,
-            METHOD_LEVEL,
-            METHOD_STANDING,
-            METHOD_HAND_OVER,
+            METHOD_LOG_VERSION,
+            METHOD_REPLICATION_STATUS,
+            METHOD_TRANSFER_LEADERSHIP,
             METHOD_DIGEST,
-            METHOD_ROOM,
+            METHOD_DISK_USAGE,
             METHOD_PIN,
             METHOD_ARCHIVED,
         ];
@@ -64,10 +63,10 @@ impl Handler for Peers {
             METHOD_PROPOSE | METHOD_PROPOSE_ALL | METHOD_PROPOSE_ONCE => {
                 hub.replica().forwarded(&from.name, method, body).await
             }
-            METHOD_LEVEL => Ok(log_version::answer(hub.replica())),
+            METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica())),
             METHOD_PIN => pins::told(hub.replica(), &body).await,
             METHOD_ARCHIVED => archive::told(hub.replica(), &self.archiving),
-            METHOD_ROOM => Ok(disk_space::answer(hub.replica(), &body)),
+            METHOD_DISK_USAGE => Ok(disk_check::answer(hub.replica(), &body)),
             METHOD_DIGEST => {
                 // It may be read from the disk, for which the log must not wait.
                 let replica = hub.replica().clone();
@@ -76,10 +75,10 @@ impl Handler for Peers {
                     .map_err(|error| Refusal::new(RefusalCode::Failed, error.to_string()))?
                     .map_err(|error| Refusal::new(RefusalCode::Invalid, error.to_string()))
             }
-            METHOD_STANDING | METHOD_HAND_OVER => {
-                hub.replica().asked_about_members(method, &body).await
+            METHOD_REPLICATION_STATUS | METHOD_TRANSFER_LEADERSHIP => {
+                hub.replica().serve_leadership_call(method, &body).await
             }
-            METHOD_VOUCH => match hub.vouched(&body) {
+            METHOD_SESSION_LIVENESS => match hub.receive_liveness(&body) {
                 Ok(true) => Ok(Bytes::new()),
                 Ok(false) => Err(Refusal::new(
                     RefusalCode::Unavailable,

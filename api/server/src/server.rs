@@ -18,10 +18,10 @@ use history::restore::new_cluster::{BeginError, begin};
 use raft::WhoseDisk;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
-use replica::damage::way_out;
+use replica::damage::recovery_advice;
 use replica::membership::reconcile;
 use replica::{
-    METHOD_STANDING, Replica, ReplicaConfig, StartError, Tamper, compaction, disk_space,
+    METHOD_REPLICATION_STATUS, Replica, ReplicaConfig, StartError, Tamper, compaction, disk_check,
     hash_check, log_version,
 };
 use seams::{DiskError, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime};
@@ -37,7 +37,7 @@ use tokio_rustls::TlsAcceptor;
 /// The stack of a thread that serves requests. Parsers recurse up to their depth limits, and an overflow aborts the process.
 pub const STACK_BYTES: usize = 8 << 20;
 /// How often the log tells of a certificate that ends soon.
-const CERTIFICATE_TOLD_EVERY: Duration = Duration::from_secs(86_400);
+const CERTIFICATE_WARNING_EVERY: Duration = Duration::from_secs(86_400);
 /// How long a stop waits for leadership to move and the fold to be flushed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -64,7 +64,7 @@ pub enum RunError {
     Thread(#[from] seams::WorkerError),
     #[error("this server can't go on: {0}")]
     Fault(String),
-    #[error("{error}. {}", way_out(name))]
+    #[error("{error}. {}", recovery_advice(name))]
     Damaged { name: String, error: Box<RunError> },
 }
 
@@ -92,7 +92,7 @@ impl RunError {
     }
 
     /// With what to do, where it is known.
-    fn told(self, name: &str, damaged: bool) -> Self {
+    fn with_advice(self, name: &str, damaged: bool) -> Self {
         if damaged {
             Self::Damaged {
                 name: name.to_owned(),
@@ -137,9 +137,9 @@ pub async fn run_on(
         .await
         .map_err(|error| {
             let damaged = error.is_corrupt();
-            error.told(&config.name, damaged)
+            error.with_advice(&config.name, damaged)
         })?;
-    tokio::spawn(tell_of_certificate(
+    tokio::spawn(warn_of_certificate_expiry(
         parts.replica.clone(),
         identity.cert_pem,
     ));
@@ -161,8 +161,8 @@ pub async fn run_on(
     let result = tokio::select! {
         () = stop => Ok(()),
         fault = parts.replica.failed() => {
-            let damaged = parts.replica.says_damaged().is_some();
-            Err(RunError::Fault(fault).told(&config.name, damaged))
+            let damaged = parts.replica.damage_warning().is_some();
+            Err(RunError::Fault(fault).with_advice(&config.name, damaged))
         }
         result = parts.leading => Err(RunError::Fault(format!("the leader's loop ended: {result:?}"))),
     };
@@ -186,7 +186,7 @@ pub struct Parts {
     pub broken: BrokenDecisions,
     pub leading: JoinHandle<Result<(), LeaderError>>,
     /// What goes on beside, as long as the server runs.
-    beside: Vec<AbortHandle>,
+    background: Vec<AbortHandle>,
 }
 
 impl Parts {
@@ -224,7 +224,9 @@ impl Parts {
         let archiving = archive::begun(config.archive.as_deref());
         Peers::listen(&replica, &hub, archiving.clone());
         // A server that is asked to remove itself learns from the list of members that it is done.
-        replica.node().open_to_non_members(METHOD_STANDING);
+        replica
+            .node()
+            .open_to_non_members(METHOD_REPLICATION_STATUS);
         let broken = BrokenDecisions::default();
         let settings = Settings {
             advertise: config.advertise.clone(),
@@ -248,19 +250,19 @@ impl Parts {
         };
         let api = Api::new(replica.clone(), catalogs.clone(), settings, extensions);
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
-        let mut beside = vec![
+        let mut background = vec![
             tokio::spawn(bootstrap::run(replica.clone(), config.clone())).abort_handle(),
             tokio::spawn(reconcile::run(replica.clone())).abort_handle(),
             tokio::spawn(log_version::run(replica.clone())).abort_handle(),
             tokio::spawn(compaction::run(replica.clone(), config.retention)).abort_handle(),
             tokio::spawn(compaction::prune(replica.clone())).abort_handle(),
             tokio::spawn(hash_check::run(replica.clone())).abort_handle(),
-            tokio::spawn(disk_space::run(replica.clone())).abort_handle(),
+            tokio::spawn(disk_check::run(replica.clone())).abort_handle(),
             tokio::spawn(pace_watches(replica.clone())).abort_handle(),
         ];
         if let Some(url) = config.archive.clone() {
             let keeping = archive::keep(replica.clone(), url, archiving.clone());
-            beside.push(tokio::spawn(keeping).abort_handle());
+            background.push(tokio::spawn(keeping).abort_handle());
         }
         let leading = tokio::spawn(controller_loop::run(
             replica.clone(),
@@ -275,14 +277,14 @@ impl Parts {
             archiving,
             broken,
             leading,
-            beside,
+            background,
         })
     }
 
     /// Drops its tasks where they stand, as a crash does. Must be called within a tokio runtime.
     pub fn abort(self) {
         self.leading.abort();
-        self.beside.iter().for_each(AbortHandle::abort);
+        self.background.iter().for_each(AbortHandle::abort);
         self.hub.abort();
         // Proposals under way hold the core until raft gives them up.
         self.replica.node().kill();
@@ -290,9 +292,9 @@ impl Parts {
 }
 
 /// `reckon status` says it as well, but not everybody asks.
-async fn tell_of_certificate(replica: Replica, pem: Vec<u8>) {
+async fn warn_of_certificate_expiry(replica: Replica, pem: Vec<u8>) {
     match authority::ends_s(&pem) {
-        Ok(ends_s) => replica.hear_certificate_ends(ends_s),
+        Ok(ends_s) => replica.set_certificate_expiry(ends_s),
         Err(error) => {
             tracing::warn!(error, "it can't be told when the certificate ends");
             return;
@@ -302,7 +304,7 @@ async fn tell_of_certificate(replica: Replica, pem: Vec<u8>) {
         if let Some(warning) = replica.certificate_warning() {
             tracing::warn!("{warning}");
         }
-        tokio::time::sleep(CERTIFICATE_TOLD_EVERY).await;
+        tokio::time::sleep(CERTIFICATE_WARNING_EVERY).await;
     }
 }
 

@@ -1,5 +1,6 @@
-//! The leader makes Raft's membership follow the records: takes in who has joined, promotes who has caught up, sends away who is to
-//! go. One step at a time, decided afresh from what is there, so that a new leader goes on where the last one died.
+//! The leader's loop that makes Raft's membership follow the member records: it adds learners, promotes them and removes members.
+//!
+//! Each step is decided from the current state, so a new leader continues where the last one stopped.
 
 use super::record::{self, Record, Wanted};
 use super::stored;

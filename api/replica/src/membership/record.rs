@@ -1,7 +1,6 @@
-//! What the log holds of a server besides Raft's own membership: who asked for it, by what token it may join, and what it is to be.
+//! Member records: hidden objects that hold a server's invitation and its desired role.
 //!
-//! A record is a hidden object, so every act on the members is an event that says who. Records stay when their servers go: an id is
-//! never given twice. The leader's `keep` makes the membership follow the records; the records never follow the membership.
+//! Every membership change is thus an event with an actor. Records outlive their servers, so an id is never reused.
 
 use super::stored;
 use crate::{Draft, keys};

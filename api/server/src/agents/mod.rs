@@ -1,24 +1,27 @@
 //! The agents' sessions: assignments go down, reports come up, streams ride along.
 //!
 //! Opening a session is an event whose revision is the epoch; a higher one fences a lower. Heartbeats are the session and no events:
-//! `vouch` tells the leader which sessions live. `route` follows the fold and sends each node what is its own; `report` makes
+//! `session_liveness` tells the leader which sessions live. `route` follows the fold and sends each node what is its own; `report` makes
 //! proposals of what agents say; `streams` carries logs and tunnels. The gRPC shell is `service`; the simulation calls `Hub::serve` without it.
 
 mod cluster_watch;
+mod identity;
+mod outbound;
 mod pods;
 mod report;
 mod route;
 mod service;
 mod session;
+mod session_liveness;
 mod streams;
-pub mod vouch;
 
-pub use service::AgentIdentity;
-pub use session::{SessionEnd, outbound};
+pub use identity::AgentIdentity;
+pub use outbound::outbound;
+pub use session::SessionEnd;
 
+pub use session_liveness::METHOD_SESSION_LIVENESS;
 pub use streams::METHOD_LOGS;
 pub use streams::tunnel::METHOD_TUNNEL;
-pub use vouch::METHOD_VOUCH;
 
 use agent_protocol::proto::ServerMessage;
 use apiserver::catalogs::Catalogs;
@@ -30,9 +33,6 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-
-/// Messages that may wait for a slow agent; one that is slower loses its session and dials again.
-const OUTBOUND_MAX: usize = 8_192;
 
 /// All sessions of this server. Cheap to clone.
 #[derive(Clone)]
@@ -51,9 +51,9 @@ struct Inner {
     replica: Replica,
     catalogs: Catalogs,
     grace: Duration,
-    sessions: Mutex<BTreeMap<String, Held>>,
+    sessions: Mutex<BTreeMap<String, Session>>,
     router: mpsc::Sender<route::Follow>,
-    vouched: Mutex<vouch::Vouched>,
+    liveness: Mutex<session_liveness::Liveness>,
     next_stream: AtomicU64,
     /// A permit for each tunnel of this server's own clients.
     tunnels: Arc<Semaphore>,
@@ -61,7 +61,7 @@ struct Inner {
 }
 
 /// One session that this server holds.
-struct Held {
+struct Session {
     epoch: u64,
     sender: mpsc::Sender<ServerMessage>,
     heard: Instant,
@@ -72,7 +72,7 @@ struct Held {
 }
 
 impl Hub {
-    /// `grace`: how long a session may go unvouched before it is lost.
+    /// `grace`: how long a session may go unreported before it is lost.
     pub fn start(replica: Replica, catalogs: Catalogs, grace: Duration) -> Self {
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
         let hub = Self(Arc::new(Inner {
@@ -81,14 +81,14 @@ impl Hub {
             grace,
             sessions: Mutex::default(),
             router,
-            vouched: Mutex::default(),
+            liveness: Mutex::default(),
             next_stream: AtomicU64::new(1),
             tunnels: Arc::new(Semaphore::new(streams::tunnel::TUNNELS_MAX)),
             tasks: Mutex::default(),
         }));
         let tasks = vec![
             tokio::spawn(route::run(replica, follows)).abort_handle(),
-            tokio::spawn(vouch::run(hub.clone())).abort_handle(),
+            tokio::spawn(session_liveness::run(hub.clone())).abort_handle(),
         ];
         *hub.0.tasks.lock().unwrap_or_else(PoisonError::into_inner) = tasks;
         hub
@@ -116,7 +116,7 @@ impl Hub {
         &self.0.catalogs
     }
 
-    fn sessions(&self) -> MutexGuard<'_, BTreeMap<String, Held>> {
+    fn sessions(&self) -> MutexGuard<'_, BTreeMap<String, Session>> {
         // A panic while it was held left a map of handles: as good as before.
         self.0
             .sessions

@@ -2,8 +2,8 @@
 //!
 //! One task follows the fold for all sessions of this server, so a thousand nodes cost one reading of each event and not a thousand.
 
+use super::outbound::message;
 use super::pods::{PODS, Placed, referable};
-use super::session::message;
 use agent_protocol::proto::{
     Object as ObjectMessage, PodAssigned, PodRemoved, ServerMessage, SnapshotEnd,
     server_message::Kind,

@@ -1,7 +1,9 @@
 //! The gRPC shell of the hub: who calls, and a stream each way. It decides nothing.
 
 use super::Hub;
-use super::session::{SessionEnd, outbound};
+use super::identity::AgentIdentity;
+use super::outbound::outbound;
+use super::session::SessionEnd;
 use agent_protocol::proto::agents_server::{Agents, AgentsServer};
 use agent_protocol::proto::{
     AgentMessage, ClusterUpdate, ServerMessage, TunnelFrame, WatchClusterRequest, tunnel_frame,
@@ -13,40 +15,10 @@ use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Agents' certificates: CN `system:node:<name>`, O one of these.
-const NODES_GROUP: &str = "system:nodes";
-const SIMULATED_NODES_GROUP: &str = "system:simulated-nodes";
-const NODE_USER_PREFIX: &str = "system:node:";
 /// A pod of 3 MiB, and room.
 const MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// How long a `Tunnel` call may take to name its tunnel.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Who an agent's certificate says it is. The listener puts it into the request's extensions.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AgentIdentity {
-    pub common_name: String,
-    pub organizations: Vec<String>,
-}
-
-impl AgentIdentity {
-    /// The node that the certificate belongs to.
-    pub(super) fn node(&self) -> Option<&str> {
-        let node = self.common_name.strip_prefix(NODE_USER_PREFIX)?;
-        self.may_be(node, false).then_some(node)
-    }
-
-    /// Whether it may open a session for this node.
-    pub(super) fn may_be(&self, node: &str, simulated: bool) -> bool {
-        let has = |group: &str| {
-            self.organizations
-                .iter()
-                .any(|organization| organization == group)
-        };
-        let own = has(NODES_GROUP) && self.common_name.strip_prefix(NODE_USER_PREFIX) == Some(node);
-        !node.is_empty() && (own || (simulated && has(SIMULATED_NODES_GROUP)))
-    }
-}
 
 impl Hub {
     /// To be mounted at `/reckon.agent.v1.Agents`.
@@ -120,32 +92,4 @@ impl Agents for Hub {
 fn identity<T>(request: &Request<T>) -> Result<AgentIdentity, Status> {
     let identity = request.extensions().get::<AgentIdentity>().cloned();
     identity.ok_or_else(|| Status::unauthenticated("a client certificate of an agent is needed"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn certificates_open_their_own_sessions() {
-        for (common_name, organization, node, simulated, may) in [
-            ("system:node:a", "system:nodes", "a", false, true),
-            ("system:node:a", "system:nodes", "b", false, false),
-            ("system:node:", "system:nodes", "", false, false),
-            ("a", "system:nodes", "a", false, false),
-            ("system:node:a", "system:masters", "a", false, false),
-            ("simulator", "system:simulated-nodes", "n7", true, true),
-            ("simulator", "system:simulated-nodes", "n7", false, false),
-        ] {
-            let identity = AgentIdentity {
-                common_name: common_name.to_owned(),
-                organizations: vec![organization.to_owned()],
-            };
-            assert_eq!(
-                identity.may_be(node, simulated),
-                may,
-                "{common_name} {organization} {node} {simulated}"
-            );
-        }
-    }
 }

@@ -1,8 +1,9 @@
 //! The server's half of one session, from Hello to its end.
 
+use super::identity::AgentIdentity;
+use super::outbound::message;
 use super::route::Follow;
-use super::service::AgentIdentity;
-use super::{Held, Hub, OUTBOUND_MAX, report};
+use super::{Hub, Session, report};
 use agent_protocol::has_nodes_of;
 use agent_protocol::proto::{
     AgentMessage, Fenced, HeartbeatAck, Hello, ServerMessage, Welcome, agent_message,
@@ -76,7 +77,7 @@ impl Hub {
             }
         };
         let end = watch::Sender::new(false);
-        let held = Held {
+        let held = Session {
             epoch,
             sender: outbound.clone(),
             heard: Instant::now(),
@@ -97,7 +98,7 @@ impl Hub {
     }
 
     /// Takes the place of the node's session before it. False: there is a newer one.
-    fn hold(&self, node: &str, held: Held) -> bool {
+    fn hold(&self, node: &str, held: Session) -> bool {
         let mut sessions = self.sessions();
         if let Some(before) = sessions.get(node) {
             if before.epoch > held.epoch {
@@ -255,15 +256,6 @@ impl Hub {
             held.heard = Instant::now();
         }
     }
-}
-
-pub(super) fn message(kind: server_message::Kind) -> ServerMessage {
-    ServerMessage { kind: Some(kind) }
-}
-
-/// The channel to one agent.
-pub fn outbound() -> (mpsc::Sender<ServerMessage>, mpsc::Receiver<ServerMessage>) {
-    mpsc::channel(OUTBOUND_MAX)
 }
 
 impl From<ProposeError> for SessionEnd {

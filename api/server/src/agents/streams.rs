@@ -6,7 +6,7 @@
 pub(super) mod tunnel;
 
 use super::Hub;
-use super::session::message;
+use super::outbound::message;
 use agent_protocol::proto::{
     Logs, StreamClose, StreamCredit, StreamData, StreamOpen, TunnelRequest, server_message::Kind,
     stream_open,

@@ -1,20 +1,17 @@
-//! How a server that was added comes in: it shows its token, or a certificate of this cluster's, and is told its id.
+//! `POST /reckon/v1/join`: an invited server presents its token or a certificate of this cluster, and receives its id and a certificate.
 //!
-//! With a token it also sends a request for a certificate, which only a server signs that was started with the authority's key. The
-//! token is good for one key until it expires, so that a lost answer is asked again and a token that was overheard later is worth
-//! nothing. An id whose disk has been seen is not given again: an empty disk under it would not know what it had promised.
-//!
-//! The key that came with a token gets another certificate whenever it asks: to whoever doesn't have the key that is worth nothing.
-//!
-//! The reusable tokens of `reckon token create` need no invitation: see `new_server` and `new_node`.
+//! A token is bound to the first key that uses it, so a lost response can be requested again and an overheard token is useless. That key
+//! can renew its certificate at any time. An id that another disk has used is refused, because an empty disk has forgotten its votes.
+//! For the reusable tokens of `reckon token create`, see `new_server` and `new_node`.
 
 use super::certificates::{self, invalid_request};
+use super::forbidden;
 use super::tokens::{self, Role};
 use super::{Settings, write};
 use crate::authority::{self, SERVERS_GROUP, Signed};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
-use eventstore::{Actor, Cause, Digest, Intent, View};
+use eventstore::{Actor, Cause, Intent, View};
 use kinds::error::StatusError;
 use replica::Replica;
 use replica::membership::record::{self, Joined, Record};
@@ -43,14 +40,9 @@ struct Body {
 }
 
 /// What a newcomer shows.
-enum Shown {
+enum Credential {
     Token { id: u64, digest: String },
     Certificate { name: String },
-}
-
-/// What a token is kept as.
-pub(super) fn digest(secret: &str) -> String {
-    Digest::of(&[b"join-token", secret.as_bytes()]).to_string()
 }
 
 /// `POST /reckon/v1/join`
@@ -61,7 +53,7 @@ pub(super) async fn serve(
     let body: Body = serde_json::from_slice(&call.body)
         .map_err(|error| StatusError::bad_request(format!("the request to join: {error}")))?;
     match (&body.token, &body.request, &body.server, &body.node) {
-        (None, Some(request), None, None) => return sign_anew(call, settings, request),
+        (None, Some(request), None, None) => return renew_certificate(call, settings, request),
         (Some(token), Some(request), Some(server), None) => {
             return new_server::admit(call, settings, token, request, server).await;
         }
@@ -69,7 +61,7 @@ pub(super) async fn serve(
             return new_node::admit(call, settings, token, request, node).await;
         }
         (Some(token), _, None, None) if tokens::role_of(token) == Some(Role::Server) => {
-            return Err(no(
+            return Err(forbidden(
                 "this token needs the joining server's name and address: upgrade reckon on that machine, or use 'reckon member add'"
                     .to_owned(),
             ));
@@ -81,13 +73,13 @@ pub(super) async fn serve(
             ));
         }
     }
-    let shown = match &body.token {
+    let credential = match &body.token {
         Some(token) => token_of(token)?,
-        None if call.user.is_in(SERVERS_GROUP) => Shown::Certificate {
+        None if call.user.is_in(SERVERS_GROUP) => Credential::Certificate {
             name: call.user.name.clone(),
         },
         None => {
-            return Err(no(format!(
+            return Err(forbidden(format!(
                 "to join takes a token of 'reckon member add', or a certificate with O={SERVERS_GROUP}"
             )));
         }
@@ -97,7 +89,7 @@ pub(super) async fn serve(
         .linearizable(call.deadline)
         .await
         .map_err(|error| apiserver::response::unavailable(&error))?;
-    let found = invited(replica, &view, &shown)?;
+    let found = invited(replica, &view, &credential)?;
     let signed = match &body.request {
         Some(request) => Some(sign(call, settings, request, &found)?),
         None => None,
@@ -109,10 +101,10 @@ pub(super) async fn serve(
         what: format!("{} joins", found.name).into(),
     };
     write::member(replica, &mut request, intent, call.deadline, |view| {
-        let record = invited(replica, view, &shown)?;
+        let record = invited(replica, view, &credential)?;
         match &record.joined {
             Some(joined) if joined.key == key => Ok(None),
-            Some(_) => Err(no(format!(
+            Some(_) => Err(forbidden(format!(
                 "{} has joined already with another key: 'reckon member remove {0}', and add it again",
                 record.name
             ))),
@@ -123,12 +115,15 @@ pub(super) async fn serve(
         }
     })
     .await?;
-    taken_in(call, found.id).await?;
-    Ok(Reply::json(200, &told(call, settings, &found, signed)))
+    wait_until_member(call, found.id).await?;
+    Ok(Reply::json(
+        200,
+        &join_response(call, settings, &found, signed),
+    ))
 }
 
 /// What a server is told that is in.
-fn told(
+fn join_response(
     call: &RequestContext,
     settings: &Settings,
     record: &Record,
@@ -143,7 +138,7 @@ fn told(
 
 /// Another certificate for a server that came in by a token, and the authority's as it is now. By what this server knows itself: where
 /// certificates have ended there may be no majority to ask.
-fn sign_anew(
+fn renew_certificate(
     call: &RequestContext,
     settings: &Settings,
     request: &str,
@@ -157,31 +152,35 @@ fn sign_anew(
     };
     let records = record::all(&call.replica().view());
     let record = records.iter().find(has_key).ok_or_else(|| {
-        no("no member has joined with this key: 'reckon member list' shows who is one".to_owned())
+        forbidden(
+            "no member has joined with this key: 'reckon member list' shows who is one".to_owned(),
+        )
     })?;
     let signed = sign(call, settings, request, record)?;
     Ok(Reply::json(
         200,
-        &told(call, settings, record, Some(signed)),
+        &join_response(call, settings, record, Some(signed)),
     ))
 }
 
 /// `4.SECRET.DIGEST`: the id, the secret, and the authority's digest, by which the newcomer has known us.
-fn token_of(text: &str) -> Result<Shown, StatusError> {
+fn token_of(text: &str) -> Result<Credential, StatusError> {
     let mut parts = text.split('.');
     match (parts.next().map(str::parse), parts.next()) {
-        (Some(Ok(id)), Some(secret)) => Ok(Shown::Token {
+        (Some(Ok(id)), Some(secret)) => Ok(Credential::Token {
             id,
-            digest: digest(secret),
+            digest: tokens::digest(secret),
         }),
-        _ => Err(no("this is no token of 'reckon member add'".to_owned())),
+        _ => Err(forbidden(
+            "this is no token of 'reckon member add'".to_owned(),
+        )),
     }
 }
 
 /// The record of who shows this, if it may come in.
-fn invited(replica: &Replica, view: &View, shown: &Shown) -> Result<Record, StatusError> {
-    let record = match shown {
-        Shown::Token { id, digest } => {
+fn invited(replica: &Replica, view: &View, credential: &Credential) -> Result<Record, StatusError> {
+    let record = match credential {
+        Credential::Token { id, digest } => {
             let record = record::get(view, *id).filter(Record::is_wanted);
             let record = record.filter(|record| {
                 record
@@ -190,27 +189,27 @@ fn invited(replica: &Replica, view: &View, shown: &Shown) -> Result<Record, Stat
                     .is_some_and(|invitation| invitation.digest == *digest)
             });
             let record = record.ok_or_else(|| {
-                no("the token is not, or no longer, good: 'reckon member list' shows who is invited".to_owned())
+                forbidden("the token is not, or no longer, good: 'reckon member list' shows who is invited".to_owned())
             })?;
             if record.expired(replica.now()) {
-                return Err(no(format!(
+                return Err(forbidden(format!(
                     "the token of {} has expired: 'reckon member remove {}', and add it again",
                     record.name, record.name
                 )));
             }
             record
         }
-        Shown::Certificate { name } => {
+        Credential::Certificate { name } => {
             let mut records = record::all(view).into_iter();
             let record = records.find(|record| record.name == *name && record.is_wanted());
             match record.filter(|record| record.invitation.is_some()) {
                 Some(record) => record,
-                None => return Err(no(uninvited(replica, name))),
+                None => return Err(forbidden(uninvited(replica, name))),
             }
         }
     };
     if replica.node().knows_disk(record.id) {
-        return Err(no(format!(
+        return Err(forbidden(format!(
             "server {} ({}) was here before with another disk: send it away with 'reckon member remove {1}', and add it again",
             record.id, record.name
         )));
@@ -248,7 +247,7 @@ fn sign(
 }
 
 /// Waits until it is a member here: from then on the leader sends it the log.
-async fn taken_in(call: &RequestContext, id: u64) -> Result<(), StatusError> {
+async fn wait_until_member(call: &RequestContext, id: u64) -> Result<(), StatusError> {
     let node = call.replica().node();
     let there = async {
         while !node
@@ -263,9 +262,4 @@ async fn taken_in(call: &RequestContext, id: u64) -> Result<(), StatusError> {
     timeout_at(call.deadline, there)
         .await
         .map_err(|_| StatusError::timeout("the server was not taken in in time; ask again", 1))
-}
-
-/// Who may not come in is told why.
-pub(super) fn no(why: String) -> StatusError {
-    StatusError::new(403, "Forbidden", why, Value::Null)
 }

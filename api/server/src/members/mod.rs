@@ -1,8 +1,7 @@
-//! `/reckon/v1/members`: who is a member, and the acts of those who may change that.
+//! `/reckon/v1/members`: lists the members, and adds, promotes and removes them.
 //!
-//! An act is looked at against what the leader knows (would a majority still answer? has it caught up?), written as a record by who
-//! asked for it, and answered once the leader's `keep` has carried it out. So the history says who did it, and an act that its server
-//! did not live to see the end of is ended by the next leader.
+//! A change is checked against the leader's replication status, written as a member record, and answered once the leader has carried it
+//! out. So history names its author, and the next leader finishes a change that was interrupted.
 
 mod certificates;
 mod join;
@@ -134,7 +133,7 @@ fn named(replica: &Replica, view: &View, text: &str) -> Result<Named, StatusErro
 }
 
 /// By all that was acknowledged before this call: that a server is no member is not said by one that has not heard of it yet.
-async fn found(call: &RequestContext, text: &str) -> Result<Named, StatusError> {
+async fn find_member(call: &RequestContext, text: &str) -> Result<Named, StatusError> {
     let replica = call.replica();
     let view = replica
         .linearizable(call.deadline)
@@ -145,7 +144,7 @@ async fn found(call: &RequestContext, text: &str) -> Result<Named, StatusError> 
 
 async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
     let replica = call.replica();
-    let standing = standing(call).await?;
+    let standing = replication_status(call).await?;
     let view = replica
         .linearizable(call.deadline)
         .await
@@ -153,8 +152,8 @@ async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
     Ok(listed(&standing, &view))
 }
 
-async fn standing(call: &RequestContext) -> Result<Standing, StatusError> {
-    let standing = call.replica().standing(call.deadline).await;
+async fn replication_status(call: &RequestContext) -> Result<Standing, StatusError> {
+    let standing = call.replica().replication_status(call.deadline).await;
     standing.map_err(|error| unavailable(&error))
 }
 
@@ -227,8 +226,8 @@ struct Add {
 
 async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {
     let asked: Add = body(call)?;
-    well_named(&asked.name)?;
-    well_placed(&asked.address)?;
+    validate_name(&asked.name)?;
+    validate_address(&asked.address)?;
     let replica = call.replica();
     let expires_ms = tokens::expiry_ms(replica, asked.ttl_seconds)?;
     let secret = hex(&replica.ids().salt().0);
@@ -240,7 +239,7 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
         Intent::Create,
         call.deadline,
         |view| {
-            free(replica, view, &asked.name, &asked.address)?;
+            ensure_available(replica, view, &asked.name, &asked.address)?;
             let record = Record {
                 id: next_id(replica, view),
                 name: asked.name.clone(),
@@ -251,7 +250,7 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
                     Wanted::Learner
                 },
                 invitation: Some(Invitation {
-                    digest: join::digest(&secret),
+                    digest: tokens::digest(&secret),
                     expires_ms,
                 }),
                 joined: None,
@@ -286,9 +285,14 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
 }
 
 /// Nobody who is there or invited has this name or this address.
-fn free(replica: &Replica, view: &View, name: &str, address: &str) -> Result<(), StatusError> {
-    let conflict = |id: u64, name: &str, address: &str, what: &str| {
-        Err(refused(format!(
+fn ensure_available(
+    replica: &Replica,
+    view: &View,
+    name: &str,
+    address: &str,
+) -> Result<(), StatusError> {
+    let taken = |id: u64, name: &str, address: &str, what: &str| {
+        Err(conflict(format!(
             "{name} at {address} is {what} already (id {id}): to replace it, 'reckon member remove {id}' first"
         )))
     };
@@ -296,20 +300,20 @@ fn free(replica: &Replica, view: &View, name: &str, address: &str) -> Result<(),
     for member in &members {
         let peer = &member.peer;
         if peer.name == name || peer.address == address {
-            return conflict(peer.id, &peer.name, &peer.address, "a member");
+            return taken(peer.id, &peer.name, &peer.address, "a member");
         }
     }
     let records = record::all(view);
     for record in records.iter().filter(|record| record.is_wanted()) {
         if record.name == name || record.address == address {
-            return conflict(record.id, &record.name, &record.address, "invited");
+            return taken(record.id, &record.name, &record.address, "invited");
         }
     }
     let wanted = records.iter().filter(|record| {
         record.is_wanted() && !members.iter().any(|member| member.peer.id == record.id)
     });
     if members.len() + wanted.count() >= VOTERS_MAX {
-        return Err(refused(format!(
+        return Err(conflict(format!(
             "a cluster has {VOTERS_MAX} servers at most"
         )));
     }
@@ -329,11 +333,11 @@ async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError
     let replica = call.replica();
     let Record {
         id, name, address, ..
-    } = found(call, text).await?.record;
-    let may = standing(call).await?.may_promote(id);
-    may.map_err(refused)?;
+    } = find_member(call, text).await?.record;
+    let may = replication_status(call).await?.may_promote(id);
+    may.map_err(conflict)?;
     let peer = Peer { id, name, address };
-    log_version::reads(replica, &peer).await.map_err(refused)?;
+    log_version::reads(replica, &peer).await.map_err(conflict)?;
     act(
         call,
         text,
@@ -351,7 +355,7 @@ async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError
 }
 
 async fn remove(call: &RequestContext, text: &str) -> Result<Reply, StatusError> {
-    let id = found(call, text).await?.record.id;
+    let id = find_member(call, text).await?.record.id;
     act(
         call,
         text,
@@ -381,11 +385,11 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
     } else {
         body(call)?
     };
-    let standing = standing(call).await?;
+    let standing = replication_status(call).await?;
     let at = replica.now().to_string();
     let (text, lead, to) = match &asked.to {
         Some(text) => {
-            let named = found(call, text).await?;
+            let named = find_member(call, text).await?;
             if named.record.id == standing.leader {
                 return list(call).await;
             }
@@ -398,7 +402,7 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
                 .filter(|member| member.id != standing.leader)
                 .any(|member| standing.may_lead(member.id).is_ok());
             if !other {
-                return Err(refused(
+                return Err(conflict(
                     "there is no other voting server that answers and could lead".to_owned(),
                 ));
             }
@@ -419,9 +423,9 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
     )
     .await?;
     replica
-        .hand_over(standing.leader, to, call.deadline)
+        .transfer_leadership(standing.leader, to, call.deadline)
         .await
-        .map_err(refused)?;
+        .map_err(conflict)?;
     let before = standing.leader;
     until(call, |standing| match to {
         Some(to) => standing.leader == to,
@@ -438,11 +442,11 @@ async fn act(
     change: impl Fn(Record) -> Record,
 ) -> Result<(), StatusError> {
     let replica = call.replica();
-    let standing = standing(call).await?;
+    let standing = replication_status(call).await?;
     let members: Vec<u64> = standing.members.iter().map(|member| member.id).collect();
     let plan = |view: &View| {
         let named = named(replica, view, text)?;
-        may(&standing, view, &named).map_err(refused)?;
+        may(&standing, view, &named).map_err(conflict)?;
         let changed = change(named.record.clone());
         // Asked for before, and perhaps not carried out yet.
         Ok((record::get(view, changed.id).as_ref() != Some(&changed)).then_some(changed))
@@ -461,7 +465,7 @@ async fn until(
 ) -> Result<Reply, StatusError> {
     let waited = async {
         loop {
-            let standing = standing(call).await?;
+            let standing = replication_status(call).await?;
             if done(&standing) {
                 return Ok(listed(&standing, &call.replica().view()));
             }
@@ -476,7 +480,11 @@ async fn until(
     })
 }
 
-fn refused(why: String) -> StatusError {
+fn forbidden(why: String) -> StatusError {
+    StatusError::new(403, "Forbidden", why, Value::Null)
+}
+
+fn conflict(why: String) -> StatusError {
     StatusError::new(409, "Conflict", why, Value::Null)
 }
 
@@ -485,11 +493,11 @@ fn body<'a, T: Deserialize<'a>>(call: &'a RequestContext) -> Result<T, StatusErr
         .map_err(|error| StatusError::bad_request(format!("the body: {error}")))
 }
 
-fn well_named(name: &str) -> Result<(), StatusError> {
+fn validate_name(name: &str) -> Result<(), StatusError> {
     authority::check::server_name(name).map_err(StatusError::bad_request)
 }
 
-fn well_placed(address: &str) -> Result<(), StatusError> {
+fn validate_address(address: &str) -> Result<(), StatusError> {
     let fine = address.rsplit_once(':').is_some_and(|(host, port)| {
         let bare = host.trim_matches(['[', ']']);
         let known = bare.parse::<IpAddr>().is_ok()

@@ -3,11 +3,11 @@
 //! A token is `ID.SECRET.PIN`. The id starts with the role, and the pin is a digest of the authority's public key. The log holds only a
 //! digest of the secret, so every server can check a token and no backup reveals one.
 
-use super::{Settings, body, certificates, hex, join, refused, servers, write};
+use super::{Settings, body, certificates, conflict, forbidden, hex, servers, write};
 use crate::authority;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
-use eventstore::{Intent, Key, Time, View};
+use eventstore::{Digest, Intent, Key, Time, View};
 use kinds::error::StatusError;
 use replica::membership::stored;
 use replica::{Draft, Replica};
@@ -59,6 +59,11 @@ impl Token {
     }
 }
 
+/// The form in which a token's secret is stored.
+pub(super) fn digest(secret: &str) -> String {
+    Digest::of(&[b"join-token", secret.as_bytes()]).to_string()
+}
+
 fn key(id: &str) -> Key {
     Key::new(RESOURCE, "", id)
 }
@@ -80,7 +85,7 @@ pub(super) fn role_of(text: &str) -> Option<Role> {
 pub(super) fn verify(view: &View, text: &str, role: Role, now: Time) -> Result<Token, StatusError> {
     let mut parts = text.split('.');
     let (id, secret) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
-    let token = all(view).find(|token| token.id == id && token.digest == join::digest(secret));
+    let token = all(view).find(|token| token.id == id && token.digest == digest(secret));
     let cause = match token {
         None => "the token is unknown, expired or deleted".to_owned(),
         Some(token) if token.role != role => {
@@ -92,7 +97,7 @@ pub(super) fn verify(view: &View, text: &str, role: Role, now: Time) -> Result<T
         }
         Some(token) => return Ok(token),
     };
-    Err(join::no(format!(
+    Err(forbidden(format!(
         "{cause}: create another with 'reckon token create {}'",
         role.name()
     )))
@@ -131,7 +136,7 @@ pub(super) async fn create(
     let token = Token {
         id: format!("{}-{}", role.name(), hex(&replica.ids().salt().0[..4])),
         role,
-        digest: join::digest(&secret),
+        digest: digest(&secret),
         expires_ms: expiry_ms(replica, ttl_seconds)?,
         created_by: call.user.name.clone(),
     };
@@ -140,7 +145,7 @@ pub(super) async fn create(
         let (expired, valid): (Vec<_>, Vec<_>) =
             all(view).partition(|token| token.expires_ms < now_ms);
         if valid.len() >= TOKENS_MAX {
-            return Err(refused(format!(
+            return Err(conflict(format!(
                 "the cluster already has {TOKENS_MAX} tokens: delete some with 'reckon token delete'"
             )));
         }

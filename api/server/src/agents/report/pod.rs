@@ -1,8 +1,8 @@
 //! What an agent writes of the pods that are bound to its node: their status, and their removal once they have stopped.
 
 use super::{ReportError, Writer, put, validate};
+use crate::agents::outbound::message;
 use crate::agents::pods::{PODS, Placed};
-use crate::agents::session::message;
 use agent_protocol::proto::{PodGone, PodRemoved, PodStatus, ServerMessage, server_message::Kind};
 use eventstore::{Change, Intent, Key, Object, What};
 use serde_json::{Map, Value};

@@ -4,7 +4,7 @@
 //! never wait for the worker.
 
 use super::{ReportError, Writer};
-use crate::agents::session::message;
+use crate::agents::outbound::message;
 use agent_protocol::proto::{
     NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage,
     server_message::Kind,

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Open, pack, unpack};
-use crate::agents::session::message;
+use crate::agents::outbound::message;
 use crate::agents::{AgentIdentity, Hub};
 use apiserver::node_streams::StreamError;
 

@@ -5,7 +5,7 @@
 
 use super::super::tokens::{self, Role};
 use super::super::{certificates, servers};
-use super::no;
+use super::forbidden;
 use crate::authority::{NODE_USER_PREFIX, NODES_GROUP};
 use crate::members::{Settings, write};
 use apiserver::request::RequestContext;
@@ -103,7 +103,7 @@ fn ensure_free(
 ) -> Result<(), StatusError> {
     let name = &node.name;
     if view.get(node).is_some() {
-        return Err(no(format!(
+        return Err(forbidden(format!(
             "the node {name} already exists: choose another --name, or run 'kubectl delete node {name}' if this machine replaces it"
         )));
     }
@@ -118,7 +118,7 @@ fn ensure_free(
     {
         return Ok(());
     }
-    Err(no(format!(
+    Err(forbidden(format!(
         "another machine is joining as {name}: choose another --name, or try again after {}",
         Time::from_ms(claim.reserved_until_ms)
     )))

@@ -3,8 +3,8 @@
 //! The answer includes the authority's private key, so that the new server can admit others after the first one is lost.
 
 use super::super::tokens::{self, Role};
-use super::super::{certificates, free, next_id, well_named, well_placed};
-use super::{no, sign, taken_in, told};
+use super::super::{certificates, ensure_available, next_id, validate_address, validate_name};
+use super::{forbidden, join_response, sign, wait_until_member};
 use crate::authority;
 use crate::members::{Settings, write};
 use apiserver::request::RequestContext;
@@ -30,8 +30,8 @@ pub(super) async fn admit(
     certificate_request: &str,
     Candidate { name, address }: &Candidate,
 ) -> Result<Reply, StatusError> {
-    well_named(name)?;
-    well_placed(address)?;
+    validate_name(name)?;
+    validate_address(address)?;
     let signer = certificates::authority(call, settings)?;
     let key = authority::key_of(certificate_request).map_err(certificates::invalid_request)?;
     let joined = Some(Joined {
@@ -58,7 +58,8 @@ pub(super) async fn admit(
         if admitted.is_some() {
             return Ok(None);
         }
-        free(replica, view, name, address).map_err(|conflict| no(conflict.message))?;
+        ensure_available(replica, view, name, address)
+            .map_err(|conflict| forbidden(conflict.message))?;
         admitted = Some(Record {
             id: next_id(replica, view),
             name: name.clone(),
@@ -76,8 +77,8 @@ pub(super) async fn admit(
     .await?;
     let record = admitted.ok_or_else(|| StatusError::internal("no member was recorded"))?;
     let signed = sign(call, settings, certificate_request, &record)?;
-    taken_in(call, record.id).await?;
-    let mut answer = told(call, settings, &record, Some(signed));
+    wait_until_member(call, record.id).await?;
+    let mut answer = join_response(call, settings, &record, Some(signed));
     answer["authorityKey"] = json!(signer.key_pem());
     answer["flags"] = json!(settings.flags);
     Ok(Reply::json(200, &answer))

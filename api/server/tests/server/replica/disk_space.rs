@@ -66,7 +66,7 @@ async fn keeping_less_history_makes_room_on_a_full_disk() {
             }
             sleep(Duration::from_millis(100)).await;
         }
-        panic!("{what}: {:?}", replica.rooms().own());
+        panic!("{what}: {:?}", replica.disk_monitor().own());
     };
     until("refused", 507).await;
     let before = replica.node().measured().snapshots_taken;

@@ -5,7 +5,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Act, Actor, Cause, Intent};
 use eventstore::{Proposal, decode, encode};
-use replica::forward::{Became, FORWARD_TIMEOUT, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, Once};
+use replica::forward::{
+    FORWARD_TIMEOUT, ForwardResult, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, MessageId,
+};
 use replica::{Draft, Replica};
 use seams::{ByteStream, Handler, PeerIdentity};
 use seams::{NetworkError, Refusal, RefusalCode};
@@ -101,7 +103,7 @@ async fn a_message_that_comes_again_is_not_read() {
         Bytes::from(encode(&proposal))
     };
     let send = async |term, number, proposal: Bytes| {
-        let once = Once {
+        let once = MessageId {
             term,
             life: 7,
             number,
@@ -111,9 +113,12 @@ async fn a_message_that_comes_again_is_not_read() {
             .node()
             .call(&peer, METHOD_PROPOSE_ONCE, message, FORWARD_TIMEOUT)
             .await;
-        answer.map(|answer| decode::<Vec<Became>>(&answer).unwrap())
+        answer.map(|answer| decode::<Vec<ForwardResult>>(&answer).unwrap())
     };
-    assert_eq!(send(term, 1, proposal("a")).await, Ok(vec![Became::Queued]));
+    assert_eq!(
+        send(term, 1, proposal("a")).await,
+        Ok(vec![ForwardResult::Queued])
+    );
     // Whatever it says: another proposal here, so that nothing but the number tells.
     for (term, number) in [(term, 1), (term - 1, 2), (term + 1, 2)] {
         let refused = send(term, number, proposal("b")).await;
@@ -122,7 +127,10 @@ async fn a_message_that_comes_again_is_not_read() {
             "{refused:?}"
         );
     }
-    assert_eq!(send(term, 2, proposal("c")).await, Ok(vec![Became::Queued]));
+    assert_eq!(
+        send(term, 2, proposal("c")).await,
+        Ok(vec![ForwardResult::Queued])
+    );
     let holds = |replica: &Replica| -> Vec<String> {
         let retention = replica.view().retention;
         retention

@@ -183,9 +183,11 @@ async fn call(from: &TonicNetwork, to: &Peer, method: &'static str) -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused() {
-    use replica::log_version::METHOD_LEVEL;
-    use replica::{METHOD_HAND_OVER, METHOD_PROPOSE, METHOD_PROPOSE_ONCE, METHOD_STANDING};
-    use server::agents::{METHOD_LOGS, METHOD_TUNNEL, METHOD_VOUCH};
+    use replica::log_version::METHOD_LOG_VERSION;
+    use replica::{
+        METHOD_PROPOSE, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP,
+    };
+    use server::agents::{METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL};
 
     let server = Server::start(limits()).await;
     let to = Peer {
@@ -195,7 +197,7 @@ async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused(
     };
     let join = async || TonicNetwork::new(server.join("server-2").await, Strand::new());
     let first = join().await;
-    assert_eq!(call(&first, &to, METHOD_LEVEL).await, Ok(()));
+    assert_eq!(call(&first, &to, METHOD_LOG_VERSION).await, Ok(()));
 
     let removal = "/reckon/v1/members/server-2/remove";
     assert_eq!(server.post(ADMIN, removal, json!({})).await.0, 200);
@@ -203,9 +205,9 @@ async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused(
     for method in [
         METHOD_PROPOSE,
         METHOD_PROPOSE_ONCE,
-        METHOD_VOUCH,
-        METHOD_HAND_OVER,
-        METHOD_LEVEL,
+        METHOD_SESSION_LIVENESS,
+        METHOD_TRANSFER_LEADERSHIP,
+        METHOD_LOG_VERSION,
         "a-later-method",
     ] {
         let answer = call(&first, &to, method).await;
@@ -222,12 +224,12 @@ async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused(
         panic!("a removed server opened a tunnel");
     };
     assert_eq!(code, RefusalCode::Forbidden);
-    assert_eq!(call(&first, &to, METHOD_STANDING).await, Ok(()));
+    assert_eq!(call(&first, &to, METHOD_REPLICATION_STATUS).await, Ok(()));
 
     let second = join().await;
     sleep(2 * SHORT).await;
-    assert_eq!(call(&second, &to, METHOD_LEVEL).await, Ok(()));
-    let answer = call(&first, &to, METHOD_LEVEL).await;
+    assert_eq!(call(&second, &to, METHOD_LOG_VERSION).await, Ok(()));
+    let answer = call(&first, &to, METHOD_LOG_VERSION).await;
     assert_eq!(answer, Err(RefusalCode::Forbidden));
 
     // No server's certificate is good for the Kubernetes API or the plain log.

@@ -1,8 +1,7 @@
-//! Heartbeats are the session and are not events: each server vouches to the leader for the sessions it holds, and the leader proposes
-//! `session lost` for one that nobody has vouched for past the grace.
+//! Session liveness. Heartbeats are not events: each server reports its live sessions to the leader, which proposes the loss of a session
+//! that nobody has reported within the grace period.
 //!
-//! A new leader gives every session fresh grace. A server that has heard no leader for a while closes its sessions, so that agents
-//! dial another server before the leader gives them up.
+//! A new leader gives every session a fresh grace period. A server without a leader closes its sessions, so that agents reconnect in time.
 
 use super::Hub;
 use super::session::SESSION_TIMEOUT;
@@ -14,23 +13,23 @@ use std::sync::PoisonError;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// The peers' method by which a server vouches for its sessions.
-pub const METHOD_VOUCH: &str = "vouch";
+/// The peers' method by which a server reports its live sessions.
+pub const METHOD_SESSION_LIVENESS: &str = "vouch";
 
-const VOUCH_EVERY: Duration = Duration::from_secs(1);
-const VOUCH_TIMEOUT: Duration = Duration::from_secs(1);
-/// A server that could vouch to no leader for this long, or has followed none for want of room, closes its sessions.
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A server that has reached no leader for this long, or has lagged for lack of disk space, closes its sessions.
 const NO_LEADER_MAX: Duration = Duration::from_secs(5);
 
 /// When the leader last heard of each session. Meaningful in `term` alone.
 #[derive(Default)]
-pub(super) struct Vouched {
+pub(super) struct Liveness {
     term: u64,
-    /// node -> (epoch, when it was last vouched for, or first seen by this leader)
+    /// node -> (epoch, when it was last reported, or first seen by this leader)
     sessions: BTreeMap<Text, (u64, Instant)>,
 }
 
-impl Vouched {
+impl Liveness {
     fn take(&mut self, node: Text, epoch: u64, now: Instant) {
         let known = self.sessions.entry(node).or_insert((epoch, now));
         if epoch >= known.0 {
@@ -38,8 +37,8 @@ impl Vouched {
         }
     }
 
-    /// Of the open sessions, those that nobody vouched for within the grace. One that this leader, in this term, sees for the first
-    /// time has the whole grace before it: whoever opened it has had no time to vouch.
+    /// Of the open sessions, those that no server reported within the grace. One that this leader, in this term, sees for the first
+    /// time has the whole grace before it: the server that opened it has had no time to report it.
     fn lost(
         &mut self,
         term: u64,
@@ -67,33 +66,33 @@ impl Vouched {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Vouch {
-    /// Who vouches, by its id: another may have its name by now. None: it is of the release before.
+struct LivenessReport {
+    /// The reporting server, by its id: another may have its name by now. None: it is of the release before.
     server: Option<u64>,
     sessions: Vec<(String, u64)>,
 }
 
 pub async fn run(hub: Hub) {
-    let mut tick = interval(VOUCH_EVERY);
+    let mut tick = interval(REPORT_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut heard_leader = Instant::now();
     loop {
         tick.tick().await;
         if hub.replica().fenced().is_some() {
             hub.close_all("this server is fenced");
-        } else if hub.replica().node().lags_for_room().is_none() && hub.vouch().await {
+        } else if hub.replica().node().lags_for_room().is_none() && hub.report_liveness().await {
             heard_leader = Instant::now();
         } else if heard_leader.elapsed() > NO_LEADER_MAX {
             hub.close_all("no leader is heard, or followed");
         }
         hub.close_ended();
-        hub.give_up_lost().await;
+        hub.expire_sessions().await;
     }
 }
 
 impl Hub {
     /// Tells the leader which sessions live here. False: no leader took it.
-    async fn vouch(&self) -> bool {
+    async fn report_liveness(&self) -> bool {
         let sessions: Vec<_> = self
             .sessions()
             .iter()
@@ -105,45 +104,50 @@ impl Hub {
             return false;
         };
         if leader.id == status.id {
-            self.take_vouch(sessions);
+            self.record_liveness(sessions);
             return true;
         }
-        let vouch = Vouch {
+        let report = LivenessReport {
             server: Some(status.id),
             sessions,
         };
-        let Ok(body) = serde_json::to_vec(&vouch) else {
+        let Ok(body) = serde_json::to_vec(&report) else {
             return false;
         };
         self.replica()
             .node()
-            .call(&leader, METHOD_VOUCH, body.into(), VOUCH_TIMEOUT)
+            .call(
+                &leader,
+                METHOD_SESSION_LIVENESS,
+                body.into(),
+                REPORT_TIMEOUT,
+            )
             .await
             .is_ok()
     }
 
-    /// A peer vouches. False: this server does not lead, or the peer is no member any more, and what it tells its agents is what was so when
+    /// Takes a peer's report. False: this server does not lead, or the peer is no member any more, and what it tells its agents is what was so when
     /// it left.
-    pub(crate) fn vouched(&self, body: &[u8]) -> Result<bool, serde_json::Error> {
-        let vouch: Vouch = serde_json::from_slice(body)?;
+    pub(crate) fn receive_liveness(&self, body: &[u8]) -> Result<bool, serde_json::Error> {
+        let report: LivenessReport = serde_json::from_slice(body)?;
         let status = self.replica().node().status();
         let is_member = |id: u64| status.members.iter().any(|member| member.peer.id == id);
-        let taken = status.leads() && vouch.server.is_none_or(is_member);
+        let taken = status.leads() && report.server.is_none_or(is_member);
         if taken {
-            self.take_vouch(vouch.sessions);
+            self.record_liveness(report.sessions);
         }
         Ok(taken)
     }
 
-    fn take_vouch(&self, sessions: Vec<(String, u64)>) {
+    fn record_liveness(&self, sessions: Vec<(String, u64)>) {
         let now = Instant::now();
-        let mut vouched = self
+        let mut liveness = self
             .0
-            .vouched
+            .liveness
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         for (node, epoch) in sessions {
-            vouched.take(node.into(), epoch, now);
+            liveness.take(node.into(), epoch, now);
         }
     }
 
@@ -173,8 +177,8 @@ impl Hub {
         });
     }
 
-    /// On the leader: proposes the loss of each open session that nobody vouched for past the grace.
-    async fn give_up_lost(&self) {
+    /// On the leader: proposes the loss of each open session that no server reported within the grace.
+    async fn expire_sessions(&self) {
         let status = self.replica().node().status();
         if !status.leads() {
             return;
@@ -190,7 +194,7 @@ impl Hub {
             .collect();
         let lost = self
             .0
-            .vouched
+            .liveness
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .lost(status.term, Instant::now(), self.0.grace, &open);
@@ -254,33 +258,33 @@ mod tests {
     /// Simulation, seed 1: a session that was opened late in a term was lost the moment it was opened.
     #[test]
     fn a_session_that_was_just_opened_has_the_whole_grace() {
-        let (mut vouched, start) = (Vouched::default(), Instant::now());
-        assert_eq!(vouched.lost(1, start, GRACE, &BTreeMap::new()), []);
-        assert_eq!(vouched.lost(1, start + s(60), GRACE, &open(5)), []);
-        assert_eq!(vouched.lost(1, start + s(68), GRACE, &open(5)), []);
+        let (mut liveness, start) = (Liveness::default(), Instant::now());
+        assert_eq!(liveness.lost(1, start, GRACE, &BTreeMap::new()), []);
+        assert_eq!(liveness.lost(1, start + s(60), GRACE, &open(5)), []);
+        assert_eq!(liveness.lost(1, start + s(68), GRACE, &open(5)), []);
         assert_eq!(
-            vouched.lost(1, start + s(69), GRACE, &open(5)),
+            liveness.lost(1, start + s(69), GRACE, &open(5)),
             [("node-1".into(), 5)]
         );
         // Opened again: another session, another grace.
-        assert_eq!(vouched.lost(1, start + s(69), GRACE, &open(6)), []);
+        assert_eq!(liveness.lost(1, start + s(69), GRACE, &open(6)), []);
     }
 
     #[test]
-    fn who_is_vouched_for_is_kept_and_a_new_leader_gives_fresh_grace() {
-        let (mut vouched, start) = (Vouched::default(), Instant::now());
-        assert_eq!(vouched.lost(1, start, GRACE, &open(5)), []);
-        vouched.take("node-1".into(), 5, start + s(7));
+    fn reported_session_is_kept_and_a_new_leader_gives_fresh_grace() {
+        let (mut liveness, start) = (Liveness::default(), Instant::now());
+        assert_eq!(liveness.lost(1, start, GRACE, &open(5)), []);
+        liveness.take("node-1".into(), 5, start + s(7));
         // Of an epoch that has passed.
-        vouched.take("node-1".into(), 4, start + s(20));
-        assert_eq!(vouched.lost(1, start + s(15), GRACE, &open(5)), []);
+        liveness.take("node-1".into(), 4, start + s(20));
+        assert_eq!(liveness.lost(1, start + s(15), GRACE, &open(5)), []);
         assert_eq!(
-            vouched.lost(1, start + s(16), GRACE, &open(5)),
+            liveness.lost(1, start + s(16), GRACE, &open(5)),
             [("node-1".into(), 5)]
         );
-        assert_eq!(vouched.lost(2, start + s(16), GRACE, &open(5)), []);
+        assert_eq!(liveness.lost(2, start + s(16), GRACE, &open(5)), []);
         assert_eq!(
-            vouched.lost(2, start + s(25), GRACE, &open(5)),
+            liveness.lost(2, start + s(25), GRACE, &open(5)),
             [("node-1".into(), 5)]
         );
     }

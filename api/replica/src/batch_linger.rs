@@ -1,0 +1,207 @@
+//! Adaptive batching: after a commit, wait briefly for the same clients' next writes.
+//!
+//! Clients that write again as soon as they are answered would otherwise form two groups, each waiting for the other's entry, which
+//! doubles the number of entries.
+
+use eventstore::Entry;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Linger only after an entry with at least this many proposals.
+const LINGER_PROPOSALS_MIN: usize = 4;
+/// The wait is half of the entry's commit time, within these bounds. With slow disks a follower's clients learn of a commit late, and
+/// with a fixed short wait the leader's clients would win every race for an object.
+const LINGER_MIN: Duration = Duration::from_millis(5);
+const LINGER_MAX: Duration = Duration::from_millis(100);
+/// From this many clients on, the slowest quarter is not awaited: it is served while the others' entry is synced and the CPUs are idle.
+/// With fewer clients the extra entries cost more than that gains.
+const STRAGGLERS_FROM: usize = 32;
+/// The longest back-off, in entries, after the clients did not return.
+const BACKOFF_ENTRIES_MAX: u32 = 31;
+
+/// A committed entry.
+#[derive(Default)]
+pub(crate) struct Appended {
+    /// Its number of proposals.
+    pub count: usize,
+    /// Whether any of them had lost a race before.
+    pub contended: bool,
+    pub took: Duration,
+}
+
+pub(crate) struct BatchLinger {
+    /// The queue's length at the last commit, and its length once all awaited clients have returned.
+    before: usize,
+    together: usize,
+    /// The end of the current wait.
+    pub until: Instant,
+    /// Entries left to send without lingering, and the length of the last such back-off, which doubles with each miss.
+    pause: u32,
+    paused: u32,
+}
+
+impl BatchLinger {
+    pub fn new() -> Self {
+        Self {
+            before: 0,
+            together: 0,
+            until: Instant::now(),
+            pause: 0,
+            paused: 0,
+        }
+    }
+
+    /// Records that an entry was committed while `waiting` other proposals were queued.
+    pub fn committed(
+        &mut self,
+        Appended {
+            count,
+            contended,
+            took,
+        }: Appended,
+        waiting: usize,
+        now: Instant,
+    ) {
+        self.together = 0;
+        if self.pause > 0 {
+            self.pause -= 1;
+        } else if count >= LINGER_PROPOSALS_MIN {
+            let all = waiting + count;
+            // Under contention, a client that is always one entry late would never win.
+            let stragglers = if all >= STRAGGLERS_FROM && !contended {
+                all / 4
+            } else {
+                0
+            };
+            self.before = waiting;
+            self.together = (all - stragglers).min(Entry::MOST_PROPOSALS).max(waiting);
+            self.until = now + (took / 2).clamp(LINGER_MIN, LINGER_MAX);
+        }
+    }
+
+    /// Whether to hold the next entry back for more proposals. Never while an entry is in flight, which delays the next one anyway.
+    pub fn should_wait(&self, waiting: usize, under_way: usize, now: Instant) -> bool {
+        under_way == 0 && waiting < self.together && now < self.until
+    }
+
+    /// Records that the next entry is sent with `waiting` proposals.
+    pub fn sent(&mut self, waiting: usize) {
+        if self.together == 0 {
+            return;
+        }
+        let wanted = self.together - self.before;
+        let came = waiting.saturating_sub(self.before);
+        self.paused = if 4 * came >= 3 * wanted {
+            0
+        } else {
+            (2 * self.paused + 1).min(BACKOFF_ENTRIES_MAX)
+        };
+        self.pause = self.paused;
+        self.together = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(count: usize) -> Appended {
+        Appended {
+            count,
+            ..Appended::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn lingers_briefly_after_a_commit() {
+        const FULL: usize = Entry::MOST_PROPOSALS;
+        let [least, most] = [LINGER_MIN, LINGER_MAX].map(|wait| wait.as_millis() as u64);
+        // ms that the last entry took, and ms since it was answered; whether more are waited for
+        for (took, since, should_wait) in [
+            (1, least - 1, true),
+            (1, least, false),
+            (30, 14, true),
+            (30, 15, false),
+            (5_000, most - 1, true),
+            (5_000, most, false),
+        ] {
+            let (mut linger, now) = (BatchLinger::new(), Instant::now());
+            let took = Duration::from_millis(took);
+            linger.committed(Appended { took, ..of(10) }, 0, now);
+            let since = Duration::from_millis(since);
+            assert_eq!(
+                linger.should_wait(9, 0, now + since),
+                should_wait,
+                "{took:?}, {since:?}"
+            );
+        }
+        // proposals of the last entry, others waiting then; waiting now, under way; whether more are waited for
+        for (count, others, waiting, under_way, should_wait) in [
+            // A lone writer waits for nobody.
+            (1, 0, 1, 0, false),
+            (LINGER_PROPOSALS_MIN - 1, 0, 1, 0, false),
+            (LINGER_PROPOSALS_MIN, 0, 1, 0, true),
+            (LINGER_PROPOSALS_MIN, 0, LINGER_PROPOSALS_MIN, 0, false),
+            (10, 20, 29, 0, true),
+            (10, 20, 30, 0, false),
+            (10, 20, 29, 1, false),
+            // No entry has room for more.
+            (FULL, 30, FULL, 0, false),
+        ] {
+            let (mut linger, now) = (BatchLinger::new(), Instant::now());
+            linger.committed(of(count), others, now);
+            assert_eq!(
+                linger.should_wait(waiting, under_way, now),
+                should_wait,
+                "{count}, {others}; {waiting}, {under_way}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn stragglers_are_waited_for_only_where_writers_race() {
+        // proposals of the last entry, others waiting then, whether they race; with how many the next goes
+        for (count, others, contended, sent) in [
+            (STRAGGLERS_FROM - 1, 0, false, STRAGGLERS_FROM - 1),
+            (48, 16, false, 48),
+            (48, 16, true, 64),
+            (4, 60, false, 60),
+        ] {
+            let (mut linger, now) = (BatchLinger::new(), Instant::now());
+            linger.committed(
+                Appended {
+                    contended,
+                    ..of(count)
+                },
+                others,
+                now,
+            );
+            let first = (others..).find(|waiting| !linger.should_wait(*waiting, 0, now));
+            assert_eq!(first, Some(sent), "{count}, {others}, {contended}");
+            linger.sent(sent);
+            assert_eq!(linger.pause, 0, "all came who were waited for");
+        }
+    }
+
+    #[tokio::test]
+    async fn backs_off_when_clients_do_not_return() {
+        let (mut linger, now) = (BatchLinger::new(), Instant::now());
+        // Which of so many entries of ten, behind which so many come again, were waited for.
+        let mut waits = |entries: usize, came: usize| -> Vec<usize> {
+            let mut waited = Vec::new();
+            for entry in 0..entries {
+                linger.committed(of(10), 5, now);
+                if linger.should_wait(6, 0, now) {
+                    waited.push(entry);
+                }
+                linger.sent(5 + came);
+            }
+            waited
+        };
+        assert_eq!(waits(80, 2), [0, 2, 6, 14, 30, 62]);
+        // One more is tried within the longest pause, and as they come, each is.
+        let waited = waits(40, 8);
+        assert_eq!(waited, (waited[0]..40).collect::<Vec<_>>());
+        assert!(waited[0] <= BACKOFF_ENTRIES_MAX as usize);
+    }
+}

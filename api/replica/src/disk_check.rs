@@ -1,0 +1,335 @@
+//! The loop that measures disk space, and on the leader decides whether users may write.
+//!
+//! Writes are rejected while the leader is below its reserve, or the voters with space are no majority. In the second case the leader tells
+//! the followers to append even below their floor. A leader below its floor transfers leadership. A server that is low on space takes a
+//! snapshot when the previous one keeps compacted files alive.
+
+use crate::Replica;
+use crate::disk_space::DiskUsage;
+use bytes::Bytes;
+use eventstore::{decode, encode};
+use raft::{NodeId, TransferError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The peers' method that asks a server how much room it has.
+pub const METHOD_DISK_USAGE: &str = "room";
+
+/// A disk that takes 500 MiB a second gains 1 GiB on its reserve between two looks.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// A hand-over that fails costs a moment without a leader.
+const TRANSFER_EVERY: Duration = Duration::from_secs(30);
+/// What a snapshot has to give back to be taken for it, and how often one is.
+const RECLAIM_BYTES_MIN: u64 = 1 << 20;
+const RECLAIM_EVERY: Duration = Duration::from_secs(30);
+
+/// Measures, and on the leader asks the others. Never returns.
+pub async fn run(replica: Replica) {
+    let disk_monitor = replica.disk_monitor().clone();
+    let (mut before, mut voters) = (None, Voters::default());
+    let mut transferred = RateLimit::new(TRANSFER_EVERY);
+    let mut reclaimed = RateLimit::new(RECLAIM_EVERY);
+    loop {
+        let own = disk_monitor.measure();
+        let refusal = if replica.node().status().leads() {
+            let others = voters.look(&replica, own.as_ref()).await;
+            let by_free_space = by_free_space(&others);
+            if let Some(own) = own.as_ref().filter(|own| own.is_below_floor())
+                && !by_free_space.is_empty()
+                && transferred.is_due()
+            {
+                transfer_leadership(&replica, own, &by_free_space).await;
+            }
+            refusal(own.as_ref(), &others)
+        } else {
+            voters = Voters::default();
+            None
+        };
+        if refusal != before {
+            match &refusal {
+                Some(why) => tracing::warn!(why = &**why, "users' writes are refused"),
+                None => tracing::info!("users' writes are not refused for want of room any more"),
+            }
+            before.clone_from(&refusal);
+        }
+        disk_monitor.set_refusal(refusal);
+        if own.is_some_and(|own| own.is_below_reserve()) {
+            reclaim_space(&replica, &mut reclaimed).await;
+        }
+        sleep(CHECK_EVERY).await;
+    }
+}
+
+/// What is done now and then at the most.
+struct RateLimit {
+    pause: Duration,
+    last: Option<Instant>,
+}
+
+impl RateLimit {
+    fn new(pause: Duration) -> Self {
+        Self { pause, last: None }
+    }
+
+    /// Whether it may be done now; it counts as done then.
+    fn is_due(&mut self) -> bool {
+        let due = self.last.is_none_or(|last| last.elapsed() >= self.pause);
+        if due {
+            self.last = Some(Instant::now());
+        }
+        due
+    }
+}
+
+/// Takes a snapshot where the one before keeps much on the disk that is deleted.
+async fn reclaim_space(replica: &Replica, reclaimed: &mut RateLimit) {
+    let kept = seams::blocking(|| replica.node().kept_by_snapshot());
+    let kept = kept.unwrap_or_else(|error| {
+        tracing::warn!(%error, "what the snapshot keeps on the disk is not known");
+        0
+    });
+    if kept < RECLAIM_BYTES_MIN || !reclaimed.is_due() {
+        return;
+    }
+    tracing::info!(kept, "a snapshot is taken, to give back what is deleted");
+    if let Err(error) = replica.node().snapshot().await {
+        tracing::warn!(%error, "what is deleted stays on the disk");
+    }
+}
+
+/// To the first of the others that can lead: one that is fenced has room, and can't.
+async fn transfer_leadership(replica: &Replica, own: &DiskUsage, others: &[&DiskUsage]) {
+    let members = replica.node().status().members;
+    for other in others {
+        let Some(member) = members.iter().find(|one| one.peer.name == other.name) else {
+            continue;
+        };
+        tracing::warn!(%own, to = other.name, "leadership goes to a server that has room");
+        let to = Some(member.peer.id);
+        match replica.node().transfer_leadership(to).await {
+            Ok(_) => return,
+            Err(error @ (TransferError::Aside | TransferError::NoAnswer)) => {
+                tracing::warn!(%error, "it can't lead");
+            }
+            Err(error) => {
+                tracing::warn!(%error, "it stays here");
+                return;
+            }
+        }
+    }
+}
+
+/// The other voters that have room, those that have most first.
+fn by_free_space(others: &[Option<DiskUsage>]) -> Vec<&DiskUsage> {
+    let others = others
+        .iter()
+        .flatten()
+        .filter(|other| !other.is_below_reserve());
+    let mut others: Vec<_> = others.collect();
+    others.sort_by_key(|other| std::cmp::Reverse(other.free));
+    others
+}
+
+/// A peer asks how much room there is here, and says whether it needs this server, however little it is. One of the release before does not say.
+pub fn answer(replica: &Replica, asked: &[u8]) -> Bytes {
+    replica.node().is_needed(decode(asked).unwrap_or(true));
+    encode(&replica.disk_monitor().own()).into()
+}
+
+/// Who was asked, and what it says that it has; None where it did not answer.
+type Answer = (NodeId, Option<Option<DiskUsage>>);
+
+/// The other voting members, as a leader keeps them in mind from look to look.
+#[derive(Default)]
+struct Voters {
+    /// What each said last.
+    said: BTreeMap<NodeId, DiskUsage>,
+    /// Those with room are no majority.
+    needed: bool,
+}
+
+impl Voters {
+    /// What each says it has; None of one that does not say. They are told whether those with room are no majority, and at once where that
+    /// is new: nothing is committed before they know.
+    async fn look(&mut self, replica: &Replica, own: Option<&DiskUsage>) -> Vec<Option<DiskUsage>> {
+        loop {
+            let others = self.ask(replica).await;
+            let has_room = |one: &&DiskUsage| !one.is_below_reserve();
+            let with_room = others.iter().flatten().chain(own).filter(has_room).count();
+            let is_needed = with_room * 2 <= others.len() + 1;
+            if std::mem::replace(&mut self.needed, is_needed) || !is_needed {
+                return others;
+            }
+        }
+    }
+
+    async fn ask(&mut self, replica: &Replica) -> Vec<Option<DiskUsage>> {
+        let status = replica.node().status();
+        let others = status
+            .members
+            .iter()
+            .filter(|member| member.voter && member.peer.id != status.id);
+        let asked = others.map(|member| async {
+            let body = encode(&self.needed).into();
+            let node = replica.node();
+            let asked = node.call(&member.peer, METHOD_DISK_USAGE, body, ASK_TIMEOUT);
+            let says = asked.await.ok();
+            let says = says.map(|bytes| decode::<Option<DiskUsage>>(&bytes).ok().flatten());
+            (member.peer.id, says)
+        });
+        let answers = futures::future::join_all(asked).await;
+        let standing = replica.node().standing().unwrap_or_default();
+        let follows = |id| standing.member(id).is_some_and(|member| member.answers);
+        self.take(answers, follows)
+    }
+
+    /// What counts. One that did not answer just now and still follows the log stood still for a moment: that is no reason to fill another's
+    /// disk.
+    fn take(
+        &mut self,
+        answers: Vec<Answer>,
+        follows: impl Fn(NodeId) -> bool,
+    ) -> Vec<Option<DiskUsage>> {
+        let counts = |(id, says): Answer| match says {
+            Some(says) => (id, says),
+            None => (id, self.said.get(&id).filter(|_| follows(id)).cloned()),
+        };
+        let answers: Vec<_> = answers.into_iter().map(counts).collect();
+        let said = answers.iter().cloned();
+        self.said = said.filter_map(|(id, says)| Some((id, says?))).collect();
+        answers.into_iter().map(|(_, says)| says).collect()
+    }
+}
+
+/// Why the leader takes no write of a user. `own`: the leader's, which votes; `others`: the other voters'. One that does not say counts
+/// as having room, for whether it answers is Raft's affair; unless a majority takes one then that is full.
+fn refusal(own: Option<&DiskUsage>, others: &[Option<DiskUsage>]) -> Option<Arc<str>> {
+    let leader = own.filter(|own| own.is_below_reserve());
+    let short: Vec<_> = leader
+        .into_iter()
+        .chain(
+            others
+                .iter()
+                .flatten()
+                .filter(|other| other.is_below_reserve()),
+        )
+        .collect();
+    let voters = others.len() + 1;
+    let full: Vec<_> = short.iter().filter(|one| one.is_below_floor()).collect();
+    let silent = others.iter().filter(|other| other.is_none()).count();
+    let needs_full = !full.is_empty() && (voters - full.len() - silent) * 2 <= voters;
+    let why = match (leader, (voters - short.len()) * 2 > voters) {
+        (None, true) if needs_full => {
+            let full: Vec<_> = full.iter().map(ToString::to_string).collect();
+            format!(
+                "{}, and is needed, for {silent} of {voters} servers do not answer",
+                full.join("; ")
+            )
+        }
+        (None, true) => return None,
+        (Some(leader), true) => format!("{leader}, and it leads"),
+        (_, false) => {
+            let short: Vec<_> = short.iter().map(ToString::to_string).collect();
+            let which = format!("{} of {voters} servers", voters - short.len());
+            format!("only {which} have room: {}", short.join("; "))
+        }
+    };
+    Some(
+        format!(
+            "there is not enough room on the disks for users' writes: {why}. Reads go on. Make room on that disk, or keep less history \
+             (--history-retention); a deletion makes no room, for history keeps what is deleted"
+        )
+        .into(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::DiskReserve;
+    use seams::Room;
+
+    fn has(name: &str, free: u64) -> DiskUsage {
+        let room = Room {
+            total: 1 << 30,
+            free: free << 20,
+        };
+        DiskUsage::new(name, room, DiskReserve::Percent(5))
+    }
+
+    #[test]
+    fn the_leader_or_a_majority_has_to_have_room() {
+        // MiB free, of 1 GiB each with a reserve of 51.2 MiB; the leader's first. `says`: what is said, "" where writes are taken.
+        let check = |leader: u64, others: &[Option<u64>], says: &str| {
+            let own = has("server-1", leader);
+            let others: Vec<_> = others
+                .iter()
+                .zip(2..)
+                .map(|(free, number)| Some(has(&format!("server-{number}"), (*free)?)))
+                .collect();
+            let refusal = refusal(Some(&own), &others);
+            match (&refusal, says) {
+                (None, "") => {}
+                (Some(why), says) if !says.is_empty() => assert!(why.contains(says), "{why}"),
+                _ => panic!("{leader} {others:?}: {refusal:?}"),
+            }
+        };
+        let leads =
+            "server-1 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and it leads";
+        check(100, &[], "");
+        check(50, &[], "only 0 of 1 servers have room");
+        check(52, &[Some(52), Some(52)], "");
+        check(50, &[Some(100), Some(100)], leads);
+        check(100, &[Some(50), Some(100)], "");
+        check(100, &[None, None], "");
+        check(100, &[None, Some(50)], "");
+        check(100, &[None, Some(12), Some(100), Some(100)], "");
+        check(
+            100,
+            &[None, Some(12)],
+            "server-3 has 12.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and is needed, for 1 of 3 servers do not answer",
+        );
+        check(
+            100,
+            &[Some(50), Some(0)],
+            "only 1 of 3 servers have room: server-2 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB; server-3 has 0 bytes free",
+        );
+        check(
+            50,
+            &[Some(50), Some(100)],
+            "only 1 of 3 servers have room: server-1 has",
+        );
+        check(
+            50,
+            &[Some(50), Some(9), Some(100), Some(100), Some(100)],
+            "only 3 of 6",
+        );
+        check(100, &[Some(50), Some(9), Some(100), Some(100)], "");
+    }
+
+    #[test]
+    fn who_stands_still_for_a_moment_has_what_it_had() {
+        let mut voters = Voters::default();
+        let room = has("server-2", 100);
+        // What it says, whether it follows the log; whether it counts as having that room.
+        for (says, follows, counts) in [
+            (None, true, false),
+            (Some(Some(room.clone())), true, true),
+            (None, true, true),
+            (None, true, true),
+            (None, false, false),
+            (None, true, false),
+            (Some(Some(room.clone())), false, true),
+            // Its disk can't be measured any more.
+            (Some(None), true, false),
+            (None, true, false),
+        ] {
+            let row = format!("{says:?}, {follows}");
+            let taken = voters.take(vec![(2, says)], |_| follows);
+            assert_eq!(taken, [counts.then(|| room.clone())], "{row}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Counters that metrics and status read: proposals, compaction and digest checks.
+
+use crate::ProposeError;
+use eventstore_disk::Pruned;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::time::Instant;
+
+/// What came of the proposals that this server made for its callers.
+#[derive(Debug, Default)]
+pub struct Outcomes {
+    accepted: AtomicU64,
+    rejected: AtomicU64,
+    too_busy: AtomicU64,
+    too_large: AtomicU64,
+    no_room: AtomicU64,
+    unavailable: AtomicU64,
+    unknown: AtomicU64,
+}
+
+impl Outcomes {
+    pub fn count<T>(&self, outcome: &Result<T, ProposeError>) {
+        let counter = match outcome {
+            Ok(_) => &self.accepted,
+            Err(ProposeError::Rejected(_)) => &self.rejected,
+            Err(ProposeError::TooBusy { .. }) => &self.too_busy,
+            Err(ProposeError::TooLarge { .. }) => &self.too_large,
+            Err(ProposeError::NoRoom(_)) => &self.no_room,
+            Err(ProposeError::Unavailable(_)) => &self.unavailable,
+            Err(ProposeError::Unknown(_)) => &self.unknown,
+        };
+        counter.fetch_add(1, Relaxed);
+    }
+
+    /// Each outcome's name and count.
+    pub fn read(&self) -> [(&'static str, u64); 7] {
+        [
+            ("accepted", &self.accepted),
+            ("rejected", &self.rejected),
+            ("too_busy", &self.too_busy),
+            ("too_large", &self.too_large),
+            ("no_room", &self.no_room),
+            ("unavailable", &self.unavailable),
+            ("unknown", &self.unknown),
+        ]
+        .map(|(name, count)| (name, count.load(Relaxed)))
+    }
+}
+
+/// Counts what has begun and not ended. Cheap to clone; clones count together.
+#[derive(Clone, Default)]
+pub(crate) struct UnderWay(Arc<AtomicU64>);
+
+impl UnderWay {
+    pub fn begin(&self) -> Begun {
+        self.0.fetch_add(1, Relaxed);
+        Begun(self.clone())
+    }
+
+    pub fn count(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+}
+
+/// Under way until it is dropped.
+pub(crate) struct Begun(UnderWay);
+
+impl Drop for Begun {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Relaxed);
+    }
+}
+
+/// Progress of compaction since this server's start.
+#[derive(Clone, Debug, Default)]
+pub struct CompactionProgress {
+    /// Events scanned.
+    pub events: u64,
+    pub failures: u64,
+    /// The start of the current run of failures, and the last error.
+    failing: Option<(Instant, String)>,
+}
+
+#[derive(Clone, Default)]
+pub struct CompactionStats(Arc<Mutex<CompactionProgress>>);
+
+impl CompactionStats {
+    pub fn read(&self) -> CompactionProgress {
+        self.lock().clone()
+    }
+
+    /// For how many seconds it has failed now, and why.
+    pub fn failing(&self) -> Option<(u64, String)> {
+        let failing = self.lock().failing.clone();
+        failing.map(|(since, error)| (since.elapsed().as_secs(), error))
+    }
+
+    pub(crate) fn removed(&self, pruned: Pruned) {
+        let mut removed = self.lock();
+        removed.events += pruned.events;
+        removed.failing = None;
+    }
+
+    pub(crate) fn failed(&self, error: String) {
+        let mut removed = self.lock();
+        removed.failures += 1;
+        let since = removed.failing.take().map(|(since, _)| since);
+        removed.failing = Some((since.unwrap_or_else(Instant::now), error));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, CompactionProgress> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Results of the digest checks since this server's start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HashCheckResults {
+    /// Other members' answers: equal to this server's digest, different, or not comparable.
+    pub equal: u64,
+    pub differing: u64,
+    pub unknown: u64,
+    /// A difference in the last round that no majority resolves.
+    pub unclear: Option<String>,
+    /// The members whose digest differed from this server's in the last round.
+    pub differing_members: Vec<String>,
+}
+
+#[derive(Clone, Default)]
+pub struct HashCheckStats(Arc<Mutex<HashCheckResults>>);
+
+impl HashCheckStats {
+    pub fn read(&self) -> HashCheckResults {
+        self.lock().clone()
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, HashCheckResults> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
