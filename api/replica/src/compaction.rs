@@ -71,7 +71,7 @@ pub async fn prune(replica: Replica) {
                 }
             }
             Err(error) => {
-                tracing::error!(%error, again_s = retry.as_secs(), "what lies before the horizon is not removed");
+                tracing::error!(%error, retry_s = retry.as_secs(), "failed to compact history; retrying");
                 replica.pruning().failed(error);
                 let pause = retry;
                 retry = (2 * retry).min(PRUNE_RETRY_MAX);
@@ -151,7 +151,7 @@ fn target(replica: &Replica, keep: Retain) -> Option<u64> {
 
 fn unread(error: ReadError) -> Option<u64> {
     if !matches!(error, ReadError::Compacted { .. }) {
-        tracing::warn!(%error, "how far back history is to reach can't be read");
+        tracing::warn!(%error, "failed to find the revision to compact to");
     }
     None
 }
@@ -192,7 +192,7 @@ pub async fn propose(replica: &Replica, horizons: Horizons) {
     let mut request = replica.request(actor, Cause::default());
     let deadline = Instant::now() + PROPOSE_TIMEOUT;
     if let Err(error) = replica.propose(&mut request, draft, deadline).await {
-        tracing::debug!(%error, "the horizon of history did not move");
+        tracing::debug!(%error, "failed to propose a compaction");
     }
 }
 

@@ -9,8 +9,8 @@ use raft::how_to_rebuild;
 /// What to do, behind what is damaged; `name` is the server's.
 pub fn recovery_advice(name: &str) -> String {
     format!(
-        "What is damaged is not served. To rebuild {name} from the other servers, {}. The only server of a cluster is rebuilt from a \
-         backup, as another cluster: 'reckon restore --from URL --data-dir DIR'",
+        "Damaged data is not served. To rebuild {name} from the other servers, {}. If it is the only server, restore a \
+         backup into a new cluster: 'reckon restore --from URL --data-dir DIR'",
         how_to_rebuild(name)
     )
 }

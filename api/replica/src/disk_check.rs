@@ -50,8 +50,8 @@ pub async fn run(replica: Replica) {
         };
         if refusal != before {
             match &refusal {
-                Some(why) => tracing::warn!(why = &**why, "users' writes are refused"),
-                None => tracing::info!("users' writes are not refused for want of room any more"),
+                Some(why) => tracing::warn!(why = &**why, "rejecting user writes: low disk space"),
+                None => tracing::info!("no longer rejecting user writes for low disk space"),
             }
             before.clone_from(&refusal);
         }
@@ -88,15 +88,15 @@ impl RateLimit {
 async fn reclaim_space(replica: &Replica, reclaimed: &mut RateLimit) {
     let kept = seams::blocking(|| replica.node().kept_by_snapshot());
     let kept = kept.unwrap_or_else(|error| {
-        tracing::warn!(%error, "what the snapshot keeps on the disk is not known");
+        tracing::warn!(%error, "failed to measure the disk space held by the snapshot");
         0
     });
     if kept < RECLAIM_BYTES_MIN || !reclaimed.is_due() {
         return;
     }
-    tracing::info!(kept, "a snapshot is taken, to give back what is deleted");
+    tracing::info!(kept, "taking a snapshot to reclaim disk space");
     if let Err(error) = replica.node().snapshot().await {
-        tracing::warn!(%error, "what is deleted stays on the disk");
+        tracing::warn!(%error, "failed to take a snapshot; disk space is not reclaimed");
     }
 }
 
@@ -107,15 +107,15 @@ async fn transfer_leadership(replica: &Replica, own: &DiskUsage, others: &[&Disk
         let Some(member) = members.iter().find(|one| one.peer.name == other.name) else {
             continue;
         };
-        tracing::warn!(%own, to = other.name, "leadership goes to a server that has room");
+        tracing::warn!(%own, to = other.name, "transferring leadership to a server with free disk space");
         let to = Some(member.peer.id);
         match replica.node().transfer_leadership(to).await {
             Ok(_) => return,
             Err(error @ (TransferError::Aside | TransferError::NoAnswer)) => {
-                tracing::warn!(%error, "it can't lead");
+                tracing::warn!(%error, "leadership transfer failed; the target cannot become leader");
             }
             Err(error) => {
-                tracing::warn!(%error, "it stays here");
+                tracing::warn!(%error, "leadership transfer failed; still the leader, with low disk space");
                 return;
             }
         }
@@ -225,22 +225,22 @@ fn refusal(own: Option<&DiskUsage>, others: &[Option<DiskUsage>]) -> Option<Arc<
         (None, true) if needs_full => {
             let full: Vec<_> = full.iter().map(ToString::to_string).collect();
             format!(
-                "{}, and is needed, for {silent} of {voters} servers do not answer",
+                "{}, and is needed for a majority because {silent} of {voters} servers are unreachable",
                 full.join("; ")
             )
         }
         (None, true) => return None,
-        (Some(leader), true) => format!("{leader}, and it leads"),
+        (Some(leader), true) => format!("{leader}, and it is the leader"),
         (_, false) => {
             let short: Vec<_> = short.iter().map(ToString::to_string).collect();
             let which = format!("{} of {voters} servers", voters - short.len());
-            format!("only {which} have room: {}", short.join("; "))
+            format!("only {which} have enough space: {}", short.join("; "))
         }
     };
     Some(
         format!(
-            "there is not enough room on the disks for users' writes: {why}. Reads go on. Make room on that disk, or keep less history \
-             (--history-retention); a deletion makes no room, for history keeps what is deleted"
+            "not enough disk space for user writes: {why}. Reads still work. Free disk space, or keep less history \
+             (--history-retention); deleting objects frees no space, because history keeps them"
         )
         .into(),
     )
@@ -277,10 +277,9 @@ mod tests {
                 _ => panic!("{leader} {others:?}: {refusal:?}"),
             }
         };
-        let leads =
-            "server-1 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and it leads";
+        let leads = "server-1 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and it is the leader";
         check(100, &[], "");
-        check(50, &[], "only 0 of 1 servers have room");
+        check(50, &[], "only 0 of 1 servers have enough space");
         check(52, &[Some(52), Some(52)], "");
         check(50, &[Some(100), Some(100)], leads);
         check(100, &[Some(50), Some(100)], "");
@@ -290,17 +289,17 @@ mod tests {
         check(
             100,
             &[None, Some(12)],
-            "server-3 has 12.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and is needed, for 1 of 3 servers do not answer",
+            "server-3 has 12.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and is needed for a majority because 1 of 3 servers are unreachable",
         );
         check(
             100,
             &[Some(50), Some(0)],
-            "only 1 of 3 servers have room: server-2 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB; server-3 has 0 bytes free",
+            "only 1 of 3 servers have enough space: server-2 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB; server-3 has 0 bytes free",
         );
         check(
             50,
             &[Some(50), Some(100)],
-            "only 1 of 3 servers have room: server-1 has",
+            "only 1 of 3 servers have enough space: server-1 has",
         );
         check(
             50,

@@ -142,7 +142,7 @@ impl DiskMonitor {
         } = &*self.0;
         let own = directory.room();
         let own =
-            own.inspect_err(|error| tracing::warn!(%error, "the room on the disk is not known"));
+            own.inspect_err(|error| tracing::warn!(%error, "failed to measure free disk space"));
         let own = own.ok().map(|room| DiskUsage::new(name, room, *reserve));
         if let Some(own) = &own {
             floor.store(own.reserve / FLOOR_DIVISOR, Ordering::Relaxed);

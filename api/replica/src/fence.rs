@@ -63,9 +63,9 @@ impl Replica {
 
     /// From now on this server serves nobody, and does not lead.
     pub fn raise_fence(&self, why: String) {
-        tracing::error!(why, "this server is fenced: it serves nobody any more");
+        tracing::error!(why, "this server is fenced and no longer serves requests");
         if let Err(error) = self.0.seams.directory.write_file(FILE, why.as_bytes()) {
-            tracing::error!(%error, "the fence will not outlive this process, and then be found again");
+            tracing::error!(%error, "failed to persist the fence marker; after a restart this server serves until the divergence is detected again");
         }
         self.0.fence.0.send_replace(Some(why.into()));
         self.node().stand_aside();

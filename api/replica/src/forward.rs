@@ -339,7 +339,7 @@ impl Replica {
         if proposals.len() > Entry::MOST_PROPOSALS {
             let (count, most) = (proposals.len(), Entry::MOST_PROPOSALS);
             return Err(invalid(format!(
-                "{count} proposals at once, the most is {most}"
+                "the message has {count} proposals, over the limit of {most}"
             )));
         }
         let led = self.node().led();
@@ -374,7 +374,7 @@ fn read(encoded: &Bytes) -> Result<Proposal, Refusal> {
     if encoded.len() > Proposal::MOST_BYTES {
         let (len, most) = (encoded.len(), Proposal::MOST_BYTES);
         return Err(invalid(format!(
-            "a proposal of {len} bytes, the most is {most}"
+            "the proposal is {len} bytes, over the limit of {most}"
         )));
     }
     decode_shared(encoded).map_err(|error| invalid(error.to_string()))
@@ -382,12 +382,14 @@ fn read(encoded: &Bytes) -> Result<Proposal, Refusal> {
 
 fn refusal(error: SendError) -> Refusal {
     match error {
-        SendError::Full => Refusal::new(RefusalCode::Busy, "the queue is full"),
+        SendError::Full => Refusal::new(RefusalCode::Busy, "the proposal queue is full"),
         SendError::NoSpace(why) => Refusal::new(RefusalCode::NoRoom, &*why),
-        SendError::NotLeader => Refusal::new(RefusalCode::Unavailable, "this server does not lead"),
+        SendError::NotLeader => {
+            Refusal::new(RefusalCode::Unavailable, "this server is not the leader")
+        }
         SendError::Unknown => Refusal::new(
             RefusalCode::Failed,
-            "leadership was lost while it was under way",
+            "leadership was lost while the proposal was in flight",
         ),
     }
 }

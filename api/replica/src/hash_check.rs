@@ -64,7 +64,7 @@ pub async fn run(replica: Replica) {
         if replica.node().status().leads()
             && let Err(error) = replica.node().transfer_leadership(None).await
         {
-            tracing::warn!(%error, "this server must not lead, and can't hand leadership over");
+            tracing::warn!(%error, "failed to transfer leadership away from this fenced server");
         }
         sleep(HAND_OVER_EVERY).await;
     }
@@ -160,14 +160,14 @@ fn judge(
         Verdict::Sound
     } else if differing.values().any(|who| who.len() * 2 > voters) {
         Verdict::Wrong(format!(
-            "{name} has diverged from a majority of the servers: its history's digest is {own}, and {said}. It serves no reads and no \
+            "{name} has diverged from a majority of the servers: its history's digest is {own}, and {said}. It serves no reads or \
              writes. To rebuild it, {}",
             how_to_rebuild(name)
         ))
     } else {
         Verdict::Unclear(format!(
-            "the servers' histories differ, and no majority says which is right: the digest is {own} on {name}, {said}. Find out with 'reckon \
-             verify' on each, then remove the one that is wrong and let it join again with an empty directory"
+            "the servers' histories differ, and no majority agrees on one: the digest is {own} on {name}, {said}. Run 'reckon \
+             verify' on each server, then remove the faulty one and rejoin it with an empty data directory"
         ))
     }
 }

@@ -46,8 +46,8 @@ impl Replica {
             let next = Instant::now() + RETRY;
             if next > deadline {
                 return Err(Unavailable(
-                    "no leader could be reached: a majority of the servers has to be up; where it is lost for good, see \
-                     'reckon server --help' about --recover-from-disk"
+                    "failed to reach a leader: a majority of the servers must be running. If the majority is permanently lost, see \
+                     --recover-from-disk in 'reckon server --help'"
                         .to_owned(),
                 ));
             }
@@ -68,7 +68,7 @@ impl Replica {
         }
         let Some(leader) = status.leader.filter(|leader| leader.id == from) else {
             return Err(
-                "the leader has changed meanwhile: look again with 'reckon member list'".to_owned(),
+                "the leader has changed: check 'reckon member list' and try again".to_owned(),
             );
         };
         let limit = HAND_OVER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
@@ -98,7 +98,7 @@ impl Replica {
         if method == METHOD_REPLICATION_STATUS {
             let standing = self.node().settled_standing().await;
             let standing =
-                standing.ok_or_else(|| unavailable("this server does not lead".to_owned()))?;
+                standing.ok_or_else(|| unavailable("this server is not the leader".to_owned()))?;
             return Ok(encode(&standing).into());
         }
         let to: Option<NodeId> =

@@ -52,7 +52,7 @@ pub async fn first(replica: &Replica) -> u32 {
     timeout(BOOTSTRAP_WAIT, all_say).await.unwrap_or_else(|_| {
         tracing::info!(
             level = FIRST_LEVEL,
-            "a member is silent: the cluster begins at the first level of the log, which is raised when it answers"
+            "a member is unreachable; bootstrapping at the first log format version, which is raised once it responds"
         );
         FIRST_LEVEL
     })
@@ -80,11 +80,11 @@ pub async fn reads(replica: &Replica, member: &Peer) -> Result<(), String> {
     match knows(replica, member).await {
         Some(knows) if knows >= level => Ok(()),
         Some(knows) => Err(format!(
-            "the log is at level {level}, and {}'s program knows level {knows}: upgrade that server first",
+            "the log format version is {level}, but {} supports versions up to {knows}: upgrade that server first",
             member.name
         )),
         None => Err(format!(
-            "{} does not say which level of the log its program knows: see to it that it runs and can be reached at {}, and try again",
+            "failed to get the supported log format version of {}: check that it is running and reachable at {}, and try again",
             member.name, member.address
         )),
     }
@@ -99,7 +99,11 @@ async fn knows(replica: &Replica, member: &Peer) -> Option<u32> {
     let says = said(&asked);
     if says.is_none() {
         let member = &member.name;
-        tracing::debug!(?asked, member, "a member does not say which level it knows");
+        tracing::debug!(
+            ?asked,
+            member,
+            "failed to get a member's supported log format version"
+        );
     }
     says
 }
@@ -150,8 +154,8 @@ async fn raise(replica: &Replica, level: u32) {
         .propose(&mut request, draft, Instant::now() + PROPOSE_TIMEOUT)
         .await
     {
-        Ok(_) => tracing::info!(level, "the log's level was raised"),
-        Err(error) => tracing::debug!(%error, level, "the log's level was not raised"),
+        Ok(_) => tracing::info!(level, "raised the log format version"),
+        Err(error) => tracing::debug!(%error, level, "failed to raise the log format version"),
     }
 }
 

@@ -32,10 +32,10 @@ pub fn current_database(directory: &dyn Directory) -> Result<String, StoreError>
     };
     let what = || format!("the file '{POINTER}'");
     let name = String::from_utf8(pointer)
-        .map_err(|_| DiskError::corrupt(what(), "the name in it is not UTF-8"))?;
+        .map_err(|_| DiskError::corrupt(what(), "the database name is not UTF-8"))?;
     // Opening one that is not there would make an empty one.
     if !directory.list()?.contains(&name) {
-        let detail = format!("it names {name:?}, and there is no such database");
+        let detail = format!("the database {name:?} does not exist");
         return Err(DiskError::corrupt(what(), detail).into());
     }
     Ok(name)
@@ -180,7 +180,7 @@ impl Machine for StoreMachine {
         self.installed.fetch_add(1, Ordering::Relaxed);
         tracing::info!(
             revision = self.store.view().revision,
-            "rebuilt from the leader's snapshot, for the log that was missed is no longer kept"
+            "installed the leader's snapshot, because the missing log entries were purged"
         );
         self.sweep()
     }

@@ -93,13 +93,13 @@ pub async fn pin(replica: &Replica, revision: u64) {
     let body = Bytes::copy_from_slice(&revision.to_le_bytes());
     let asked = replica.node().call(&leader, METHOD_PIN, body, ASK_TIMEOUT);
     if let Err(error) = asked.await {
-        tracing::debug!(%error, revision, "the leader was not told what a backup reads");
+        tracing::debug!(%error, revision, "failed to pin a revision on the leader for a backup");
     }
 }
 
 /// The leader's side.
 pub async fn told(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
-    let no_revision = |_| Refusal::new(RefusalCode::Invalid, "eight bytes name a revision");
+    let no_revision = |_| Refusal::new(RefusalCode::Invalid, "expected a revision of eight bytes");
     let revision = u64::from_le_bytes(body.try_into().map_err(no_revision)?);
     replica.pins().put(revision).await;
     Ok(Bytes::new())

@@ -124,7 +124,7 @@ impl Replica {
         }
         // It would be done, and the answer would come from a fold that stands still.
         if let Some(why) = self.node().lags_for_room() {
-            let why = format!("{} falls behind the others: {why}", self.name());
+            let why = format!("{} is lagging behind the other servers: {why}", self.name());
             return Err(ProposeError::Unavailable(why));
         }
         let id = proposal.id;
@@ -193,7 +193,7 @@ impl Replica {
             ProposeError::Unknown(id.uuid)
         } else {
             ProposeError::Unavailable(
-                "no leader could be reached in time; nothing was changed".to_owned(),
+                "timed out waiting for a leader; nothing was changed".to_owned(),
             )
         }
     }
@@ -230,7 +230,7 @@ impl Replica {
 
 /// It was done, and the event can't be read here: not to be called undone. The id tells its outcome, which needs no event.
 fn unreadable(id: ProposalId, error: &ReadError) -> ProposeError {
-    tracing::warn!(id = %id.uuid, %error, "what came of a proposal can't be read");
+    tracing::warn!(id = %id.uuid, %error, "failed to read the outcome of a proposal");
     ProposeError::Unknown(id.uuid)
 }
 

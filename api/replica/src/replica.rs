@@ -214,7 +214,7 @@ impl Replica {
         };
         timeout_at(deadline, confirmed).await.unwrap_or_else(|_| {
             Err(Unavailable(
-                "the read could not be confirmed with a majority of the servers in time; try again"
+                "timed out confirming the read with a majority of the servers; try again"
                     .to_owned(),
             ))
         })
@@ -266,7 +266,7 @@ impl Replica {
     pub async fn stop(&self) -> std::io::Result<()> {
         self.0.node.stop().await?;
         if let Err(error) = seams::blocking(|| self.0.store.leave_living()) {
-            tracing::warn!(%error, "the next start reads what lives from history");
+            tracing::warn!(%error, "failed to write the shutdown snapshot; the next start will be slower");
         }
         Ok(())
     }
@@ -276,7 +276,7 @@ impl Replica {
         let mut status = self.0.node.watch();
         match status.wait_for(|status| status.failed.is_some()).await {
             Ok(status) => status.failed.clone().unwrap_or_default(),
-            Err(_) => "raft ended".to_owned(),
+            Err(_) => "Raft has stopped".to_owned(),
         }
     }
 }

@@ -79,19 +79,19 @@ pub enum ProposeError {
     #[error("{0}")]
     Rejected(Rejection),
     /// The leader's queue is full: HTTP 429.
-    #[error("too many proposals are waiting; try again in {retry_after_s} s")]
+    #[error("too many pending proposals; try again in {retry_after_s} s")]
     TooBusy { retry_after_s: u32 },
     /// The leader keeps what room there is for what keeps the cluster going; nothing was done. HTTP 507.
     #[error("{0}")]
     NoRoom(String),
     /// HTTP 413.
-    #[error("the proposal has {bytes} bytes, the most is {most}")]
+    #[error("the proposal is {bytes} bytes, over the limit of {most}")]
     TooLarge { bytes: usize, most: usize },
     /// No leader took it before the deadline; nothing was done. HTTP 503.
     #[error("{0}")]
     Unavailable(String),
     /// It was sent, and the outcome is not known: HTTP 504 that says so.
-    #[error("the outcome of {0} is not known: it may have been done, or may still be")]
+    #[error("the outcome of {0} is unknown: it may have been applied, or may be applied later")]
     Unknown(Uuid),
 }
 

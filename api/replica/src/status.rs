@@ -60,7 +60,7 @@ fn clock_off(name: &str, off_ms: i64) -> Option<String> {
     let way = if off_ms > 0 { "ahead of" } else { "behind" };
     (off > CLOCK_OFF_MS).then(|| {
         format!(
-            "{name}'s wall clock is {} s {way} the cluster's. If it is the only one of several servers that says so, set its clock right; if all do, the cluster's own clock is off and follows theirs, 1 s in 100 s",
+            "{name}'s wall clock is {} s {way} the cluster's. If only this server reports it, correct its clock. If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s",
             off / 1_000
         )
     })
@@ -70,7 +70,7 @@ fn certificate_ends(name: &str, ends_s: i64, now_s: i64) -> Option<String> {
     let ends = Time::from_s(ends_s);
     (ends_s - now_s < CERTIFICATE_ENDS_S).then(|| {
         format!(
-            "{name}'s certificate ends at {ends}: from then on neither clients nor the other servers connect to it. Start it again: 'reckon up' makes a new one, and a server that joined by a token gets one from those that --join names. One of your own (--cert) is for you to replace"
+            "{name}'s certificate expires at {ends}; after that, clients and other servers cannot connect to it. Restart it to renew the certificate: 'reckon up' issues a new one, and a server that joined with a token gets one from the servers in --join. Replace a certificate given with --cert yourself"
         )
     })
 }
@@ -100,19 +100,19 @@ impl Replica {
             .own()
             .filter(DiskUsage::is_below_reserve);
         let room = room.map(|room| {
-            format!("{room}: make room, or keep less history (--history-retention). While it leads, or with a majority of such servers, users' writes are refused")
+            format!("{room}: free disk space, or keep less history (--history-retention). User writes are rejected while the leader or a majority of the servers is low on disk space")
         });
         let off_ms = self.node().measured().clock_off_ms;
         let off = off_ms.and_then(|ms| clock_off(self.name(), ms));
         let unpruned = self.pruning().failing();
         let unpruned = unpruned.map(|(since_s, error)| {
-            format!("history before the horizon is not removed since {since_s} s, and its room not given back; it is tried again: {error}")
+            format!("history compaction has been failing for {since_s} s, so disk space is not reclaimed; retrying: {error}")
         });
         let lags = self.node().lags_for_room();
         let lags = lags.map(|why| {
             let name = self.name();
             format!(
-                "{name} falls behind the others: {why}. It catches up by itself when there is room"
+                "{name} is lagging behind the other servers: {why}. It catches up once disk space is available"
             )
         });
         let worst = self.damage_warning().into_iter().chain(lags).chain(room);
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_wall_clock_that_is_off_may_be_the_right_one() {
-        let then = "If it is the only one of several servers that says so, set its clock right; if all do, the cluster's own clock is off and follows theirs, 1 s in 100 s";
+        let then = "If only this server reports it, correct its clock. If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s";
         for (off_ms, said) in [
             (5_000, None),
             (-5_000, None),
@@ -183,7 +183,7 @@ mod tests {
             (-1, true),
         ] {
             let warning = certificate_ends("server-1", ends_s, ends_s - left_s);
-            let begins = "server-1's certificate ends at 2027-01-15T08:00:00Z: ";
+            let begins = "server-1's certificate expires at 2027-01-15T08:00:00Z; ";
             let right = warning.as_ref().map(|warning| warning.starts_with(begins));
             assert_eq!(right, said.then_some(true), "{left_s}: {warning:?}");
         }

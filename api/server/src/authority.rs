@@ -105,7 +105,7 @@ impl Authority {
             .map_err(|error| error.to_string())?;
         let certificate = pem.parse_x509().map_err(|error| error.to_string())?;
         if certificate.public_key().subject_public_key.data != public {
-            return Err("it is not the key of the authority's certificate".to_owned());
+            return Err("the key does not match the CA certificate".to_owned());
         }
         let ends_s = certificate.validity().not_after.timestamp();
         Ok(Self { issuer, ends_s })

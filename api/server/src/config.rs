@@ -193,7 +193,7 @@ impl Config {
             },
             (None, None, None) => {
                 return Err(format!(
-                    "{} has an empty directory and is none of the first members: it has to join",
+                    "{} has an empty data directory and is not an initial member: start it with --join",
                     self.name
                 ));
             }

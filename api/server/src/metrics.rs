@@ -49,7 +49,7 @@ impl Collector for ServerCollector {
 
 fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {
     let status = replica.node().status();
-    page.gauge("reckon_raft_term", "Raft's term", status.term)?;
+    page.gauge("reckon_raft_term", "Current Raft term", status.term)?;
     let standing = replica.node().standing();
     // One that is cut off goes on as leader, while the others have the next.
     let leads = standing
@@ -57,17 +57,17 @@ fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {
         .is_some_and(|standing| standing.has_majority());
     page.gauge(
         "reckon_raft_leads",
-        "1 while this server leads and a majority answers it",
+        "1 if this server is the leader and a majority responds to it, else 0",
         u64::from(leads),
     )?;
     page.counter(
         "reckon_raft_leader_changes",
-        "Times that a server came to lead, as seen by this one since its start",
+        "Leader changes seen by this server",
         status.leader_changes,
     )?;
     page.gauge(
         "reckon_applied_index",
-        "Last log index folded",
+        "Index of the last applied log entry",
         replica.view().position.index,
     )?;
     let (lags, answers): (Vec<_>, Vec<_>) = standing
@@ -86,13 +86,13 @@ fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {
         .unzip();
     page.gauges(
         "reckon_raft_replication_lag_entries",
-        "On the leader: entries of its log that another server has not acknowledged yet",
+        "On the leader: log entries that a peer has not acknowledged",
         "peer",
         &lags,
     )?;
     page.gauges(
         "reckon_raft_peer_answers",
-        "On the leader: 1 for another server that has acknowledged something within the last two seconds, else 0",
+        "On the leader: 1 if a peer has responded within the last two seconds, else 0",
         "peer",
         &answers,
     )
@@ -102,38 +102,38 @@ fn log(page: &mut Page, replica: &Replica) -> fmt::Result {
     let measured = replica.node().measured();
     page.counter(
         "reckon_raft_log_syncs",
-        "Times that the Raft log was synced to disk",
+        "Syncs of the Raft log to disk",
         replica.log_syncs(),
     )?;
     page.histogram(
         "reckon_raft_log_sync_duration_seconds",
-        "How long a synced write of the Raft log took",
+        "Duration of a synced write to the Raft log",
         measured.log_syncs,
     )?;
     page.histogram(
         "reckon_raft_apply_duration_seconds",
-        "How long a group of committed entries took to be folded and written",
+        "Duration of applying a batch of committed entries",
         measured.applies,
     )?;
     page.gauge(
         "reckon_raft_log_bytes",
-        "Bytes of log since the last snapshot",
+        "Size of the Raft log since the last snapshot",
         measured.log_bytes,
     )?;
     let purged = replica.node().status().purged;
     page.gauge(
         "reckon_raft_log_purged_index",
-        "Last log index that is no longer kept here, for a snapshot covers it",
+        "Index of the last log entry purged after a snapshot",
         purged.map_or(0, |position| position.index),
     )?;
     page.counter(
         "reckon_raft_snapshots_taken",
-        "Snapshots taken of this server's state since its start",
+        "Snapshots taken by this server",
         measured.snapshots_taken,
     )?;
     page.counter(
         "reckon_raft_snapshots_installed",
-        "Times that this server's state was replaced by a snapshot that it received",
+        "Snapshots received from the leader and installed",
         replica.snapshots_installed(),
     )
 }
@@ -142,22 +142,22 @@ fn queue(page: &mut Page, replica: &Replica) -> fmt::Result {
     let depth = replica.queue().depth();
     page.gauge(
         "reckon_queue_proposals",
-        "Proposals that wait in this server's queue as leader, or are under way",
+        "On the leader: proposals queued or in flight",
         depth.proposals,
     )?;
     page.gauge(
         "reckon_queue_bytes",
-        "Bytes of the callers' proposals that wait in this server's queue as leader, or are under way",
+        "On the leader: size of the clients' proposals queued or in flight",
         depth.bytes,
     )?;
     page.histogram(
         "reckon_commit_duration_seconds",
-        "How long a proposal took from this server's queue as leader until it was committed and applied",
+        "On the leader: time from queueing a proposal until it is committed and applied",
         depth.commits,
     )?;
     page.counters(
         "reckon_proposals",
-        "Proposals that this server made for its callers, by what came of them; a request whose proposal is rejected may make another",
+        "Proposals made by this server, by outcome; a request may retry with a new proposal after a rejection",
         "outcome",
         &replica.outcomes().read(),
     )
@@ -167,69 +167,74 @@ fn history(page: &mut Page, replica: &Replica) -> fmt::Result {
     let (status, view) = (replica.store().status(), replica.view());
     page.gauge(
         "reckon_revision",
-        "Revision of this server's fold",
+        "Latest revision applied by this server",
         status.revision,
     )?;
     // A disk that can't say how much it holds is better off without a number.
     if let Ok(bytes) = replica.store().disk_usage() {
         page.gauge(
             "reckon_history_size_bytes",
-            "About how many bytes state and history take on disk",
+            "Approximate size of state and history on disk",
             bytes,
         )?;
     }
     page.gauge(
         "reckon_history_events",
-        "Events since the cluster's beginning",
+        "Events since the cluster was created",
         status.events,
     )?;
     page.gauge(
         "reckon_history_horizon_revision",
-        "First revision that can still be read; 0 where all can",
+        "Oldest readable revision; 0 if history was never compacted",
         status.horizon,
     )?;
     let horizons = status.horizons.iter();
     let horizons: Vec<_> = horizons.map(|(resource, at)| (&**resource, *at)).collect();
     page.gauges(
         "reckon_history_resource_horizon_revision",
-        "The same of resources that are kept for a shorter time than the rest",
+        "Oldest readable revision of resources with a shorter retention",
         "resource",
         &horizons,
     )?;
     let pruning = replica.pruning().read();
     page.counter(
         "reckon_history_pruned_events",
-        "Events that this server has gone through since its start to remove what they replaced before the horizons",
+        "Events scanned by history compaction",
         pruning.events,
     )?;
     page.counter(
         "reckon_history_prune_failures",
-        "Times since this server's start that it could not remove what lies before the horizons; it tries again",
+        "Failed history compaction steps, which are retried",
         pruning.failures,
     )?;
     let objects: Vec<_> = view
         .resources()
         .map(|resource| (&**resource, view.count(resource) as u64))
         .collect();
-    page.gauges("reckon_objects", "Objects that live", "resource", &objects)?;
+    page.gauges(
+        "reckon_objects",
+        "Stored objects, by resource",
+        "resource",
+        &objects,
+    )?;
     page.gauge(
         "reckon_store_watches",
-        "Followers of the history: watches of clients, and of agents",
+        "Open watches on the store, for clients and agents",
         status.watches,
     )?;
     page.gauge(
         "reckon_store_ring_bytes",
-        "Bytes of recent events kept in memory for watches",
+        "Size of the watch cache",
         status.ring_bytes,
     )?;
     page.counter(
         "reckon_store_history_reads",
-        "Times that a watch read history from disk, for it had fallen behind the events in memory",
+        "Disk reads by watches that fell behind the watch cache",
         status.history_reads,
     )?;
     page.counters(
         "reckon_store_proposals",
-        "Proposals applied here since the start, whoever made them, by outcome",
+        "Proposals applied on this server, from any origin, by outcome",
         "outcome",
         &[("accepted", status.accepted), ("rejected", status.rejected)],
     )
@@ -239,7 +244,7 @@ fn comparison(page: &mut Page, replica: &Replica) -> fmt::Result {
     let compared = replica.comparisons().read();
     page.counters(
         "reckon_digest_checks",
-        "Answers of other servers about the digest of their history: equal to this server's, differing, or none to compare",
+        "Comparisons of this server's history digest with a peer's, by result",
         "result",
         &[
             ("equal", compared.equal),
@@ -249,12 +254,12 @@ fn comparison(page: &mut Page, replica: &Replica) -> fmt::Result {
     )?;
     page.gauge(
         "reckon_digest_unclear",
-        "1 while another server's history differs and no majority says whose is right",
+        "1 if a peer's history differs and no majority agrees on one, else 0",
         u64::from(compared.unclear.is_some()),
     )?;
     page.gauge(
         "reckon_fenced",
-        "1 once this server serves nobody, for a majority has another history",
+        "1 if this server is fenced because its history diverged from the majority's, else 0",
         u64::from(replica.fenced().is_some()),
     )
 }
@@ -263,7 +268,7 @@ fn disk(page: &mut Page, replica: &Replica) -> fmt::Result {
     let damages = replica.damages().map(|found| (found.of, found.times));
     page.counters(
         "reckon_damaged_reads",
-        "Times since this server's start that what was read from its disk was not what had been written there",
+        "Disk reads that found corrupt data",
         "of",
         &damages,
     )?;
@@ -273,7 +278,7 @@ fn disk(page: &mut Page, replica: &Replica) -> fmt::Result {
     );
     page.counters(
         "reckon_database_written_bytes",
-        "Bytes written to the data directory since this server's start: records of the Raft log, and what RocksDB's flushes and compactions write of state and history",
+        "Bytes written to the data directory by the Raft log and by RocksDB's flushes and compactions",
         "by",
         &[
             ("log", log.wal_bytes),
@@ -286,13 +291,17 @@ fn disk(page: &mut Page, replica: &Replica) -> fmt::Result {
     };
     page.gauge(
         "reckon_disk_size_bytes",
-        "Size of the disk that the data directory lies on",
+        "Size of the data directory's file system",
         own.total,
     )?;
-    page.gauge("reckon_disk_free_bytes", "What is free of it", own.free)?;
+    page.gauge(
+        "reckon_disk_free_bytes",
+        "Free space on the data directory's file system",
+        own.free,
+    )?;
     page.gauge(
         "reckon_disk_reserve_bytes",
-        "Below so much free, users' writes are refused where this server leads",
+        "Free space below which this server, as leader, rejects user writes",
         own.reserve,
     )
 }
@@ -304,27 +313,27 @@ fn archive(page: &mut Page, replica: &Replica, shown: &archive::Shown) -> fmt::R
     };
     page.gauge(
         "reckon_archive_revision",
-        "All up to this revision is archived, as far as this server has heard",
+        "Latest revision known to be archived",
         shown.revision.unwrap_or(0),
     )?;
     page.gauge(
         "reckon_archive_lag_seconds",
-        "On the leader, and where nobody archives: age of the oldest event that is not known to be archived",
+        "On the leader, or if no server archives: age of the oldest event not known to be archived",
         shown.lag_s,
     )?;
     page.counter(
         "reckon_archive_files",
-        "Files that this server has written to the archive since its start",
+        "Files written to the archive by this server",
         shown.files,
     )?;
     page.counter(
         "reckon_archive_written_bytes",
-        "Bytes of these files",
+        "Bytes written to the archive by this server",
         shown.bytes,
     )?;
     page.counter(
         "reckon_archive_failures",
-        "Times that history could not be archived since this server's start",
+        "Failed attempts to archive history",
         shown.failures,
     )
 }
@@ -333,7 +342,7 @@ fn clock(page: &mut Page, replica: &Replica) -> fmt::Result {
     match replica.node().measured().clock_off_ms {
         Some(ms) => page.gauge(
             "reckon_clock_offset_seconds",
-            "By how much this server's wall clock is ahead of the log's clock; if one server alone is far off, set its clock right, and if all are, the log's clock is off and follows theirs, 1 s in 100 s",
+            "Offset of this server's wall clock from the cluster clock; positive if it is ahead",
             ms as f64 / 1_000.0,
         ),
         None => Ok(()),
@@ -343,7 +352,7 @@ fn clock(page: &mut Page, replica: &Replica) -> fmt::Result {
 fn decisions(page: &mut Page, broken: &BrokenDecisions) -> fmt::Result {
     page.gauge(
         "reckon_reconciler_broken_decisions",
-        "On the leader: decisions that panicked, each set aside until something about its object changes",
+        "On the leader: reconciler decisions that panicked and are skipped until their object changes",
         broken.count() as u64,
     )
 }

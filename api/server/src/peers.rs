@@ -82,7 +82,7 @@ impl Handler for Peers {
                 Ok(true) => Ok(Bytes::new()),
                 Ok(false) => Err(Refusal::new(
                     RefusalCode::Unavailable,
-                    "this server does not lead",
+                    "this server is not the leader",
                 )),
                 Err(error) => Err(Refusal::new(RefusalCode::Invalid, error.to_string())),
             },
@@ -120,5 +120,8 @@ impl Handler for Peers {
 }
 
 fn unknown(method: &str) -> Refusal {
-    Refusal::new(RefusalCode::UnknownMethod, format!("no method {method:?}"))
+    Refusal::new(
+        RefusalCode::UnknownMethod,
+        format!("unknown method {method:?}"),
+    )
 }

@@ -43,14 +43,14 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    #[error("{listen} can't be listened on: {error}")]
+    #[error("failed to listen on {listen}: {error}")]
     Listen {
         listen: SocketAddr,
         error: std::io::Error,
     },
-    #[error("the data directory can't be used: {0}")]
+    #[error("failed to open the data directory: {0}")]
     Directory(#[from] DiskError),
-    #[error("the data directory can't be used: {0}")]
+    #[error("failed to open the data directory: {0}")]
     Whose(#[from] std::io::Error),
     #[error("{0}")]
     Place(String),
@@ -60,9 +60,9 @@ pub enum RunError {
     Start(#[from] StartError),
     #[error(transparent)]
     Begin(#[from] BeginError),
-    #[error("a thread can't be started: {0}")]
+    #[error("failed to start a thread: {0}")]
     Thread(#[from] seams::WorkerError),
-    #[error("this server can't go on: {0}")]
+    #[error("this server cannot continue: {0}")]
     Fault(String),
     #[error("{error}. {}", recovery_advice(name))]
     Damaged { name: String, error: Box<RunError> },
@@ -164,12 +164,14 @@ pub async fn run_on(
             let damaged = parts.replica.damage_warning().is_some();
             Err(RunError::Fault(fault).with_advice(&config.name, damaged))
         }
-        result = parts.leading => Err(RunError::Fault(format!("the leader's loop ended: {result:?}"))),
+        result = parts.leading => Err(RunError::Fault(format!("the controller loop exited: {result:?}"))),
     };
     match timeout(STOP_TIMEOUT, parts.replica.stop()).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::warn!(%error, "the stop was not clean; the log has everything"),
-        Err(_) => tracing::warn!("the stop took too long; the log has everything"),
+        Ok(Err(error)) => {
+            tracing::warn!(%error, "failed to shut down cleanly; the next start replays the log")
+        }
+        Err(_) => tracing::warn!("timed out shutting down; the next start replays the log"),
     }
     accepting.abort();
     result
@@ -296,7 +298,7 @@ async fn warn_of_certificate_expiry(replica: Replica, pem: Vec<u8>) {
     match authority::ends_s(&pem) {
         Ok(ends_s) => replica.set_certificate_expiry(ends_s),
         Err(error) => {
-            tracing::warn!(error, "it can't be told when the certificate ends");
+            tracing::warn!(error, "failed to read the certificate's expiry time");
             return;
         }
     }

@@ -16,9 +16,9 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    #[error("{path} can't be read: {why}")]
+    #[error("failed to read {path}: {why}")]
     Read { path: PathBuf, why: String },
-    #[error("the server's certificate can't be used: {0}")]
+    #[error("failed to load the server's certificate: {0}")]
     Use(String),
 }
 

@@ -152,7 +152,7 @@ fn users_writes_stop_at_the_reserve_and_go_on_when_there_is_room() {
     there.extend(taken(&cluster, &leader, "leader-again"));
 
     followers.iter().for_each(|follower| disk(*follower).fill());
-    let says = &["only 1 of 3 servers have room"];
+    let says = &["only 1 of 3 servers have enough space"];
     refused(&cluster, &leader, "majority", says);
     followers
         .iter()
@@ -162,7 +162,7 @@ fn users_writes_stop_at_the_reserve_and_go_on_when_there_is_room() {
     // Leadership went to nobody for it: this was the reserve, and not the last of the disk. No node was lost, nothing is lost.
     for server in 1..=3 {
         let log = fs::read_to_string(cluster.path(&format!("server-{server}.log")));
-        assert!(!log.unwrap().contains("leadership goes to a server"));
+        assert!(!log.unwrap().contains("transferring leadership to a server"));
     }
     let nodes = cluster.kubectl(&["get", "nodes", "--no-headers"]);
     assert_eq!(nodes.matches(" Ready ").count(), 2, "{nodes}");
@@ -216,7 +216,7 @@ fn a_server_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     }
     wait::until("the status to say so", 60, || {
         let said = said_by(&cluster.reckon(&["status"]));
-        let says = format!("{name} falls behind the others");
+        let says = format!("{name} is lagging behind the other servers");
         if said.contains(&says) {
             Ok(())
         } else {

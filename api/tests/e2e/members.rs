@@ -247,18 +247,22 @@ fn what_can_not_be_is_refused_with_what_to_do() {
         (
             &["remove", "server-9"],
             REFUSED,
-            "'reckon member list' shows who is",
+            "is not a member: see 'reckon member list'",
         ),
         (&["promote", "server-1"], REFUSED, "is already a voter"),
-        (&["transfer-leader"], REFUSED, "no other voting server"),
-        (&["transfer-leader", "server-9"], REFUSED, "is no member"),
+        (&["transfer-leader"], REFUSED, "no other voter is reachable"),
+        (&["transfer-leader", "server-9"], REFUSED, "is not a member"),
         (
             &["add", "server-1", &free],
             REFUSED,
-            "is a member already (id 1)",
+            "is already a member (id 1)",
         ),
-        (&["add", "2", &free], REFUSED, "is no name for a server"),
-        (&["add", "server-2", "nowhere"], REFUSED, "is no HOST:PORT"),
+        (&["add", "2", &free], REFUSED, "is not a valid server name"),
+        (
+            &["add", "server-2", "nowhere"],
+            REFUSED,
+            "is not a valid HOST:PORT",
+        ),
         (&["add", "server-2", &free], OK, "--token 2."),
         (
             &["promote", "server-2"],
@@ -288,9 +292,9 @@ fn what_can_not_be_is_refused_with_what_to_do() {
         ),
         (
             format!("2.secret.{own}"),
-            "the token is not, or no longer, good",
+            "the token is invalid or was revoked",
         ),
-        (token, "the token is not, or no longer, good"),
+        (token, "the token is invalid or was revoked"),
     ] {
         let flags = ["--listen", &free, "--join", &join, "--token", &token];
         let (well, said) = Process::start(&cluster.path("refused"), &flags).end(30);
@@ -334,7 +338,7 @@ fn a_wiped_server_is_refused_and_comes_back_as_it_is_told() {
     assert!(!well, "{said}");
     let refusal = said
         .lines()
-        .find(|line| line.contains("server-2 is member 2 already, with another disk"))
+        .find(|line| line.contains("server-2 is already member 2, with another disk"))
         .unwrap_or_else(|| panic!("{said}"));
     let commands: Vec<Vec<&str>> = refusal
         .split('\'')

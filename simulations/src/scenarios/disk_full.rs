@@ -59,7 +59,7 @@ fn the_leader_or_a_majority_without_room_refuses_users_and_nobody_else() {
         );
         free(&stage, &[(leader, 4)]).await;
         let says = format!("{} has 4.0 GiB free of 100.0 GiB", names[leader]);
-        writes(false, &[&says, "and it leads"]).await;
+        writes(false, &[&says, "and it is the leader"]).await;
         free(&stage, &[(followers[0], 4), (followers[1], 3)]).await;
         let says: Vec<_> = [(followers[0], 4), (followers[1], 3)]
             .iter()
@@ -67,14 +67,14 @@ fn the_leader_or_a_majority_without_room_refuses_users_and_nobody_else() {
             .collect();
         writes(
             false,
-            &["only 1 of 3 servers have room", &says[0], &says[1]],
+            &["only 1 of 3 servers have enough space", &says[0], &says[1]],
         )
         .await;
 
         // Long past the grace nothing is lost: sessions, reports and the reconcilers' own go on, on full disks too.
         free(&stage, &[(0, 0), (1, 0), (2, 0)]).await;
         sleep(Duration::from_secs(3 * NODE_GRACE_S)).await;
-        writes(false, &["only 0 of 3 servers have room"]).await;
+        writes(false, &["only 0 of 3 servers have enough space"]).await;
         let view = stage.replica(leader).view();
         assert_eq!(view.sessions().count(), 2);
         assert!(view.sessions().all(|(_, session)| session.lost.is_none()));
@@ -115,7 +115,10 @@ fn a_full_follower_lags_and_a_full_leader_hands_over() {
         }
         assert!(revision(full) + 20 <= revision(leader));
         let warning = stage.status(full).warnings.join(" ");
-        assert!(warning.contains("falls behind the others"), "{warning}");
+        assert!(
+            warning.contains("is lagging behind the other servers"),
+            "{warning}"
+        );
         // It answers nothing that it does not know, and at once; its agents go elsewhere.
         let asked = Instant::now();
         let (code, message) = refused(stage.create(full, "there").await);

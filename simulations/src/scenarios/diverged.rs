@@ -165,10 +165,7 @@ fn without_a_majority_it_is_said_and_nothing_is_done() {
                     stage.status(server).warnings.first().cloned()
                 })
                 .await;
-            assert!(
-                warning.contains("no majority says which is right"),
-                "{warning}"
-            );
+            assert!(warning.contains("no majority agrees on one"), "{warning}");
             assert_eq!(stage.replica(server).fenced(), None);
             assert!(metric(&stage, server, DIFFERING).await > 0);
             assert_eq!(metric(&stage, server, UNCLEAR).await, 1);

@@ -270,7 +270,7 @@ fn a_newcomer_that_can_not_read_the_log_gets_no_vote() {
         stage.cluster.start(index).await.unwrap();
         let path = format!("/reckon/v1/members/{name}/promote");
         let says = format!(
-            "the log is at level {LEVEL}, and {name}'s program knows level {OLD}: upgrade that server first"
+            "the log format version is {LEVEL}, but {name} supports versions up to {OLD}: upgrade that server first"
         );
         stage
             .until("its vote to be refused for that", 10, async || {

@@ -4,14 +4,14 @@
 //!
 //! | seed | what was wrong | test |
 //! |---|---|---|
-//! | 1 | a session just opened was taken for one that nobody vouches for, and stayed lost | `server::agents::vouch` |
+//! | 1 | a session just opened was taken for one that nobody vouches for, and stayed lost | `server::agents::session_liveness` |
 //! | 10 | a restore wrote what was being deleted at its moment into what has its name now | `history::timetravel::what_was_being_deleted_is_not_wanted_back` |
 //! | 77 | a message that begins the transfer of a snapshot came again, and took away the database that the snapshot had become | `raft::snapshot::a_transfer_begins_once_however_often_it_is_said` |
 //! | 78 | a message of proposals that came twice was read twice | `replica::forward::a_message_that_comes_again_is_not_read` |
-//! | 96 | that raft had ended was not told where it was found in asking for something | `raft::publisher::that_raft_has_ended_is_told_where_it_is_found_in_asking_for_something` |
+//! | 96 | that raft had ended was not told where it was found in asking for something | `raft::node::publisher::that_raft_has_ended_is_told_where_it_is_found_in_asking_for_something` |
 //! | 96 | a failed write of the log that nobody waited for was not told | `raft::log_store::a_write_that_nobody_waits_for_is_told_when_it_fails` |
 //! | 97 | one that was told to stop before it had applied anything took its state for damaged when it came back | `eventstore_disk::start::one_that_was_left_before_it_applied_anything_is_opened_again` |
-//! | – | a received snapshot was dropped where installing it failed at its end, and the next start looked for it | `raft::nodes::snapshots::an_installation_that_fails_at_its_end_takes_nothing_away` |
+//! | – | a received snapshot was dropped where installing it failed at its end, and the next start looked for it | `raft::nodes::snapshot::an_installation_that_fails_at_its_end_takes_nothing_away` |
 //! | – | a server that had ended was held by its own handler | `simulations::cluster::a_server_that_has_ended_is_let_go` |
 
 use super::{Stage, done, play, refused};

@@ -36,23 +36,27 @@ pub async fn run(replica: Replica) {
             .iter()
             .filter(|(id, why)| before.get(id) != Some(why))
         {
-            tracing::warn!(id, why, "a server is to vote, and can't yet");
+            tracing::warn!(id, why, "cannot promote a learner yet");
         }
         let step = decide(&records, &standing, gone, |id| !unread.contains_key(&id));
         let Some(step) = step else {
             // Two majorities would be needed until it is done.
             match timeout(STEP_TIMEOUT, replica.node().finish_change()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::debug!(%error, "a change of the members goes on"),
-                Err(_) => tracing::warn!("a change of the members takes long"),
+                Ok(Err(error)) => {
+                    tracing::debug!(%error, "failed to change the membership; retrying")
+                }
+                Err(_) => tracing::warn!("timed out changing the membership; retrying"),
             }
             continue;
         };
         // One that is not done by then is under way in Raft, and is looked at again.
         match timeout(STEP_TIMEOUT, carry_out(&replica, &step)).await {
-            Ok(Ok(())) => tracing::info!(?step, "the members changed"),
-            Ok(Err(error)) => tracing::debug!(?step, error, "a change of the members goes on"),
-            Err(_) => tracing::warn!(?step, "a change of the members takes long"),
+            Ok(Ok(())) => tracing::info!(?step, "changed the membership"),
+            Ok(Err(error)) => {
+                tracing::debug!(?step, error, "failed to change the membership; retrying")
+            }
+            Err(_) => tracing::warn!(?step, "timed out changing the membership; retrying"),
         }
     }
 }
@@ -138,7 +142,7 @@ pub fn may_remove(records: &[Record], standing: &Standing, id: u64) -> Result<()
         let gone: Vec<&str> = gone.iter().map(|member| member.name.as_str()).collect();
         match gone.as_slice() {
             [] => why,
-            gone => format!("with {} gone, {why}", gone.join(" and ")),
+            gone => format!("once {} is removed, {why}", gone.join(" and ")),
         }
     })
 }
@@ -278,14 +282,14 @@ mod tests {
                 "1gone",
                 "1v 2v",
                 2,
-                "with server-1 gone, server-2 is the only voter",
+                "once server-1 is removed, server-2 is the only voter",
             ),
             ("1gone", "1v 2v 3v", 2, ""),
             (
                 "1gone",
                 "1v 2v 3v-",
                 2,
-                "with server-1 gone, without server-2, 0 of 1 voting servers would answer",
+                "once server-1 is removed, without server-2, 0 of 1 voting servers would answer",
             ),
             ("3gone", "1v 2v 3v-", 2, ""),
         ];

@@ -33,7 +33,7 @@ pub(super) async fn open(
 ) -> Result<BoxStream<'static, Result<ClusterUpdate, Status>>, Status> {
     if !identity.may_be(&request.node_name, false) {
         let node = &request.node_name;
-        let refusal = format!("the certificate is not that of node {node:?}");
+        let refusal = format!("the certificate does not belong to node {node:?}");
         return Err(Status::permission_denied(refusal));
     }
     let view = replica

@@ -69,7 +69,7 @@ pub async fn run(replica: Replica, mut follows: mpsc::Receiver<Follow>) {
                 }
                 Err(error) => {
                     // What was missed can't be told apart from what was not: sessions start over.
-                    tracing::warn!(%error, "sessions are closed, for their events can't be followed");
+                    tracing::warn!(%error, "failed to watch events; closing the agents' sessions");
                     router.end_all();
                     events = from_now(&replica).await;
                 }
@@ -83,7 +83,7 @@ async fn from_now(replica: &Replica) -> Events {
     loop {
         match replica.store().all_events(replica.view().revision) {
             Ok(events) => return events,
-            Err(error) => tracing::warn!(%error, "events can't be followed yet"),
+            Err(error) => tracing::warn!(%error, "failed to start watching events; retrying"),
         }
         sleep(FOLLOW_AGAIN).await;
     }
@@ -225,7 +225,11 @@ impl Router {
 
     fn forget(&mut self, node: &str) {
         if let Some(session) = self.sessions.remove(node) {
-            tracing::debug!(node, epoch = session.epoch, "no longer followed");
+            tracing::debug!(
+                node,
+                epoch = session.epoch,
+                "stopped routing events to a session"
+            );
             session
                 .refers
                 .keys()

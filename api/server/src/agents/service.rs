@@ -41,7 +41,9 @@ impl Agents for Hub {
     ) -> Result<Response<Self::TunnelStream>, Status> {
         let identity = identity(&request)?;
         if identity.node().is_none() {
-            return Err(Status::permission_denied("the certificate is not a node's"));
+            return Err(Status::permission_denied(
+                "the certificate does not belong to a node",
+            ));
         }
         let mut frames = until_error(request.into_inner());
         let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, frames.next()).await;
@@ -91,5 +93,5 @@ impl Agents for Hub {
 
 fn identity<T>(request: &Request<T>) -> Result<AgentIdentity, Status> {
     let identity = request.extensions().get::<AgentIdentity>().cloned();
-    identity.ok_or_else(|| Status::unauthenticated("a client certificate of an agent is needed"))
+    identity.ok_or_else(|| Status::unauthenticated("an agent's client certificate is required"))
 }

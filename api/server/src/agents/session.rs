@@ -27,17 +27,17 @@ pub(super) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Why a session ended; the agent dials again unless it was fenced.
 #[derive(Debug, thiserror::Error)]
 pub enum SessionEnd {
-    #[error("the agent closed it")]
+    #[error("closed by the agent")]
     Closed,
-    #[error("nothing was heard for {} s", SESSION_TIMEOUT.as_secs())]
+    #[error("no message for {} s", SESSION_TIMEOUT.as_secs())]
     Silent,
-    #[error("this server can't hold a session now: {0}")]
+    #[error("this server is unavailable: {0}")]
     Unavailable(String),
     #[error("fenced: {0}")]
     Fenced(String),
-    #[error("protocol: {0}")]
+    #[error("protocol error: {0}")]
     Protocol(String),
-    #[error("the agent takes its messages too slowly")]
+    #[error("the agent reads its messages too slowly")]
     Slow,
 }
 
@@ -114,7 +114,7 @@ impl Hub {
     async fn open(&self, identity: &AgentIdentity, hello: &Hello) -> Result<u64, SessionEnd> {
         if !identity.may_be(&hello.node_name, hello.simulated) {
             return Err(SessionEnd::Fenced(format!(
-                "the certificate is not that of node {:?}",
+                "the certificate does not belong to node {:?}",
                 hello.node_name
             )));
         }
@@ -216,7 +216,7 @@ impl Hub {
             self.heard(node, epoch);
             match kind {
                 agent_message::Kind::Hello(_) => {
-                    break SessionEnd::Protocol("a second Hello".to_owned());
+                    break SessionEnd::Protocol("duplicate Hello".to_owned());
                 }
                 agent_message::Kind::Heartbeat(_) => {
                     let ack = HeartbeatAck {

@@ -83,7 +83,7 @@ pub async fn run(hub: Hub) {
         } else if hub.replica().node().lags_for_room().is_none() && hub.report_liveness().await {
             heard_leader = Instant::now();
         } else if heard_leader.elapsed() > NO_LEADER_MAX {
-            hub.close_all("no leader is heard, or followed");
+            hub.close_all("the leader is unreachable or this server is lagging");
         }
         hub.close_ended();
         hub.expire_sessions().await;
@@ -169,7 +169,7 @@ impl Hub {
         if !sessions.is_empty() {
             tracing::warn!(
                 sessions = sessions.len(),
-                "{why}: the agents' sessions are closed, so that they dial another server"
+                "{why}; closing the agents' sessions so that they connect to another server"
             );
         }
         sessions.values().for_each(|held| {
@@ -203,7 +203,7 @@ impl Hub {
             tracing::warn!(
                 node = &*node,
                 epoch,
-                "its session is lost: nobody vouched for it within the grace"
+                "agent session expired: no heartbeat within the grace period"
             );
             let draft = Draft {
                 intent: Intent::Session,

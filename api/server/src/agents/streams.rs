@@ -75,7 +75,7 @@ impl Hub {
         let status = self.replica().node().status();
         if *session.server == *self.replica().name() {
             return Err(StreamError::unavailable(format!(
-                "the agent of node {node:?} is just reconnecting; try again"
+                "the agent of node {node:?} is reconnecting; try again"
             )));
         }
         let Some(peer) = status
@@ -85,7 +85,7 @@ impl Hub {
             .find(|peer| peer.name == *session.server)
         else {
             return Err(StreamError::unavailable(format!(
-                "{} holds the session of node {node:?} and is no member",
+                "node {node:?} is connected to {}, which is not a member",
                 session.server
             )));
         };
@@ -100,7 +100,7 @@ impl Hub {
             Some(stream) => stream,
             None => {
                 let gone = StreamError::unavailable(format!(
-                    "the agent of node {:?} is not connected here",
+                    "the agent of node {:?} is not connected to this server",
                     request.node
                 ));
                 futures::stream::once(async { Err(gone) }).boxed()
@@ -243,7 +243,9 @@ fn unpack(piece: Result<Bytes, NetworkError>) -> Result<Bytes, StreamError> {
     match piece.split_first() {
         Some((0, data)) => Ok(piece.slice_ref(data)),
         Some((1, error)) => Err(serde_json::from_slice(error)
-            .unwrap_or_else(|_| StreamError::unavailable("the stream broke"))),
-        Some(_) | None => Err(StreamError::unavailable("a peer of another version")),
+            .unwrap_or_else(|_| StreamError::unavailable("the stream was interrupted"))),
+        Some(_) | None => Err(StreamError::unavailable(
+            "failed to decode a peer's stream; it may run another version",
+        )),
     }
 }

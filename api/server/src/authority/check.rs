@@ -81,7 +81,7 @@ pub fn server_name(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{name:?} is no name for a server: small letters, digits and '-', 63 at most, and not digits alone"
+        "{name:?} is not a valid server name: use at most 63 lowercase letters, digits and '-', and not only digits"
     ))
 }
 

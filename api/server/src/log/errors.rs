@@ -8,14 +8,14 @@ use tonic::metadata::MetadataValue;
 use uuid::Uuid;
 
 pub(super) fn no_such_key(key: &str) -> Status {
-    Status::not_found(format!("there is no key {key:?}"))
+    Status::not_found(format!("key {key:?} not found"))
 }
 
 /// Who may not call.
 pub(super) fn refused(error: &StatusError) -> Status {
     match error.code {
         401 => {
-            Status::unauthenticated("a client certificate of the group system:masters is needed")
+            Status::unauthenticated("a client certificate in the group system:masters is required")
         }
         400 => Status::invalid_argument(error.message.clone()),
         _ => Status::permission_denied(error.message.clone()),
@@ -33,20 +33,20 @@ pub(super) fn propose(error: ProposeError, id: Uuid, key: &str) -> Status {
             expected: Expected::Living,
             ..
         }) => no_such_key(key),
-        ProposeError::Rejected(Rejection::TooOld { .. }) => Status::deadline_exceeded(
-            "the request took so long that its outcome can no longer be told",
-        ),
+        ProposeError::Rejected(Rejection::TooOld { .. }) => {
+            Status::deadline_exceeded("the request is too old for its outcome to be determined")
+        }
         ProposeError::Rejected(rejection) => Status::unavailable(rejection.to_string()),
         ProposeError::TooBusy { .. } => Status::resource_exhausted(
-            "too many proposals are waiting and nothing was done; try again later",
+            "too many pending proposals; nothing was changed, try again later",
         ),
         ProposeError::NoRoom(why) => Status::resource_exhausted(why),
-        ProposeError::TooLarge { bytes, most } => {
-            Status::invalid_argument(format!("the change has {bytes} bytes, the most is {most}"))
-        }
+        ProposeError::TooLarge { bytes, most } => Status::invalid_argument(format!(
+            "the change is {bytes} bytes, over the limit of {most}"
+        )),
         ProposeError::Unavailable(why) => Status::unavailable(why),
         ProposeError::Unknown(id) => Status::deadline_exceeded(format!(
-            "the outcome of this request is not known: it may have been done, or may still be; ask /reckon/v1/history?id={id} (Audit-Id {id})"
+            "the outcome of this request is unknown: it may have been applied, or may be applied later; check /reckon/v1/history?id={id} (Audit-Id {id})"
         )),
     };
     if let Ok(text) = MetadataValue::try_from(id.to_string()) {
@@ -74,7 +74,7 @@ mod tests {
             (
                 ProposeError::TooBusy { retry_after_s: 1 },
                 Code::ResourceExhausted,
-                "nothing was done",
+                "nothing was changed",
             ),
             (
                 ProposeError::NoRoom("the disks are full".into()),
@@ -96,11 +96,15 @@ mod tests {
                 Code::InvalidArgument,
                 "9 bytes",
             ),
-            (rejected(Expected::Living), Code::NotFound, "no key \"a\""),
+            (
+                rejected(Expected::Living),
+                Code::NotFound,
+                "key \"a\" not found",
+            ),
             (
                 ProposeError::Rejected(Rejection::TooOld { first_sent: 1 }),
                 Code::DeadlineExceeded,
-                "so long",
+                "too old",
             ),
             (
                 ProposeError::Rejected(Rejection::NotNow("not founded".into())),

@@ -67,7 +67,7 @@ impl Methods for Log {
         check_key(&name)?;
         if value.len() > VALUE_BYTES_MAX {
             return Err(Status::invalid_argument(format!(
-                "a value of {} bytes, the most is {VALUE_BYTES_MAX}",
+                "the value is {} bytes, over the limit of {VALUE_BYTES_MAX}",
                 value.len()
             )));
         }
@@ -137,7 +137,7 @@ fn called<T>(request: Request<T>) -> Result<(Called, T), Status> {
     let headers = metadata.into_headers();
     let caller = extensions
         .get::<Caller>()
-        .ok_or_else(|| Status::unauthenticated("the caller is not known"))?;
+        .ok_or_else(|| Status::unauthenticated("failed to identify the caller"))?;
     let actor = master(caller, &headers).map_err(|error| errors::refused(&error))?;
     let asked = headers
         .get("grpc-timeout")
@@ -155,7 +155,7 @@ fn called<T>(request: Request<T>) -> Result<(Called, T), Status> {
 fn check_key(key: &str) -> Result<(), Status> {
     if key.is_empty() || key.len() > KEY_BYTES_MAX || key.contains('\0') {
         return Err(Status::invalid_argument(format!(
-            "a key has 1 to {KEY_BYTES_MAX} bytes and no NUL; this one has {}",
+            "a key must be 1 to {KEY_BYTES_MAX} bytes without NUL; this one is {} bytes",
             key.len()
         )));
     }

@@ -96,7 +96,7 @@ pub(super) fn authority<'a>(
 ) -> Result<&'a Authority, StatusError> {
     settings.authority.as_ref().ok_or_else(|| {
         StatusError::service_unavailable(format!(
-            "{} can't sign certificates, for it was started without --ca-key: ask another server, or join with a certificate",
+            "{} cannot sign certificates because it was started without --ca-key: use another server, or join with a certificate",
             call.replica().name()
         ))
     })
@@ -109,5 +109,5 @@ pub(super) fn now_s(call: &RequestContext) -> i64 {
 }
 
 pub(super) fn invalid_request(why: String) -> StatusError {
-    StatusError::bad_request(format!("the certificate request: {why}"))
+    StatusError::bad_request(format!("invalid certificate request: {why}"))
 }

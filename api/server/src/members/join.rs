@@ -51,7 +51,7 @@ pub(super) async fn serve(
     settings: &Settings,
 ) -> Result<Reply, StatusError> {
     let body: Body = serde_json::from_slice(&call.body)
-        .map_err(|error| StatusError::bad_request(format!("the request to join: {error}")))?;
+        .map_err(|error| StatusError::bad_request(format!("invalid join request: {error}")))?;
     match (&body.token, &body.request, &body.server, &body.node) {
         (None, Some(request), None, None) => return renew_certificate(call, settings, request),
         (Some(token), Some(request), Some(server), None) => {
@@ -80,7 +80,7 @@ pub(super) async fn serve(
         },
         None => {
             return Err(forbidden(format!(
-                "to join takes a token of 'reckon member add', or a certificate with O={SERVERS_GROUP}"
+                "joining requires a token from 'reckon member add', or a certificate with O={SERVERS_GROUP}"
             )));
         }
     };
@@ -105,7 +105,7 @@ pub(super) async fn serve(
         match &record.joined {
             Some(joined) if joined.key == key => Ok(None),
             Some(_) => Err(forbidden(format!(
-                "{} has joined already with another key: 'reckon member remove {0}', and add it again",
+                "{} has already joined with another key: run 'reckon member remove {0}', and add it again",
                 record.name
             ))),
             None => Ok(Some(Record {
@@ -152,9 +152,7 @@ fn renew_certificate(
     };
     let records = record::all(&call.replica().view());
     let record = records.iter().find(has_key).ok_or_else(|| {
-        forbidden(
-            "no member has joined with this key: 'reckon member list' shows who is one".to_owned(),
-        )
+        forbidden("no member has joined with this key: see 'reckon member list'".to_owned())
     })?;
     let signed = sign(call, settings, request, record)?;
     Ok(Reply::json(
@@ -172,7 +170,7 @@ fn token_of(text: &str) -> Result<Credential, StatusError> {
             digest: tokens::digest(secret),
         }),
         _ => Err(forbidden(
-            "this is no token of 'reckon member add'".to_owned(),
+            "invalid token: expected one from 'reckon member add'".to_owned(),
         )),
     }
 }
@@ -189,11 +187,11 @@ fn invited(replica: &Replica, view: &View, credential: &Credential) -> Result<Re
                     .is_some_and(|invitation| invitation.digest == *digest)
             });
             let record = record.ok_or_else(|| {
-                forbidden("the token is not, or no longer, good: 'reckon member list' shows who is invited".to_owned())
+                forbidden("the token is invalid or was revoked: 'reckon member list' shows the invited servers".to_owned())
             })?;
             if record.expired(replica.now()) {
                 return Err(forbidden(format!(
-                    "the token of {} has expired: 'reckon member remove {}', and add it again",
+                    "the token of {} has expired: run 'reckon member remove {}', and add it again",
                     record.name, record.name
                 )));
             }
@@ -210,7 +208,7 @@ fn invited(replica: &Replica, view: &View, credential: &Credential) -> Result<Re
     };
     if replica.node().knows_disk(record.id) {
         return Err(forbidden(format!(
-            "server {} ({}) was here before with another disk: send it away with 'reckon member remove {1}', and add it again",
+            "server {} ({}) previously joined with another disk: run 'reckon member remove {1}', and add it again",
             record.id, record.name
         )));
     }
@@ -221,11 +219,11 @@ fn uninvited(replica: &Replica, name: &str) -> String {
     let members = replica.node().status().members;
     match members.iter().find(|member| member.peer.name == name) {
         Some(member) => format!(
-            "{name} is member {} already, with another disk: send it away with 'reckon member remove {name}', and take it in again \
+            "{name} is already member {}, with another disk: run 'reckon member remove {name}', and add it again \
              with 'reckon member add {name} {}'",
             member.peer.id, member.peer.address
         ),
-        None => format!("{name} is not invited: 'reckon member add {name} HOST:PORT' first"),
+        None => format!("{name} is not invited: run 'reckon member add {name} HOST:PORT' first"),
     }
 }
 
@@ -259,7 +257,10 @@ async fn wait_until_member(call: &RequestContext, id: u64) -> Result<(), StatusE
             sleep(LOOK_EVERY).await;
         }
     };
-    timeout_at(call.deadline, there)
-        .await
-        .map_err(|_| StatusError::timeout("the server was not taken in in time; ask again", 1))
+    timeout_at(call.deadline, there).await.map_err(|_| {
+        StatusError::timeout(
+            "timed out waiting for the leader to add the server; try again",
+            1,
+        )
+    })
 }

@@ -124,7 +124,7 @@ fn named(replica: &Replica, view: &View, text: &str) -> Result<Named, StatusErro
         StatusError::new(
             404,
             "NotFound",
-            format!("{text} is no member: 'reckon member list' shows who is"),
+            format!("{text} is not a member: see 'reckon member list'"),
             Value::Null,
         )
     })?;
@@ -263,7 +263,7 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
     .await;
     call.put_request(request);
     written?;
-    let record = made.ok_or_else(|| StatusError::internal("nothing was written"))?;
+    let record = made.ok_or_else(|| StatusError::internal("no member was recorded"))?;
     let authority = authority::digest(&settings.ca_pem);
     let servers: Vec<String> = replica
         .node()
@@ -293,7 +293,7 @@ fn ensure_available(
 ) -> Result<(), StatusError> {
     let taken = |id: u64, name: &str, address: &str, what: &str| {
         Err(conflict(format!(
-            "{name} at {address} is {what} already (id {id}): to replace it, 'reckon member remove {id}' first"
+            "{name} at {address} is already {what} (id {id}): to replace it, run 'reckon member remove {id}' first"
         )))
     };
     let members = replica.node().status().members;
@@ -314,7 +314,7 @@ fn ensure_available(
     });
     if members.len() + wanted.count() >= VOTERS_MAX {
         return Err(conflict(format!(
-            "a cluster has {VOTERS_MAX} servers at most"
+            "a cluster can have at most {VOTERS_MAX} servers"
         )));
     }
     Ok(())
@@ -403,7 +403,7 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
                 .any(|member| standing.may_lead(member.id).is_ok());
             if !other {
                 return Err(conflict(
-                    "there is no other voting server that answers and could lead".to_owned(),
+                    "no other voter is reachable and able to become leader".to_owned(),
                 ));
             }
             (standing.leader.to_string(), Lead::Leave { at }, None)
@@ -474,7 +474,7 @@ async fn until(
     };
     timeout_at(call.deadline, waited).await.unwrap_or_else(|_| {
         Err(StatusError::timeout(
-            "it is asked for and not done yet: 'reckon member list' shows how far it is",
+            "the membership change was recorded but has not finished: check its progress with 'reckon member list'",
             0,
         ))
     })
@@ -490,7 +490,7 @@ fn conflict(why: String) -> StatusError {
 
 fn body<'a, T: Deserialize<'a>>(call: &'a RequestContext) -> Result<T, StatusError> {
     serde_json::from_slice(&call.body)
-        .map_err(|error| StatusError::bad_request(format!("the body: {error}")))
+        .map_err(|error| StatusError::bad_request(format!("invalid request body: {error}")))
 }
 
 fn validate_name(name: &str) -> Result<(), StatusError> {
@@ -511,7 +511,7 @@ fn validate_address(address: &str) -> Result<(), StatusError> {
         return Ok(());
     }
     Err(StatusError::bad_request(format!(
-        "{address:?} is no HOST:PORT under which the others could reach the server"
+        "{address:?} is not a valid HOST:PORT for the other servers to connect to"
     )))
 }
 

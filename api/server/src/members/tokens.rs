@@ -108,7 +108,7 @@ pub(super) fn expiry_ms(replica: &Replica, ttl_s: Option<u64>) -> Result<i64, St
     let ttl_s = ttl_s.unwrap_or(TTL_S);
     if !(1..=TTL_S_MAX).contains(&ttl_s) {
         return Err(StatusError::bad_request(format!(
-            "a token may be good for 1 to {TTL_S_MAX} seconds, not {ttl_s}"
+            "a token's lifetime must be 1 to {TTL_S_MAX} seconds, not {ttl_s}"
         )));
     }
     Ok(replica.now().ms() + ttl_s as i64 * 1_000)

@@ -117,7 +117,7 @@ fn wrong_tokens_names_and_directories_are_refused() {
             &site.read("server-2/server-token"),
             "its CA certificate does not match the token",
         ),
-        ("server-1", &token, "is a member already"),
+        ("server-1", &token, "is already a member"),
         ("New", &token, "use another --name"),
     ] {
         site.refused(&join(name, token), cause);

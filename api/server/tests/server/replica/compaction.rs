@@ -79,7 +79,7 @@ async fn removing_is_tried_again_and_told_meanwhile() {
     let told = warnings(&server).await;
     let text = told[0].as_str().unwrap();
     assert!(
-        text.contains("not removed") && text.contains("too many"),
+        text.contains("compaction has been failing") && text.contains("too many"),
         "{text}"
     );
     assert_eq!(metric(&server, EVENTS).await, 0.0);

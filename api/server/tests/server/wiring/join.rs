@@ -87,15 +87,15 @@ async fn a_token_is_good_for_one_key_until_it_expires() {
     for (body, says) in [
         (
             json!({}),
-            "to join takes a token of 'reckon member add', or a certificate with O=system:reckon:servers",
+            "joining requires a token from 'reckon member add', or a certificate with O=system:reckon:servers",
         ),
         (
             json!({"token": "no"}),
-            "this is no token of 'reckon member add'",
+            "invalid token: expected one from 'reckon member add'",
         ),
         (
             json!({"token": wrong, "certificateRequest": first}),
-            "the token is not, or no longer, good: 'reckon member list' shows who is invited",
+            "the token is invalid or was revoked: 'reckon member list' shows the invited servers",
         ),
     ] {
         refused(join(body).await, says);
@@ -113,7 +113,7 @@ async fn a_token_is_good_for_one_key_until_it_expires() {
     ] {
         refused(
             join(body).await,
-            "server-2 has joined already with another key: 'reckon member remove server-2', and add it again",
+            "server-2 has already joined with another key: run 'reckon member remove server-2', and add it again",
         );
     }
 
@@ -121,7 +121,7 @@ async fn a_token_is_good_for_one_key_until_it_expires() {
     sleep(Duration::from_millis(1_500)).await;
     refused(
         join(json!({"token": late["token"], "certificateRequest": second})).await,
-        "the token of server-3 has expired: 'reckon member remove server-3', and add it again",
+        "the token of server-3 has expired: run 'reckon member remove server-3', and add it again",
     );
     // What they are told to do lets them in, under ids of their own.
     for (name, id) in [("server-2", 4), ("server-3", 5)] {
@@ -143,7 +143,7 @@ async fn a_key_that_came_with_a_token_gets_another_certificate_while_it_is_a_mem
     let (own, strange) = (request(), request());
     let first = json!({"token": added["token"], "certificateRequest": own});
     let again = json!({"certificateRequest": own});
-    let unknown = "no member has joined with this key: 'reckon member list' shows who is one";
+    let unknown = "no member has joined with this key: see 'reckon member list'";
     refused(join(again.clone()).await, unknown);
     for body in [&first, &again] {
         let (code, place) = join(body.clone()).await;
@@ -168,15 +168,15 @@ async fn a_certificate_joins_when_it_is_invited_and_with_one_disk() {
     };
     refused(
         join("server-2", SERVERS_GROUP).await,
-        "server-2 is not invited: 'reckon member add server-2 HOST:PORT' first",
+        "server-2 is not invited: run 'reckon member add server-2 HOST:PORT' first",
     );
     refused(
         join("server-2", "system:masters").await,
-        "to join takes a token of 'reckon member add', or a certificate with O=system:reckon:servers",
+        "joining requires a token from 'reckon member add', or a certificate with O=system:reckon:servers",
     );
     refused(
         join("server-1", SERVERS_GROUP).await,
-        "server-1 is member 1 already, with another disk: send it away with 'reckon member remove server-1', and take it in again \
+        "server-1 is already member 1, with another disk: run 'reckon member remove server-1', and add it again \
          with 'reckon member add server-1 server-1:6443'",
     );
 
@@ -206,7 +206,7 @@ async fn a_certificate_joins_when_it_is_invited_and_with_one_disk() {
         }
         refused(
             join("server-2", SERVERS_GROUP).await,
-            "server 2 (server-2) was here before with another disk: send it away with 'reckon member remove server-2', and add it again",
+            "server 2 (server-2) previously joined with another disk: run 'reckon member remove server-2', and add it again",
         );
         remove(&server, "server-2").await;
         add(&server, "server-2", 60).await;

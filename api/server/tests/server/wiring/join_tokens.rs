@@ -49,7 +49,7 @@ async fn a_server_token_admits_new_names_and_only_it_yields_the_authority_key() 
     assert_eq!(third["id"], 3, "{third}");
     for name in ["server-1", "server-2"] {
         let taken = join_server(&server, &token, &request(), name).await;
-        refused(taken, 403, "is a member already");
+        refused(taken, 403, "is already a member");
     }
     let renewal = json!({"certificateRequest": key});
     let (code, renewed) = server.post_as(None, JOIN, renewal).await;
