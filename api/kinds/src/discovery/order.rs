@@ -32,13 +32,16 @@ pub(super) fn group_key(group: &str) -> (usize, &str) {
     (position.unwrap_or(GROUPS.len()), group)
 }
 
+/// (stability, major, minor)
+type Priority = (u8, u32, u32);
+
 /// Kubernetes' version priority: GA, then beta, then alpha, each with the highest number first, then all other names by name.
-pub(super) fn version_key(version: &str) -> (Reverse<Option<(u8, u32, u32)>>, &str) {
+pub(super) fn version_key(version: &str) -> (Reverse<Option<Priority>>, &str) {
     (Reverse(priority(version)), version)
 }
 
-/// (stability, major, minor) of a name like `v2` or `v1beta3`.
-fn priority(version: &str) -> Option<(u8, u32, u32)> {
+/// None unless the name is like `v2` or `v1beta3`.
+fn priority(version: &str) -> Option<Priority> {
     let numbers = version.strip_prefix('v')?;
     for (stability, word) in [(0, "alpha"), (1, "beta")] {
         if let Some((major, minor)) = numbers.split_once(word) {
