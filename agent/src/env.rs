@@ -1,5 +1,4 @@
-//! A container's environment: `env`, `envFrom`, the downward API's fields and resources, and `$(VAR)` expansion. Pure: what it needs of
-//! the node and the pod's addresses is in `Downward`.
+//! A container's environment: `env`, `envFrom`, the downward API and `$(VAR)` expansion. Pure: node and address facts come in `Downward`.
 
 use std::collections::BTreeMap;
 

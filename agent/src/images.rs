@@ -25,7 +25,7 @@ pub enum ImageError {
     NoBusybox,
     #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },
-    #[error("importing {path}: {reason}")]
+    #[error("failed to import {path}: {reason}")]
     Import { path: PathBuf, reason: String },
 }
 

@@ -1,8 +1,7 @@
-//! The node agent: assigned pods to containers, over CRI.
+//! The node agent: runs the pods assigned to a node as containers, over CRI.
 //!
-//! What a server assigns comes in over one session (`session`, `link`, `dial`), a pure planner (`plan`) compares it with what a container
-//! runtime shows, and a shell carries the difference out. `simulated` is the same protocol with nothing behind it.
-//! This crate knows nothing of the log, of servers or of reconcilers.
+//! `session` talks to a server, `pods` plans and runs each pod with `runtime`, `volumes` and `network`, and `run` wires them together.
+//! `simulated` speaks the same protocol without running anything. This package knows nothing of the log or the reconcilers.
 
 pub mod env;
 pub mod images;

@@ -1,7 +1,6 @@
-//! The Node object and status of the machine that the agent runs on: capacity, addresses, conditions, versions; from /proc, /etc and the
-//! file system.
+//! Builds this machine's Node object and status (capacity, addresses, conditions, versions) from /proc, /etc and the file system.
 //!
-//! Labels, taints and `unschedulable` that others set are theirs: the server merges what comes from here.
+//! The server merges it with the labels, taints and `unschedulable` that others set.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr, UdpSocket};

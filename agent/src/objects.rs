@@ -1,7 +1,6 @@
-//! The ConfigMaps and Secrets that a server has sent down, as `env` and `volumes` read them. "Not there" and "not said yet" differ: a pod
-//! waits for the second, and fails (or goes on, where it is optional) for the first.
+//! The ConfigMaps and Secrets received from the server, for `env` and `volumes`. The node loop bounds their number.
 //!
-//! The node's loop bounds how many are held.
+//! A pod waits for an object that has not arrived yet. It fails on one that does not exist, unless the reference is optional.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock};

@@ -1,5 +1,5 @@
-//! Puts an agent together and runs it: containerd, network and images, then the session, a worker for each pod, and the rounds that notice
-//! what changes by itself. On the way out, what `StopMode` says.
+//! Starts an agent: containerd, the network and images, then the session, a worker for each pod, and the background tasks.
+//! `StopMode` decides what is left running at shutdown.
 
 mod background;
 mod node_loop;
@@ -113,7 +113,7 @@ pub enum AgentError {
     Containerd(#[from] ContainerdError),
     #[error(transparent)]
     Image(#[from] ImageError),
-    #[error("{0} is in use by another agent")]
+    #[error("{0} is in use by another agent; stop that agent or choose another data directory")]
     InUse(PathBuf),
     #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },
@@ -356,7 +356,7 @@ impl Agent {
         })
     }
 
-    fn remember(&self, opened: watch::Sender<Seen>) -> link::Remember {
+    fn remember(&self, opened: watch::Sender<Seen>) -> link::SaveSeen {
         let path = self.config.data_dir.join("session.json");
         Arc::new(move |seen| {
             opened.send_replace(seen.clone());
@@ -366,7 +366,7 @@ impl Agent {
                 .and_then(|bytes| fs::write(&fresh, bytes))
                 .and_then(|()| fs::rename(&fresh, &path));
             if let Err(error) = written {
-                tracing::warn!(%error, "what was seen of the session is not remembered");
+                tracing::warn!(%error, "failed to save the session state; after a restart the agent may accept an outdated server");
             }
         })
     }

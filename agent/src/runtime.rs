@@ -1,7 +1,7 @@
-//! What an agent asks of a container runtime. The real side is CRI over a unix socket (`cri`); tests have one in memory (`fake`).
+//! The `ContainerRuntime` trait, implemented over CRI (`cri`) and, for tests, in memory (`fake`).
 //!
-//! All that an agent must find again after its own restart is kept here, in labels and annotations under the kubelet's names, so that
-//! crictl and its like show pods as anywhere.
+//! State that the agent needs after a restart is stored in the runtime's labels and annotations, under the kubelet's names, so tools
+//! such as crictl work as usual.
 
 pub mod configs;
 pub mod containerd;
@@ -38,13 +38,13 @@ pub enum RuntimeError {
     #[error("{0}")]
     Failed(String),
     /// The runtime itself does not answer.
-    #[error("the container runtime does not answer: {0}")]
+    #[error("the container runtime is not responding: {0}")]
     Unavailable(String),
 }
 
 /// A pod that the runtime holds something of.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Held {
+pub struct PodSummary {
     pub namespace: String,
     pub name: String,
     /// Ids and states: it differs when something has changed.
@@ -103,7 +103,7 @@ pub trait ContainerRuntime: Send + Sync {
     async fn status(&self) -> Result<RuntimeStatus, RuntimeError>;
     async fn writable_layers(&self, uid: &str) -> Result<Vec<WritableLayer>, RuntimeError>;
     /// Every pod that has a sandbox or container here, by uid.
-    async fn list(&self) -> Result<BTreeMap<String, Held>, RuntimeError>;
+    async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError>;
     /// All of one pod.
     async fn observe(&self, uid: &str) -> Result<Observed, RuntimeError>;
     async fn run_sandbox(&self, config: PodSandboxConfig) -> Result<String, RuntimeError>;

@@ -1,8 +1,7 @@
-//! The agent's half of the protocol as a state machine: what a server says goes in, commands that may be obeyed come out.
+//! The agent's side of the session protocol, as a state machine without I/O: server messages in, commands out.
 //!
-//! It refuses whatever is older than what it has seen: a Welcome of an epoch or a revision that has passed (a session that a
-//! newer one fenced, a server that lags behind), and any pod or object below the revision already held for its key.
-//! It does no I/O, holds no containers, and never decides what to do with a pod: that is `plan`.
+//! It rejects stale input: a Welcome with an old epoch or revision, and any pod or object older than the version already received.
+//! The submodules connect to a server (`dial`), keep the session open (`link`) and queue reports (`outbox`).
 
 pub mod dial;
 pub(crate) mod jitter;
@@ -104,15 +103,17 @@ pub struct ObjectKey {
 /// Why a session can't go on. The agent dials the next server.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Refusal {
-    #[error("the server belongs to cluster {theirs}, this agent to {ours}")]
+    #[error(
+        "cluster id mismatch: the server belongs to cluster {theirs}, this agent to {ours}; check the server address"
+    )]
     OtherCluster { ours: String, theirs: String },
-    #[error("epoch {theirs} is not above {ours}, which this agent has had")]
+    #[error("stale session: epoch {theirs} is not newer than the agent's last epoch, {ours}")]
     OldEpoch { ours: u64, theirs: u64 },
-    #[error("the server stands at revision {theirs}, this agent has seen {ours}")]
+    #[error("the server is behind: it is at revision {theirs}, and this agent has seen {ours}")]
     Behind { ours: u64, theirs: u64 },
-    #[error("fenced: {0}")]
+    #[error("the server ended the session: {0}")]
     Fenced(String),
-    #[error("protocol: {0}")]
+    #[error("protocol error: {0}")]
     Protocol(String),
 }
 
@@ -202,10 +203,10 @@ impl Session {
             }
             (Phase::Opening, Kind::Welcome(welcome)) => self.welcome(welcome).map(Some),
             (Phase::Opening, other) => Err(Refusal::Protocol(format!(
-                "{} before Welcome",
+                "received {} before Welcome",
                 name_of(&other)
             ))),
-            (_, Kind::Welcome(_)) => Err(Refusal::Protocol("a second Welcome".to_owned())),
+            (_, Kind::Welcome(_)) => Err(Refusal::Protocol("received a second Welcome".to_owned())),
             (_, Kind::PodAssigned(assigned)) => self.assigned(assigned),
             (_, Kind::PodRemoved(removed)) => Ok(self.removed(removed)),
             (_, Kind::Object(object)) => self.object(object),
@@ -216,7 +217,9 @@ impl Session {
                 self.pods.retain(|_, (uid, _)| uids.contains(uid));
                 Ok(Some(Command::Complete { uids }))
             }
-            (_, Kind::SnapshotEnd(_)) => Err(Refusal::Protocol("a second SnapshotEnd".to_owned())),
+            (_, Kind::SnapshotEnd(_)) => Err(Refusal::Protocol(
+                "received a second SnapshotEnd".to_owned(),
+            )),
             (_, Kind::HeartbeatAck(ack)) => {
                 self.advance(ack.revision);
                 Ok(None)
@@ -292,8 +295,9 @@ impl Session {
     }
 
     fn assigned(&mut self, assigned: proto::PodAssigned) -> Result<Option<Command>, Refusal> {
-        let pod: Value = serde_json::from_slice(&assigned.pod)
-            .map_err(|error| Refusal::Protocol(format!("a pod that is no JSON: {error}")))?;
+        let pod: Value = serde_json::from_slice(&assigned.pod).map_err(|error| {
+            Refusal::Protocol(format!("received a pod that is not valid JSON: {error}"))
+        })?;
         let text = |field: &str| {
             pod["metadata"][field]
                 .as_str()
@@ -302,7 +306,9 @@ impl Session {
         };
         let (key, uid) = ((text("namespace"), text("name")), text("uid"));
         if uid.is_empty() || key.1.is_empty() {
-            return Err(Refusal::Protocol("a pod without name or uid".to_owned()));
+            return Err(Refusal::Protocol(
+                "received a pod without a name or uid".to_owned(),
+            ));
         }
         if self
             .removed
@@ -365,7 +371,10 @@ impl Session {
         let body = match object.json {
             None => None,
             Some(bytes) => Some(serde_json::from_slice(&bytes).map_err(|error| {
-                Refusal::Protocol(format!("{} {}: no JSON: {error}", key.resource, key.name))
+                Refusal::Protocol(format!(
+                    "{} {} is not valid JSON: {error}",
+                    key.resource, key.name
+                ))
             })?),
         };
         self.advance(object.revision);
@@ -536,13 +545,16 @@ mod tests {
         check(seen.clone(), &[(welcome(6, 9), "behind")]);
         check(
             seen.clone(),
-            &[(pod("a", "u", 11), "protocol: PodAssigned before Welcome")],
+            &[(
+                pod("a", "u", 11),
+                "protocol error: received PodAssigned before Welcome",
+            )],
         );
         check(
             seen.clone(),
             &[
                 (welcome(6, 10), "welcomed 6"),
-                (welcome(7, 11), "protocol: a second Welcome"),
+                (welcome(7, 11), "protocol error: received a second Welcome"),
             ],
         );
         check(
@@ -552,7 +564,7 @@ mod tests {
             },
             &[(
                 welcome(6, 10),
-                "the server belongs to cluster c, this agent to other",
+                "cluster id mismatch: the server belongs to cluster c, this agent to other; check the server address",
             )],
         );
     }

@@ -1,8 +1,7 @@
-//! Simulated nodes: each registers, holds a session and reports its bound pods as running, by the same protocol and the same session
-//! code as an agent with containers, but runs nothing. For scale, for demonstrations, and inside the deterministic simulation: so time is
-//! tokio's, the wall clock and the seed are arguments.
+//! Simulated nodes, for scale tests, demonstrations and the deterministic simulation. Each registers, holds a real session and reports
+//! its pods as running, without running anything or touching the machine.
 //!
-//! A node costs two tasks and some kilobytes. It never touches the machine.
+//! A node costs two tasks and a few kilobytes. Timers are tokio's; the wall clock and the seed are arguments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -25,7 +24,7 @@ use crate::{Timestamp, WallClock, rfc3339};
 /// Commands that wait for a simulated node. Past it its link, and so its server, waits.
 const COMMAND_QUEUE: usize = 32;
 /// Simulated nodes have addresses in 100.64.0.0/10 (RFC 6598), a /24 each.
-const MOST_NODES: u32 = 1 << 14;
+const MAX_NODES: u32 = 1 << 14;
 
 #[derive(Debug, Clone)]
 pub struct SimulatedConfig {
@@ -67,8 +66,8 @@ pub async fn run_simulated(
     wall_clock: WallClock,
 ) {
     assert!(
-        config.count <= MOST_NODES,
-        "simulated nodes have addresses for {MOST_NODES} nodes, not {}",
+        config.count <= MAX_NODES,
+        "at most {MAX_NODES} nodes can be simulated, not {}",
         config.count
     );
     let mut nodes = tokio::task::JoinSet::new();
@@ -134,7 +133,7 @@ pub async fn run_simulated_node(
 
 /// 100.64.0.0/10: the node's /24, and the host in it.
 fn address(index: u32, host: u32) -> Ipv4Addr {
-    Ipv4Addr::from((u32::from(Ipv4Addr::new(100, 64, 0, 0))) + ((index % MOST_NODES) << 8) + host)
+    Ipv4Addr::from((u32::from(Ipv4Addr::new(100, 64, 0, 0))) + ((index % MAX_NODES) << 8) + host)
 }
 
 fn node_object(config: &SimulatedConfig, index: u32, name: &str) -> Value {
@@ -232,7 +231,7 @@ impl SimulatedNode {
             tokio::select! {
                 biased;
                 command = commands.recv() => match command {
-                    Some(command) => self.obey(command),
+                    Some(command) => self.handle(command),
                     None => return,
                 },
                 () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
@@ -244,7 +243,7 @@ impl SimulatedNode {
         }
     }
 
-    fn obey(&mut self, command: Command) {
+    fn handle(&mut self, command: Command) {
         match command {
             Command::Assign { pod, revision } => self.assign(pod, revision),
             Command::Remove { uid, .. } => self.forget(&uid),

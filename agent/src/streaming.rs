@@ -1,5 +1,5 @@
-//! Streams that a server opens over the session: logs. Each is a task that reads, waits for credit, and sends; a slow reader at the far
-//! end holds up its own stream and nothing else. Tunnels (`tunnel`) are asked for in the same way, and have a call of their own.
+//! Serves the streams that a server opens. A log stream is a task with its own flow-control credit, so a slow reader delays only itself.
+//! Exec, attach, port-forward and proxy use a `tunnel`, which has its own gRPC call.
 
 mod tunnel;
 
@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::pods::worker::{NodeContext, View};
 use crate::proto::{Logs, StreamData, TunnelRequest};
-use crate::runtime::logs::{self, Wanted};
+use crate::runtime::logs::{self, LogOptions};
 use crate::runtime::observed::State;
 use crate::session::StreamCommand;
 use crate::session::dial::Uplink;
@@ -38,14 +38,14 @@ pub struct Streams {
 
 /// What the client is told instead of a stream: Kubernetes' text and HTTP code.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Refused {
+struct StreamError {
     code: u32,
     message: String,
 }
 
-impl Refused {
+impl StreamError {
     fn new(code: u32, message: String) -> Self {
-        Refused { code, message }
+        StreamError { code, message }
     }
 }
 
@@ -60,7 +60,7 @@ impl Streams {
         }
     }
 
-    pub fn obey(&mut self, command: StreamCommand) {
+    pub fn handle(&mut self, command: StreamCommand) {
         match command {
             StreamCommand::Connected(uplink) => self.uplink = Some(uplink),
             StreamCommand::Tunnel { id, request } => self.open_tunnel(id, request),
@@ -100,7 +100,7 @@ impl Streams {
                 let message = format!(
                     "{MAX_TUNNELS} exec, attach, port-forward and proxy streams are already open on this node"
                 );
-                Err(Refused::new(429, message))
+                Err(StreamError::new(429, message))
             } else {
                 tunnel::serve(&context, &uplink, id, request).await
             };
@@ -118,7 +118,7 @@ impl Streams {
         let granted = credit.clone();
         let task = tokio::spawn(async move {
             let outcome = if full {
-                Err(Refused {
+                Err(StreamError {
                     code: 429,
                     message: format!("more than {MAX_STREAMS} streams are open on this node"),
                 })
@@ -134,11 +134,11 @@ impl Streams {
 
 impl Drop for Streams {
     fn drop(&mut self) {
-        self.obey(StreamCommand::CloseAll);
+        self.handle(StreamCommand::CloseAll);
     }
 }
 
-fn last_message(id: u64, outcome: Result<(), Refused>) -> StreamData {
+fn last_message(id: u64, outcome: Result<(), StreamError>) -> StreamData {
     let refused = outcome.err();
     StreamData {
         id,
@@ -155,8 +155,8 @@ async fn send_logs(
     asked: Logs,
     credit: Option<Arc<Semaphore>>,
     out: &mpsc::Sender<StreamData>,
-) -> Result<(), Refused> {
-    let view = view(context, &asked.uid).ok_or_else(|| Refused {
+) -> Result<(), StreamError> {
+    let view = view(context, &asked.uid).ok_or_else(|| StreamError {
         code: 404,
         message: format!("pod \"{}\" not found on this node", asked.pod),
     })?;
@@ -208,7 +208,7 @@ async fn send_logs(
         }
     }
     match reader.await {
-        Ok(Err(error)) => Err(Refused {
+        Ok(Err(error)) => Err(StreamError {
             code: 500,
             message: format!("failed to read the log: {error}"),
         }),
@@ -237,8 +237,8 @@ fn runs(context: &NodeContext, asked: &Logs, attempt: u32) -> bool {
 }
 
 /// Which attempt's log is asked for.
-fn attempt(context: &NodeContext, view: &View, asked: &Logs) -> Result<u32, Refused> {
-    let refused = |message: String| Refused { code: 400, message };
+fn attempt(context: &NodeContext, view: &View, asked: &Logs) -> Result<u32, StreamError> {
+    let refused = |message: String| StreamError { code: 400, message };
     let dir = logs::pod_dir(&context.logs_dir, &asked.namespace, &asked.pod, &asked.uid);
     let attempts = logs::attempts(&dir, &asked.container);
     let latest = view
@@ -281,19 +281,19 @@ fn waiting_reason(view: &View, container: &str) -> String {
     told.unwrap_or("ContainerCreating").to_owned()
 }
 
-fn wanted(context: &NodeContext, asked: &Logs) -> Result<Wanted, Refused> {
+fn wanted(context: &NodeContext, asked: &Logs) -> Result<LogOptions, StreamError> {
     let number = |value: Option<i64>| value.map(|value| value.max(0) as u64);
     let since = match (&asked.since_time, asked.since_seconds) {
-        (Some(time), _) => Some(time.parse().map_err(|_| Refused {
+        (Some(time), _) => Some(time.parse().map_err(|_| StreamError {
             code: 400,
-            message: format!("sinceTime: {time:?} is no time of RFC 3339"),
+            message: format!("sinceTime: {time:?} is not an RFC 3339 time"),
         })?),
         (None, Some(seconds)) => {
             Some(context.now() - TimeDelta::seconds(seconds.clamp(0, 1 << 32)))
         }
         (None, None) => None,
     };
-    Ok(Wanted {
+    Ok(LogOptions {
         follow: asked.follow,
         tail_lines: number(asked.tail_lines),
         since,

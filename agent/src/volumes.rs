@@ -1,8 +1,7 @@
-//! A pod's volumes on disk and the mounts that containers get of them: emptyDir, hostPath, configMap, secret, projected, downwardAPI;
-//! also /etc/hosts and the termination message, which are mounts likewise.
+//! Sets up a pod's volumes (emptyDir, hostPath, configMap, secret, projected, downwardAPI), /etc/hosts and the termination message.
 //!
-//! Everything lies below one directory a pod, so that cleaning up is unmounting and removing that, and only root can enter the parent of
-//! these directories. Files of ConfigMaps and Secrets change all at once (`atomic`). It blocks on the disk: call it off the async threads.
+//! Each pod has one directory, under a parent that only root can enter; cleanup unmounts and removes it. These functions block on the
+//! disk, so call them off the async threads.
 
 pub mod atomic;
 mod container_mounts;
@@ -37,9 +36,9 @@ pub enum VolumeError {
     HostPath(String),
     #[error("volume {0:?}: this kind of volume is not supported")]
     Unsupported(String),
-    #[error("volume mount {0:?} names no volume of the pod")]
+    #[error("volume mount {0:?} does not match any volume of the pod")]
     NoVolume(String),
-    #[error("path {0:?} leads out of its volume")]
+    #[error("path {0:?} is outside its volume")]
     Escapes(String),
     #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },

@@ -63,13 +63,15 @@ impl Importer {
         for (name, stamp) in self.new_files() {
             let path = self.dir.join(&name);
             match self.import(&path).await {
-                Ok(()) => tracing::info!(archive = %path.display(), "images imported"),
-                Err(error) => tracing::warn!(%error, "an archive could not be imported"),
+                Ok(()) => tracing::info!(archive = %path.display(), "imported an image archive"),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to import an image archive; it is retried when the file changes")
+                }
             }
             self.done.insert(record_key(&name), stamp);
             let text = serde_json::to_vec(&self.done).unwrap_or_default();
             if let Err(error) = fs::write(&self.record, text) {
-                tracing::warn!(%error, "which archives were imported is not remembered");
+                tracing::warn!(%error, "failed to save the list of imported archives; they will be imported again at the next start");
             }
         }
     }
@@ -132,7 +134,7 @@ impl Importer {
             .output();
         let output = timeout(IMPORT_TIMEOUT, import)
             .await
-            .map_err(|_| failed(format!("not done in {IMPORT_TIMEOUT:?}")))?
+            .map_err(|_| failed(format!("timed out after {IMPORT_TIMEOUT:?}")))?
             .map_err(|error| failed(error.to_string()))?;
         if output.status.success() {
             return Ok(());

@@ -1,9 +1,7 @@
-//! The planner: one pod's spec, what the runtime shows of it and what is remembered -> what to do next. Pure: no I/O, no clock; called again
-//! after each action, each change and each event, and planning again on the same input plans the same.
+//! The planner: decides the next actions for one pod from its spec, the runtime's state and the worker's memory. Pure.
 //!
-//! The order of a life: volumes ▸ sandbox ▸ init containers one after another (sidecars stay) ▸ containers ▸ restarts with back-off ▸
-//! ended or deleted: containers stop, then sidecars in reverse, then the sandbox; deleted: nothing is left, and that is reported.
-//! Behaviour is the kubelet's (Pod lifecycle, KEP-753 for sidecars), unless a comment says otherwise.
+//! Order: volumes, sandbox, init containers one by one (sidecars keep running), containers, restarts with back-off. At the end containers
+//! stop, then sidecars in reverse order, then the sandbox. It follows the kubelet (Pod lifecycle, KEP-753) unless a comment says otherwise.
 
 mod memory;
 mod stop;
@@ -13,7 +11,7 @@ use types::pod::{self, Pod, RestartPolicy};
 
 use crate::Timestamp;
 use crate::runtime::observed::{Container, Observed, Sandbox, State, spec_hash};
-pub use memory::{Fate, Memory, Problem, Verdict};
+pub use memory::{Memory, Problem, TargetState, Verdict};
 
 /// The wait before a container's second restart; doubles with each.
 pub const BACKOFF_FIRST_S: u32 = 10;
@@ -77,25 +75,25 @@ pub struct Plan {
 #[derive(Clone, Copy)]
 pub struct Input<'a> {
     pub pod: &'a Pod,
-    pub fate: Fate,
+    pub target_state: TargetState,
     pub observed: &'a Observed,
     pub memory: &'a Memory,
     pub now: Timestamp,
 }
 
 pub fn plan(input: &Input<'_>) -> Plan {
-    match input.fate {
-        Fate::Stop { since, grace_s } => {
+    match input.target_state {
+        TargetState::Stop { since, grace_s } => {
             let elapsed = (input.now - since)
                 .num_seconds()
                 .clamp(0, i64::from(u32::MAX)) as u32;
             input.tear_down(grace_s.saturating_sub(elapsed), true)
         }
-        Fate::Run if input.memory.eviction.is_some() => input.evict(),
-        Fate::Run if input.memory.ended || input.memory.deadline_exceeded => {
+        TargetState::Run if input.memory.eviction.is_some() => input.evict(),
+        TargetState::Run if input.memory.ended || input.memory.deadline_exceeded => {
             input.tear_down(input.pod.grace_s(), false)
         }
-        Fate::Run => input.run(),
+        TargetState::Run => input.run(),
     }
 }
 
@@ -113,7 +111,7 @@ pub enum Next<'a> {
         until: Timestamp,
     },
     /// It has ended and stays so.
-    Done {
+    Outcome {
         exit_code: i32,
     },
 }
@@ -177,7 +175,7 @@ impl<'a> Input<'a> {
             RestartPolicy::Never => false,
         };
         if !again {
-            return Next::Done {
+            return Next::Outcome {
                 exit_code: latest.exit_code,
             };
         }
@@ -282,7 +280,7 @@ impl<'a> Input<'a> {
         let done = |spec: &pod::Container| {
             matches!(
                 self.next(&spec.name, self.policy_of(spec, false)),
-                Next::Done { .. }
+                Next::Outcome { .. }
             )
         };
         if self.pod.spec.containers.iter().all(done) {
@@ -419,7 +417,7 @@ impl<'a> Input<'a> {
             Next::Keep(container) => self.keep(spec, container, plan),
             Next::Start { .. } => self.start(spec, next, sandbox, plan),
             Next::BackOff { until } => plan.wait_until(until),
-            Next::Done { .. } => return true,
+            Next::Outcome { .. } => return true,
         }
         false
     }

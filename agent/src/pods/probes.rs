@@ -1,7 +1,6 @@
-//! Probes: one task for each running container that has any. Startup first; once that has passed, liveness and readiness side by side.
-//! What they find goes to the pod's worker as a verdict; the planner decides what follows.
+//! Runs a container's probes in one task: startup first, then liveness and readiness concurrently.
 //!
-//! Counting is pure (`Tally`), asking is not. A probe never kills or restarts anything.
+//! Results go to the pod's worker. A probe never kills or restarts a container; the planner decides that.
 
 mod request;
 
@@ -15,7 +14,7 @@ use types::pod::{Container, Probe};
 use crate::pods::plan::Verdict;
 use crate::runtime::ContainerRuntime;
 pub(crate) use request::encrypted;
-pub use request::{Answer, run_hook};
+pub use request::{ProbeResponse, run_hook};
 
 /// Verdicts that wait for a pod's worker. Past it the probes wait.
 pub const VERDICT_QUEUE: usize = 16;
@@ -32,7 +31,7 @@ pub struct Target {
 
 /// What a task tells its pod's worker.
 #[derive(Debug, Clone)]
-pub struct Finding {
+pub struct ProbeResult {
     pub container_id: String,
     pub verdict: Verdict,
     /// For an event: `Readiness probe failed: …`.
@@ -56,7 +55,12 @@ pub fn initial(spec: &Container, was_started: bool, was_ready: bool) -> Verdict 
 }
 
 /// Probes until it is aborted, or the container is given up. `age` is how long the container has run.
-pub async fn run(target: Target, from: Verdict, age: Duration, findings: mpsc::Sender<Finding>) {
+pub async fn run(
+    target: Target,
+    from: Verdict,
+    age: Duration,
+    findings: mpsc::Sender<ProbeResult>,
+) {
     let begin = Instant::now();
     let delay = |probe: &Probe| {
         begin
@@ -66,10 +70,10 @@ pub async fn run(target: Target, from: Verdict, age: Duration, findings: mpsc::S
     let mut state = from;
     if let Some(probe) = target.spec.startup_probe.clone().filter(|_| !state.started) {
         sleep_until(delay(&probe)).await;
-        let mut tally = Tally::new(&probe, None);
+        let mut counter = ProbeCounter::new(&probe, None);
         loop {
             let answer = request::ask(&target, &probe).await;
-            let outcome = tally.count(answer.ok);
+            let outcome = counter.count(answer.ok);
             let complaint = answer.complaint("Startup");
             match outcome {
                 Some(true) => {
@@ -96,14 +100,16 @@ async fn steady(
     target: &Target,
     mut state: Verdict,
     delay: impl Fn(&Probe) -> Instant,
-    findings: &mpsc::Sender<Finding>,
+    findings: &mpsc::Sender<ProbeResult>,
 ) {
     let live = target.spec.liveness_probe.clone();
     let ready = target.spec.readiness_probe.clone();
-    let mut live_tally = live.as_ref().map(|probe| Tally::new(probe, Some(true)));
+    let mut live_tally = live
+        .as_ref()
+        .map(|probe| ProbeCounter::new(probe, Some(true)));
     let mut ready_tally = ready
         .as_ref()
-        .map(|probe| Tally::new(probe, Some(state.ready)));
+        .map(|probe| ProbeCounter::new(probe, Some(state.ready)));
     let mut live_at = live.as_ref().map(&delay);
     let mut ready_at = ready.as_ref().map(&delay);
     loop {
@@ -112,17 +118,17 @@ async fn steady(
             (Some(live), Some(ready)) => live <= ready,
             (live, _) => live.is_some(),
         };
-        let (probe, tally, at, word) = if live_first {
+        let (probe, counter, at, word) = if live_first {
             (&live, &mut live_tally, &mut live_at, "Liveness")
         } else {
             (&ready, &mut ready_tally, &mut ready_at, "Readiness")
         };
-        let (Some(probe), Some(tally), Some(due)) = (probe, tally, at) else {
+        let (Some(probe), Some(counter), Some(due)) = (probe, counter, at) else {
             return;
         };
         sleep_until(*due).await;
         let answer = request::ask(target, probe).await;
-        let outcome = tally.count(answer.ok);
+        let outcome = counter.count(answer.ok);
         *due = (*due + period(probe)).max(Instant::now());
         match (live_first, outcome) {
             (true, Some(false)) => state.failed = Some("liveness"),
@@ -140,12 +146,12 @@ async fn steady(
 }
 
 async fn tell(
-    findings: &mpsc::Sender<Finding>,
+    findings: &mpsc::Sender<ProbeResult>,
     target: &Target,
     verdict: Verdict,
     complaint: Option<String>,
 ) -> bool {
-    let finding = Finding {
+    let finding = ProbeResult {
         container_id: target.container_id.clone(),
         verdict,
         complaint,
@@ -159,7 +165,7 @@ fn period(probe: &Probe) -> Duration {
 
 /// Counts successes and failures in a row against the thresholds.
 #[derive(Debug)]
-struct Tally {
+struct ProbeCounter {
     success_threshold: u32,
     failure_threshold: u32,
     held: Option<bool>,
@@ -167,9 +173,9 @@ struct Tally {
     in_a_row: u32,
 }
 
-impl Tally {
+impl ProbeCounter {
     fn new(probe: &Probe, held: Option<bool>) -> Self {
-        Tally {
+        ProbeCounter {
             success_threshold: probe.success_threshold.unwrap_or(1).max(1),
             failure_threshold: probe.failure_threshold.unwrap_or(3).max(1),
             held,
@@ -209,10 +215,10 @@ mod tests {
             failure_threshold: Some(failure),
             ..Default::default()
         };
-        let mut tally = Tally::new(&probe, held);
+        let mut counter = ProbeCounter::new(&probe, held);
         let found: String = answers
             .chars()
-            .map(|answer| match tally.count(answer == '+') {
+            .map(|answer| match counter.count(answer == '+') {
                 None => '.',
                 Some(true) => 'Y',
                 Some(false) => 'N',

@@ -1,7 +1,6 @@
-//! A pod's v1 PodStatus from what the runtime shows: phase, conditions, container statuses. Pure, and computed whole each time; times of
-//! transitions are carried over from the status before where nothing changed.
+//! Computes a pod's whole status (phase, conditions, container statuses) from the runtime's state. Pure.
 //!
-//! Fields that others write (qosClass, PodScheduled, readiness gates' conditions …) are kept as they were in the object.
+//! Fields that others write, such as `qosClass`, `PodScheduled` and the conditions of readiness gates, are carried over.
 
 use chrono::TimeDelta;
 use serde_json::{Map, Value, json};
@@ -138,7 +137,10 @@ fn phase(input: &Input<'_>, inits: &[Value], mains: &[Value], before: &Value) ->
             waiting += 1;
         }
     }
-    let stopping = matches!(input.fate, crate::pods::plan::Fate::Stop { .. });
+    let stopping = matches!(
+        input.target_state,
+        crate::pods::plan::TargetState::Stop { .. }
+    );
     match (waiting, running) {
         (1.., _) if input.memory.ended => "Failed",
         (1.., _) => "Pending",
@@ -322,7 +324,7 @@ fn state(
         json!({"waiting": waiting})
     };
     let blocked = input.current_sandbox().is_none()
-        && input.fate == crate::pods::plan::Fate::Run
+        && input.target_state == crate::pods::plan::TargetState::Run
         && !input.memory.ended
         && latest.is_none_or(|latest| latest.state == State::Exited);
     if let Some(message) = input.memory.unsupported.as_ref().filter(|_| blocked) {
@@ -364,8 +366,10 @@ fn state(
             false,
         ),
         State::Unknown | State::Exited => {
-            let stopping =
-                matches!(input.fate, crate::pods::plan::Fate::Stop { .. }) || input.memory.ended;
+            let stopping = matches!(
+                input.target_state,
+                crate::pods::plan::TargetState::Stop { .. }
+            ) || input.memory.ended;
             if stopping {
                 return (json!({"terminated": terminated(latest)}), false);
             }

@@ -1,7 +1,6 @@
-//! The shell around the planner for one pod: observe ▸ plan ▸ report ▸ act, again and again until nothing of the pod is left. One task a pod,
-//! so that its actions never overlap; a deletion interrupts what may take long (a pull, a hook, a grace period).
+//! One task per pod that observes, plans, reports and acts until the pod is gone, so the pod's actions never overlap.
 //!
-//! It decides nothing that `plan` could decide, and keeps nothing that the runtime could tell it after a restart.
+//! A deletion interrupts slow steps: an image pull, a hook, a grace period. All decisions are the planner's.
 
 mod actions;
 mod events;
@@ -25,8 +24,8 @@ use tokio_util::sync::CancellationToken;
 use crate::env::Downward;
 use crate::images::Importer;
 use crate::objects::Objects;
-use crate::pods::plan::{self, Fate, Input, Memory};
-use crate::pods::probes::{self, Finding};
+use crate::pods::plan::{self, Input, Memory, TargetState};
+use crate::pods::probes::{self, ProbeResult};
 use crate::pods::status;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
@@ -113,7 +112,7 @@ pub fn spawn(
         desired: handle.lock().clone(),
         handle: handle.clone(),
         observed: Observed::default(),
-        fate: Fate::Run,
+        target_state: TargetState::Run,
         probers: BTreeMap::new(),
         storage_watch: None,
         findings,
@@ -128,7 +127,7 @@ pub fn spawn(
 pub fn spawn_orphan(
     context: Arc<NodeContext>,
     uid: &str,
-    held: &crate::runtime::Held,
+    held: &crate::runtime::PodSummary,
 ) -> (Handle, tokio::task::JoinHandle<()>) {
     spawn(context, actions::orphan(uid, held), 0)
 }
@@ -138,7 +137,7 @@ struct Worker {
     handle: Handle,
     desired: Desired,
     dirs: PodDirs,
-    fate: Fate,
+    target_state: TargetState,
     observed: Observed,
     memory: Memory,
     /// The status as last computed, or the object's own.
@@ -148,8 +147,8 @@ struct Worker {
     /// By container id.
     probers: BTreeMap<String, AbortHandle>,
     storage_watch: Option<AbortHandle>,
-    findings: mpsc::Sender<Finding>,
-    found: mpsc::Receiver<Finding>,
+    findings: mpsc::Sender<ProbeResult>,
+    found: mpsc::Receiver<ProbeResult>,
 }
 
 impl Drop for Worker {
@@ -166,7 +165,7 @@ impl Worker {
         loop {
             self.take_desired();
             if let Err(error) = self.observe().await {
-                tracing::debug!(pod = self.desired.pod.path(), %error, "cannot observe");
+                tracing::debug!(pod = self.desired.pod.path(), %error, "failed to get the pod's state from the runtime");
                 sleep(RUNTIME_RETRY).await;
                 continue;
             }
@@ -186,10 +185,10 @@ impl Worker {
                 continue;
             }
             match self.act(plan.actions).await {
-                actions::Done::All | actions::Done::Told => {}
-                actions::Done::Failed => self.pause(RUNTIME_RETRY).await,
-                actions::Done::NetworkNotReady => self.pause(NETWORK_RETRY).await,
-                actions::Done::Gone => break,
+                actions::Outcome::All | actions::Outcome::BackingOff => {}
+                actions::Outcome::Failed => self.pause(RUNTIME_RETRY).await,
+                actions::Outcome::NetworkNotReady => self.pause(NETWORK_RETRY).await,
+                actions::Outcome::Gone => break,
             }
         }
         let uid = &self.desired.pod.metadata.uid;
@@ -203,7 +202,7 @@ impl Worker {
     fn input(&self, now: Timestamp) -> Input<'_> {
         Input {
             pod: &self.desired.pod,
-            fate: self.fate,
+            target_state: self.target_state,
             observed: &self.observed,
             memory: &self.memory,
             now,
@@ -237,16 +236,16 @@ impl Worker {
                 .is_deleted()
                 .then(|| self.desired.pod.grace_s()),
         };
-        match (stop, &mut self.fate) {
+        match (stop, &mut self.target_state) {
             (None, _) => {}
-            (Some(grace_s), Fate::Run) => {
-                self.fate = Fate::Stop {
+            (Some(grace_s), TargetState::Run) => {
+                self.target_state = TargetState::Stop {
                     since: now,
                     grace_s,
                 }
             }
             // A grace period is only shortened, never begun again.
-            (Some(grace_s), Fate::Stop { grace_s: held, .. }) => *held = grace_s.min(*held),
+            (Some(grace_s), TargetState::Stop { grace_s: held, .. }) => *held = grace_s.min(*held),
         }
         if refresh {
             // What was missing may have come: try again now. The problem stays until it is known to be solved, for it is in the status.
@@ -275,7 +274,7 @@ impl Worker {
             true,
         ) {
             // The files stay as they were: what is gone from the API goes from no running pod.
-            tracing::debug!(pod = self.desired.pod.path(), %error, "volumes not brought up to date");
+            tracing::debug!(pod = self.desired.pod.path(), %error, "failed to update the pod's volumes");
         }
     }
 
@@ -398,7 +397,7 @@ impl Worker {
             self.reported["phase"].as_str(),
             Some("Succeeded" | "Failed")
         );
-        (self.fate != Fate::Run || ended) && self.observed.containers.is_empty()
+        (self.target_state != TargetState::Run || ended) && self.observed.containers.is_empty()
     }
 
     async fn wait(&mut self, until: Option<Timestamp>, now: Timestamp) {
@@ -430,10 +429,10 @@ impl Worker {
     }
 
     /// Carries the actions out, one after another, while listening.
-    async fn act(&mut self, actions: Vec<plan::Action>) -> actions::Done {
+    async fn act(&mut self, actions: Vec<plan::Action>) -> actions::Outcome {
         let interrupt = CancellationToken::new();
         let mut act = Box::pin(
-            actions::Act {
+            actions::ActionRunner {
                 context: self.context.clone(),
                 pod: self.desired.pod.clone(),
                 dirs: self.dirs.clone(),
@@ -445,13 +444,13 @@ impl Worker {
             }
             .run(actions),
         );
-        let fate = self.fate;
+        let target_state = self.target_state;
         let mut heard = Vec::new();
         let (done, memory) = loop {
             tokio::select! {
                 outcome = &mut act => break outcome,
                 () = self.handle.notify.notified() => {
-                    if self.cuts_short(fate) {
+                    if self.cuts_short(target_state) {
                         interrupt.cancel();
                     }
                 }
@@ -461,22 +460,22 @@ impl Worker {
         drop(act);
         self.memory = memory;
         heard.into_iter().for_each(|finding| self.learn(finding));
-        if matches!(done, actions::Done::Gone) {
+        if matches!(done, actions::Outcome::Gone) {
             self.say_gone();
         }
         done
     }
 
     /// Whether what is wanted by now leaves no time for what is being done.
-    fn cuts_short(&self, fate: Fate) -> bool {
+    fn cuts_short(&self, target_state: TargetState) -> bool {
         let desired = self.handle.lock();
         let grace = desired
             .removed
             .or(desired.pod.is_deleted().then(|| desired.pod.grace_s()));
-        match (fate, grace) {
+        match (target_state, grace) {
             (_, None) => false,
-            (Fate::Run, Some(_)) => true,
-            (Fate::Stop { grace_s, .. }, Some(now)) => now < grace_s,
+            (TargetState::Run, Some(_)) => true,
+            (TargetState::Stop { grace_s, .. }, Some(now)) => now < grace_s,
         }
     }
 

@@ -1,5 +1,4 @@
-//! What goes on beside the main loop, each in a task of its own since each may have to wait: looking at the runtime (and starting
-//! containerd again), importing archives, rotating logs.
+//! Periodic tasks beside the main loop: polling the runtime (and restarting containerd), importing image archives, rotating logs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::node::Health;
 use crate::pods::worker::NodeContext;
-use crate::runtime::Held;
+use crate::runtime::PodSummary;
 use crate::runtime::containerd::Containerd;
 use crate::runtime::logs;
 use crate::runtime::observed::State;
@@ -21,9 +20,9 @@ const ROTATE_INTERVAL: Duration = Duration::from_secs(10);
 const IMPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The runtime's pods and whether it can take more, or why it does not answer.
-pub(super) type Look = Result<(BTreeMap<String, Held>, Health), String>;
+pub(super) type RuntimeSnapshot = Result<(BTreeMap<String, PodSummary>, Health), String>;
 
-async fn look(context: &NodeContext, containerd: &Containerd) -> Look {
+async fn look(context: &NodeContext, containerd: &Containerd) -> RuntimeSnapshot {
     containerd
         .ensure_running()
         .await
@@ -50,7 +49,7 @@ pub(super) async fn health(context: &NodeContext) -> Health {
 pub(super) async fn list(
     context: Arc<NodeContext>,
     containerd: Arc<Containerd>,
-    looks: mpsc::Sender<Look>,
+    looks: mpsc::Sender<RuntimeSnapshot>,
 ) {
     loop {
         if looks.send(look(&context, &containerd).await).await.is_err() {
@@ -93,11 +92,11 @@ pub(super) async fn rotate_logs(context: Arc<NodeContext>) {
                     Ok(false) => {}
                     Ok(true) => {
                         if let Err(error) = context.runtime.reopen_log(&container.id).await {
-                            tracing::warn!(pod = view.pod.path(), %error, "a log was not reopened");
+                            tracing::warn!(pod = view.pod.path(), %error, "failed to reopen a container log");
                         }
                     }
                     Err(error) => {
-                        tracing::warn!(file = %file.display(), %error, "a log was not rotated")
+                        tracing::warn!(file = %file.display(), %error, "failed to rotate a container log")
                     }
                 }
             }

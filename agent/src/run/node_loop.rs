@@ -1,5 +1,5 @@
-//! The agent's main loop: commands from the session to the pods' workers, what the runtime shows, the node's status. It waits for no
-//! container and no runtime: whatever takes long is a worker's, or a round's of its own.
+//! The agent's main loop: hands the session's commands to the pod workers, reacts to changes in the runtime, and reports the node's
+//! status. Slow work belongs to a worker or a background task, so the loop never waits for the runtime.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -12,12 +12,12 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use types::pod::Pod;
 
 use super::Pods;
-use super::background::Look;
+use super::background::RuntimeSnapshot;
 use crate::node::{Health, Machine, without_heartbeat};
 use crate::objects;
 use crate::pods::worker::{self, NodeContext};
 use crate::proto;
-use crate::runtime::Held;
+use crate::runtime::PodSummary;
 use crate::session::{Command, ObjectKey};
 use crate::streaming::Streams;
 
@@ -42,7 +42,7 @@ pub(super) struct NodeLoop {
     gone: BTreeSet<String>,
     /// A snapshot was complete: what is not assigned may be removed.
     complete: bool,
-    held: BTreeMap<String, Held>,
+    held: BTreeMap<String, PodSummary>,
 }
 
 /// An agent that is dropped acts no more: its pods run on without it.
@@ -81,14 +81,14 @@ impl NodeLoop {
     pub async fn run(
         &mut self,
         mut commands: mpsc::Receiver<Command>,
-        mut looks: mpsc::Receiver<Look>,
+        mut looks: mpsc::Receiver<RuntimeSnapshot>,
     ) {
         let mut report = interval(NODE_STATUS_INTERVAL);
         report.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 command = commands.recv() => match command {
-                    Some(command) => self.obey(command),
+                    Some(command) => self.handle(command),
                     None => return,
                 },
                 Some(look) = looks.recv() => self.looked(look),
@@ -97,7 +97,7 @@ impl NodeLoop {
         }
     }
 
-    fn obey(&mut self, command: Command) {
+    fn handle(&mut self, command: Command) {
         match command {
             Command::Welcomed { epoch, cluster_id } => {
                 tracing::info!(epoch, cluster_id, "session opened");
@@ -128,9 +128,9 @@ impl NodeLoop {
                 // Not with each pod that goes: an object may come before the pod that names it.
                 self.drop_objects(None);
             }
-            Command::Stream(command) => self.streams.obey(command),
+            Command::Stream(command) => self.streams.handle(command),
             Command::StatusRejected { uid, reason } => {
-                tracing::warn!(uid, reason, "a status was refused")
+                tracing::warn!(uid, reason, "the server rejected a status report")
             }
         }
     }
@@ -152,7 +152,7 @@ impl NodeLoop {
             Ok(pod) => pod,
             Err(error) => {
                 let meta = &object["metadata"];
-                tracing::error!(pod = %meta["name"], %error, "a pod that this agent cannot read");
+                tracing::error!(pod = %meta["name"], %error, "failed to parse a pod; it will not run on this node");
                 return;
             }
         };
@@ -179,7 +179,7 @@ impl NodeLoop {
     }
 
     /// Takes in what the runtime shows: wakes the workers whose pods look different, and takes down what nobody assigned.
-    fn looked(&mut self, look: Look) {
+    fn looked(&mut self, look: RuntimeSnapshot) {
         let health = look.and_then(|(held, health)| {
             self.compare(held);
             health
@@ -214,13 +214,13 @@ impl NodeLoop {
                 continue;
             }
             // A worker ends only with its pod: this one has panicked. Its pod goes on with another.
-            tracing::error!(pod = handle.pod().path(), "a worker has panicked");
+            tracing::error!(pod = handle.pod().path(), "pod worker panicked");
             let worker = handle.again(self.context.clone());
             self.pods.insert(uid, worker);
         }
     }
 
-    fn compare(&mut self, held: BTreeMap<String, Held>) {
+    fn compare(&mut self, held: BTreeMap<String, PodSummary>) {
         for (uid, (handle, _)) in &self.pods {
             if held.get(uid).map(|now| &now.fingerprint)
                 != self.held.get(uid).map(|before| &before.fingerprint)
@@ -234,7 +234,7 @@ impl NodeLoop {
                 tracing::info!(
                     pod = orphan.name,
                     uid,
-                    "taking down a pod that is not assigned"
+                    "removing a pod that is not assigned to this node"
                 );
                 let (handle, task) = worker::spawn_orphan(self.context.clone(), uid, orphan);
                 handle.removed();
@@ -269,7 +269,7 @@ impl NodeLoop {
         // Pods that the runtime still has from former runs go too.
         match self.context.runtime.list().await {
             Ok(held) => self.compare(held),
-            Err(error) => tracing::warn!(%error, "cannot see what runs"),
+            Err(error) => tracing::warn!(%error, "failed to list the runtime's pods"),
         }
         let pods = std::mem::take(&mut self.pods);
         for (handle, _) in pods.values() {

@@ -1,5 +1,5 @@
-//! Takes everything away that an agent has in the kernel: pods, containerd, bridge, rules, cgroups, mounts. What is on disk stays: images
-//! are dear, and a second start is to be quick.
+//! Removes everything that the agent has in the kernel: pods, containerd, the bridge, rules, cgroups and mounts. Files stay, so that
+//! the next start need not pull images again.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ pub(super) async fn remove_all(
     )
     .await;
     if halted.is_err() {
-        tracing::warn!("pods do not stop: their containers are removed by force");
+        tracing::warn!("pods did not stop in time; removing their containers by force");
     }
     remove_what_is_left(context).await;
     containerd.stop().await?;
@@ -50,7 +50,7 @@ pub(super) async fn remove_all(
         }
     });
     if let Err(error) = removed.await {
-        tracing::warn!(%error, "something was left behind");
+        tracing::warn!(%error, "failed to remove the pods' mounts and cgroups");
     }
     Ok(())
 }
@@ -67,7 +67,7 @@ async fn remove_what_is_left(context: &NodeContext) {
         for sandbox in observed.sandboxes {
             let stopped = context.runtime.stop_sandbox(&sandbox.id).await;
             if let Err(error) = stopped.and(context.runtime.remove_sandbox(&sandbox.id).await) {
-                tracing::warn!(sandbox = sandbox.id, %error, "a sandbox is left");
+                tracing::warn!(sandbox = sandbox.id, %error, "failed to remove a sandbox");
             }
         }
     }
@@ -112,10 +112,10 @@ fn remove_cgroup(dir: &Path) {
             }
             Ok(()) => return,
             Err(error) => {
-                tracing::warn!(cgroup = %dir.display(), %error, "a cgroup is left");
+                tracing::warn!(cgroup = %dir.display(), %error, "failed to remove a cgroup");
                 return;
             }
         }
     }
-    tracing::warn!(cgroup = %dir.display(), "a cgroup is left: it is in use");
+    tracing::warn!(cgroup = %dir.display(), "failed to remove a cgroup because it is still in use");
 }

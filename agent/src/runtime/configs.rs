@@ -1,4 +1,4 @@
-//! CRI's configuration of a sandbox and of a container from a pod's spec. Pure.
+//! Builds CRI's sandbox and container configurations from a pod's spec. Pure.
 
 mod security;
 

@@ -1,8 +1,7 @@
-//! A containerd of the agent's own, started from the installed binary: root, state, socket and network configuration below the
-//! agent's directory, so that it shares nothing with the machine's.
+//! Runs a private containerd from the installed binary, with its root, state, socket and CNI configuration in the agent's directory.
 //!
-//! It lives in a session of its own and outlives the agent, with all that runs in it; the next agent finds it by its pid file and takes it
-//! on. It is restarted when its configuration has changed, which its shims and pods survive, and stopped only by `stop`.
+//! It runs in its own session and outlives the agent; the next agent adopts it by its pid file. It is restarted when its configuration
+//! changes, which pods survive, and stopped only by `stop`.
 
 mod config;
 mod installed;
@@ -44,15 +43,15 @@ pub enum ContainerdError {
         missing: String,
         package: &'static str,
     },
-    #[error("running containers needs root")]
+    #[error("running containers needs root; run the agent as root")]
     NotRoot,
     #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },
-    #[error("containerd does not come up: see {log}\n{tail}")]
+    #[error("containerd failed to start; see {log}\n{tail}")]
     NoStart { log: PathBuf, tail: String },
     #[error("the path of the registries directory {0} must not contain a colon")]
     RegistriesPath(PathBuf),
-    #[error("cannot read containerd's version from {0:?}")]
+    #[error("failed to parse containerd's version from {0:?}")]
     Version(String),
 }
 
@@ -289,7 +288,7 @@ impl Containerd {
         }
         self.stop_daemon().await;
         for shim in self.shims() {
-            tracing::info!(%shim, "a shim is left: it is ended");
+            tracing::info!(%shim, "killing a containerd shim that did not exit");
             let _ = kill(shim, Signal::SIGKILL);
         }
         if let Err(error) = volumes::unmount_below(&self.dir) {

@@ -1,5 +1,4 @@
-//! `ContainerRuntime` over CRI v1 on a unix socket: containerd's, ours or another's. Translates and bounds each call in time; decides
-//! nothing.
+//! Implements `ContainerRuntime` over CRI v1 on a unix socket. Every call has a timeout.
 
 mod responses;
 
@@ -217,9 +216,9 @@ impl ContainerRuntime for CriRuntime {
             .collect())
     }
 
-    async fn list(&self) -> Result<BTreeMap<String, Held>, RuntimeError> {
+    async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError> {
         let (sandboxes, containers) = self.listed(HashMap::new()).await?;
-        let mut held: BTreeMap<String, Held> = BTreeMap::new();
+        let mut held: BTreeMap<String, PodSummary> = BTreeMap::new();
         let items = sandboxes
             .into_iter()
             .map(|sandbox| (sandbox.labels, sandbox.id, sandbox.state));

@@ -1,4 +1,4 @@
-//! A container runtime in memory, for tests of what stands on one: containers run until they are told to stop, or exit as set.
+//! An in-memory container runtime for tests. Containers run until they are stopped, or exit as the test sets.
 
 use std::sync::Mutex;
 
@@ -81,12 +81,12 @@ impl ContainerRuntime for FakeRuntime {
         Ok(Vec::new())
     }
 
-    async fn list(&self) -> Result<BTreeMap<String, Held>, RuntimeError> {
+    async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError> {
         let inner = self.inner.lock().unwrap();
         Ok(inner
             .sandboxes
             .iter()
-            .map(|(uid, _)| (uid.clone(), Held::default()))
+            .map(|(uid, _)| (uid.clone(), PodSummary::default()))
             .collect())
     }
 

@@ -1,8 +1,6 @@
-//! Container logs: reads the files that the runtime writes in CRI's format (`<time> <stream> <P|F> <text>`), for `pods/log`, and rotates
-//! them by size.
+//! Reads container logs in CRI's format (`<time> <stream> <P|F> <text>`) for `pods/log`, and rotates them by size.
 //!
-//! A log is a sequence of files: rotated ones, named by their time, and the one being written. A reader goes through them as one; a
-//! reader that follows notices a rotation by the file's identity.
+//! A log consists of the rotated files, named by time, and the current file. A follower detects rotation by the file's identity.
 
 pub mod rotate;
 
@@ -29,7 +27,7 @@ const LONGEST_LINE: u64 = 1 << 20;
 
 /// What of a log is asked for.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Wanted {
+pub struct LogOptions {
     pub follow: bool,
     pub tail_lines: Option<u64>,
     pub since: Option<Timestamp>,
@@ -70,7 +68,7 @@ pub fn attempts(pod_dir: &Path, container: &str) -> Vec<u32> {
 /// or the receiver is gone.
 pub async fn read(
     path: &Path,
-    wanted: &Wanted,
+    wanted: &LogOptions,
     alive: impl Fn() -> bool,
     sink: mpsc::Sender<Bytes>,
 ) -> io::Result<()> {
@@ -178,7 +176,7 @@ enum Copied {
 }
 
 struct Output<'a> {
-    wanted: &'a Wanted,
+    wanted: &'a LogOptions,
     sink: mpsc::Sender<Bytes>,
     pending: Vec<u8>,
     left: Option<u64>,
@@ -326,9 +324,9 @@ fn parse(line: &[u8]) -> Option<Line<'_>> {
 /// The last part of a log's text, for termination messages (`FallbackToLogsOnError`: 2 KiB or 80 lines, whichever is less).
 pub async fn tail(path: &Path) -> String {
     const MOST: usize = 2048;
-    let wanted = Wanted {
+    let wanted = LogOptions {
         tail_lines: Some(80),
-        ..Wanted::default()
+        ..LogOptions::default()
     };
     let (sink, mut chunks) = mpsc::channel(4);
     let path = path.to_owned();

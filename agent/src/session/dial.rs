@@ -1,7 +1,6 @@
-//! How an agent reaches a server: `Dialer` is the seam, `TonicDialer` its real side (gRPC over mutual TLS), and a simulation or a
-//! test gives a pair of channels.
+//! Connects to a server. `TonicDialer` uses gRPC over mutual TLS; simulations and tests implement `Dialer` with channels.
 //!
-//! A dialer connects once and reports failure; it never retries, chooses a server or looks into messages: that is `link`.
+//! A dialer makes one attempt. Retries and the choice of server are in `link`.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -35,9 +34,9 @@ pub struct Connection {
 pub enum DialError {
     #[error("cannot reach {server}: {reason}")]
     Unreachable { server: String, reason: String },
-    #[error("the session broke: {0}")]
+    #[error("the connection to the server failed: {0}")]
     Broken(String),
-    #[error("bad credentials or address: {0}")]
+    #[error("invalid credentials or server address: {0}")]
     Config(String),
 }
 
@@ -61,7 +60,9 @@ pub trait Dialer: Send + Sync {
         _server: &str,
         _frames: mpsc::Receiver<TunnelFrame>,
     ) -> Result<Frames, DialError> {
-        Err(DialError::Config("this dialer has no tunnels".to_owned()))
+        Err(DialError::Config(
+            "this dialer does not support tunnels".to_owned(),
+        ))
     }
 
     /// The servers to dial: the configured ones, then any others that the dialer knows of.

@@ -1,5 +1,5 @@
-//! Spreads waits, so that the agents of a lost server do not all dial the next one at once. Seeded by the caller: the same seed
-//! gives the same waits, which the simulation relies on. Never a source of secrets.
+//! Randomizes waits, so that the agents of a lost server do not all reconnect at once. The caller gives the seed, which keeps
+//! simulations deterministic. Not for secrets.
 
 use std::time::Duration;
 

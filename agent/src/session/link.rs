@@ -1,7 +1,5 @@
-//! Keeps one session open for as long as the agent runs: dials the servers in turn, with back-off and jitter, feeds what comes
-//! down through `Session` and hands on the commands that pass, sends up what the outbox and the streams have.
-//!
-//! It knows nothing of containers, and never ends by itself: it returns only when the receiver of its commands has gone.
+//! Keeps one session open: tries the servers in turn with back-off, passes incoming messages through `Session`, and sends the
+//! outbox and the streams' data. It returns only when the receiver of its commands is dropped.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +41,7 @@ pub struct LinkConfig {
 /// The node as it is when a session opens.
 pub type DescribeNode = Arc<dyn Fn() -> Value + Send + Sync>;
 /// Called with what must outlive the process, after each Welcome and SnapshotEnd.
-pub type Remember = Arc<dyn Fn(&Seen) + Send + Sync>;
+pub type SaveSeen = Arc<dyn Fn(&Seen) + Send + Sync>;
 
 /// Runs until `commands` has no receiver.
 pub async fn keep(
@@ -53,7 +51,7 @@ pub async fn keep(
     commands: mpsc::Sender<Command>,
     mut streams: mpsc::Receiver<proto::StreamData>,
     describe: DescribeNode,
-    remember: Remember,
+    remember: SaveSeen,
 ) {
     let LinkConfig {
         node_name,
@@ -78,7 +76,7 @@ pub async fn keep(
         session.reopen();
         let hello = session.hello(&node_name, &describe(), simulated);
         let ended = match timeout(DIAL_TIMEOUT, dialer.dial(server)).await {
-            Err(_) => "no answer to the dial".to_owned(),
+            Err(_) => "timed out while connecting".to_owned(),
             Ok(Err(error)) => error.to_string(),
             Ok(Ok(connection)) => {
                 let link = Link {
@@ -131,7 +129,7 @@ struct Link<'a> {
     session: &'a mut Session,
     outbox: &'a Outbox,
     commands: &'a mpsc::Sender<Command>,
-    remember: &'a Remember,
+    remember: &'a SaveSeen,
     dialer: &'a Arc<dyn Dialer>,
     server: &'a str,
 }
@@ -146,10 +144,10 @@ impl Link<'_> {
     ) -> String {
         let Connection { up, mut down } = connection;
         if send(&up, Kind::Hello(hello), DIAL_TIMEOUT).await.is_err() {
-            return "closed before Hello".to_owned();
+            return "the connection closed before the handshake".to_owned();
         }
         match timeout(WELCOME_TIMEOUT, down.next()).await {
-            Err(_) => return "no Welcome".to_owned(),
+            Err(_) => return "timed out waiting for the server to accept the session".to_owned(),
             Ok(message) => {
                 if let Err(reason) = self.receive(message).await {
                     return reason;
@@ -157,7 +155,7 @@ impl Link<'_> {
             }
         }
         if !self.session.is_open() {
-            return "no Welcome".to_owned();
+            return "the server did not accept the session".to_owned();
         }
         let connected = Command::Stream(StreamCommand::Connected(Uplink {
             dialer: self.dialer.clone(),
@@ -165,7 +163,7 @@ impl Link<'_> {
             epoch: self.session.seen().epoch,
         }));
         if self.commands.send(connected).await.is_err() {
-            return "the agent stops".to_owned();
+            return "the agent is shutting down".to_owned();
         }
         self.outbox.resend_all();
         // What is left of streams that the session before carried: their ids mean nothing here.
@@ -179,7 +177,7 @@ impl Link<'_> {
         loop {
             let outgoing = tokio::select! {
                 biased;
-                () = self.commands.closed() => return "the agent stops".to_owned(),
+                () = self.commands.closed() => return "the agent is shutting down".to_owned(),
                 message = down.next() => {
                     heard = Instant::now();
                     if let Err(reason) = self.receive(message).await {
@@ -189,7 +187,7 @@ impl Link<'_> {
                 }
                 _ = beats.tick() => {
                     if heard.elapsed() > silence {
-                        return format!("nothing heard for {silence:?}");
+                        return format!("no message from the server for {silence:?}");
                     }
                     sequence += 1;
                     Kind::Heartbeat(proto::Heartbeat { sequence })
@@ -198,7 +196,7 @@ impl Link<'_> {
                     while let Some(message) = self.outbox.take() {
                         let Some(kind) = message.kind else { continue };
                         if send(&up, kind, silence).await.is_err() {
-                            return "the server takes nothing".to_owned();
+                            return "failed to send to the server: timed out or connection closed".to_owned();
                         }
                     }
                     continue;
@@ -206,7 +204,7 @@ impl Link<'_> {
                 Some(data) = streams.recv() => Kind::StreamData(data),
             };
             if send(&up, outgoing, silence).await.is_err() {
-                return "the server takes nothing".to_owned();
+                return "failed to send to the server: timed out or connection closed".to_owned();
             }
         }
     }
@@ -216,7 +214,7 @@ impl Link<'_> {
         message: Option<Result<proto::ServerMessage, crate::session::dial::DialError>>,
     ) -> Result<(), String> {
         let message = match message {
-            None => return Err("closed by the server".to_owned()),
+            None => return Err("the server closed the session".to_owned()),
             Some(Err(error)) => return Err(error.to_string()),
             Some(Ok(message)) => message,
         };
@@ -227,7 +225,7 @@ impl Link<'_> {
                 refusal
                 @ (Refusal::OtherCluster { .. } | Refusal::Fenced(_) | Refusal::Protocol(_)),
             ) => {
-                tracing::warn!(%refusal, "session refused");
+                tracing::warn!(%refusal, "ending the session");
                 return Err(refusal.to_string());
             }
             Err(refusal) => return Err(refusal.to_string()),
@@ -238,7 +236,7 @@ impl Link<'_> {
         self.commands
             .send(command)
             .await
-            .map_err(|_| "the agent stops".to_owned())
+            .map_err(|_| "the agent is shutting down".to_owned())
     }
 }
 

@@ -1,7 +1,5 @@
-//! What the agent has to report, as levels: the newest status of each pod, of the node, and the pods that are gone. A report
-//! replaces the one before; a reconnect sends all of them again. Events and stream data, which are edges, wait in bounded queues.
-//!
-//! It never sends: `link` takes from it. It never decides what a status is.
+//! The reports that wait to be sent by `link`. Only the newest status of each pod and of the node is kept, and all are sent again
+//! after a reconnect. Events wait in a bounded queue.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};

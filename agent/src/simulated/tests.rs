@@ -1,4 +1,4 @@
-//! Simulated nodes against a server played by channels, on a paused clock.
+//! Tests simulated nodes against a fake server, on a paused clock.
 
 use std::sync::Mutex;
 

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Refused, view};
+use super::{StreamError, view};
 use crate::pods::probes::encrypted;
 use crate::pods::worker::NodeContext;
 use crate::proto::tunnel_request::Target;
@@ -39,10 +39,10 @@ pub(super) async fn serve(
     uplink: &Uplink,
     id: u64,
     request: TunnelRequest,
-) -> Result<(), Refused> {
+) -> Result<(), StreamError> {
     let late = |what: &str| {
         let seconds = OPEN_TIMEOUT.as_secs();
-        Refused::new(504, format!("failed to reach {what} within {seconds} s"))
+        StreamError::new(504, format!("failed to reach {what} within {seconds} s"))
     };
     let backend = timeout(OPEN_TIMEOUT, connect(context, request)).await;
     let backend = backend.map_err(|_| late("the pod"))??;
@@ -55,7 +55,7 @@ pub(super) async fn serve(
     let incoming = timeout(OPEN_TIMEOUT, uplink.dialer.tunnel(&uplink.server, frames)).await;
     let incoming = incoming
         .map_err(|_| late("the server"))?
-        .map_err(|error| Refused::new(503, format!("failed to open the tunnel: {error}")))?;
+        .map_err(|error| StreamError::new(503, format!("failed to open the tunnel: {error}")))?;
 
     match backend {
         Backend::Pod(stream) => pump(stream, incoming, outgoing, BACKEND_LINGER).await,
@@ -71,12 +71,12 @@ pub(super) async fn serve(
     Ok(())
 }
 
-async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backend, Refused> {
+async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backend, StreamError> {
     let pod = &request.pod;
     let view = view(context, &request.uid)
-        .ok_or_else(|| Refused::new(404, format!("pod {pod:?} not found on this node")))?;
+        .ok_or_else(|| StreamError::new(404, format!("pod {pod:?} not found on this node")))?;
     let observed = context.runtime.observe(&request.uid).await;
-    let observed = observed.map_err(|error| Refused::new(500, error.to_string()))?;
+    let observed = observed.map_err(|error| StreamError::new(500, error.to_string()))?;
     let (service, stream) = match request.target {
         Some(Target::Exec(options)) => (
             Service::RemoteCommand(channels(&options)),
@@ -112,20 +112,20 @@ async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backen
                 true => Some(&context.host_ip),
                 false => sandbox.ips.first(),
             };
-            let none = || Refused::new(503, format!("pod {pod:?} has no IP address"));
+            let none = || StreamError::new(503, format!("pod {pod:?} has no IP address"));
             return connect_to_pod(address.ok_or_else(none)?, port).await;
         }
         None => {
             let message = "the agent does not support this kind of stream; upgrade it";
-            return Err(Refused::new(501, message.to_owned()));
+            return Err(StreamError::new(501, message.to_owned()));
         }
     };
     let failed = |error: &dyn fmt::Display| {
         let message = format!("failed to reach the runtime's streaming server: {error}");
-        Refused::new(500, message)
+        StreamError::new(500, message)
     };
     let url = context.runtime.stream_url(stream).await;
-    let url = url.map_err(|error| Refused::new(500, error.to_string()))?;
+    let url = url.map_err(|error| StreamError::new(500, error.to_string()))?;
     let url: http::Uri = url.parse().map_err(|error| failed(&error))?;
     let address = url.authority().map_or("", http::uri::Authority::as_str);
     let runtime = TcpStream::connect(address).await;
@@ -134,7 +134,7 @@ async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backen
     Ok(Backend::Runtime(service, url, runtime))
 }
 
-async fn connect_to_pod(address: &str, to: PodPort) -> Result<Backend, Refused> {
+async fn connect_to_pod(address: &str, to: PodPort) -> Result<Backend, StreamError> {
     let connecting = async {
         let port = u16::try_from(to.port).map_err(std::io::Error::other)?;
         let stream = TcpStream::connect((address, port)).await?;
@@ -147,7 +147,7 @@ async fn connect_to_pod(address: &str, to: PodPort) -> Result<Backend, Refused> 
     connecting.await.map_err(|error| {
         let port = to.port;
         let message = format!("error trying to reach the pod at {address}:{port}: {error}");
-        Refused::new(503, message)
+        StreamError::new(503, message)
     })
 }
 
@@ -160,16 +160,16 @@ fn channels(options: &RemoteCommand) -> Channels {
     }
 }
 
-fn running_container(observed: &Observed, name: &str) -> Result<String, Refused> {
+fn running_container(observed: &Observed, name: &str) -> Result<String, StreamError> {
     let mut containers = observed.containers.iter();
     let running = containers.find(|one| one.name == name && one.state == State::Running);
     let message = || format!("container not found ({name:?}): it is not running");
-    let running = running.ok_or_else(|| Refused::new(400, message()))?;
+    let running = running.ok_or_else(|| StreamError::new(400, message()))?;
     Ok(running.id.clone())
 }
 
-fn ready_sandbox<'a>(observed: &'a Observed, pod: &str) -> Result<&'a Sandbox, Refused> {
+fn ready_sandbox<'a>(observed: &'a Observed, pod: &str) -> Result<&'a Sandbox, StreamError> {
     let ready = observed.sandboxes.iter().filter(|sandbox| sandbox.ready);
     let newest = ready.max_by_key(|sandbox| sandbox.attempt);
-    newest.ok_or_else(|| Refused::new(400, format!("pod {pod:?} is not running")))
+    newest.ok_or_else(|| StreamError::new(400, format!("pod {pod:?} is not running")))
 }

@@ -1,4 +1,4 @@
-//! What files a configMap, secret, downwardAPI or projected volume holds: a pure function of the pod and the objects.
+//! Computes the files of a configMap, secret, downwardAPI or projected volume from the pod and its objects. Pure.
 
 use super::VolumeError;
 use super::atomic::Files;
@@ -17,7 +17,7 @@ pub(super) fn files(
 ) -> Result<Option<Files>, VolumeError> {
     let mut files = Files::new();
     if let Some(source) = &volume.config_map {
-        let wanted = Wanted {
+        let wanted = Projection {
             source: Source::ConfigMap,
             name: &source.name,
             items: &source.items,
@@ -25,7 +25,7 @@ pub(super) fn files(
         };
         wanted.add(mode(source.default_mode), objects, downward, &mut files)?;
     } else if let Some(source) = &volume.secret {
-        let wanted = Wanted {
+        let wanted = Projection {
             source: Source::Secret,
             name: &source.secret_name,
             items: &source.items,
@@ -43,7 +43,7 @@ pub(super) fn files(
         let mode = mode(projected.default_mode);
         for part in &projected.sources {
             if let Some(source) = &part.config_map {
-                let wanted = Wanted {
+                let wanted = Projection {
                     source: Source::ConfigMap,
                     name: &source.name,
                     items: &source.items,
@@ -52,7 +52,7 @@ pub(super) fn files(
                 wanted.add(mode, objects, downward, &mut files)?;
             }
             if let Some(source) = &part.secret {
-                let wanted = Wanted {
+                let wanted = Projection {
                     source: Source::Secret,
                     name: &source.secret_name,
                     items: &source.items,
@@ -75,7 +75,7 @@ fn mode(default: Option<u32>) -> u32 {
     default.unwrap_or(DEFAULT_MODE)
 }
 
-struct Wanted<'a> {
+struct Projection<'a> {
     source: Source,
     name: &'a str,
     /// Empty: every key, under its own name.
@@ -83,7 +83,7 @@ struct Wanted<'a> {
     optional: bool,
 }
 
-impl Wanted<'_> {
+impl Projection<'_> {
     fn add(
         &self,
         mode: u32,

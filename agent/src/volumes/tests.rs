@@ -166,7 +166,7 @@ fn what_cannot_be_made_says_why() {
         ),
         (
             json!({"name": "v", "configMap": {"name": "m", "items": [{"key": "k", "path": "../x"}]}}),
-            "path \"../x\" leads out of its volume".to_owned(),
+            "path \"../x\" is outside its volume".to_owned(),
         ),
         (
             json!({"name": "v", "hostPath": {"path": file, "type": "Directory"}}),

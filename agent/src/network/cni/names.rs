@@ -1,5 +1,5 @@
-//! The names that an agent uses in the kernel. They derive from the cluster's and the node's names, so that several agents can share a
-//! machine and a restarted agent finds its own.
+//! The names of the agent's kernel objects. They derive from the cluster's and the node's names, so that several agents can share
+//! a machine and a restarted agent finds its own.
 
 use std::net::Ipv4Addr;
 use std::{fs, io};

@@ -1,6 +1,6 @@
-//! What a container runtime shows of one pod, and what the agent's process remembers about it: the planner's input, plain data.
+//! The planner's input that is kept only in the agent's memory: probe results, failures with their back-off, and the target state.
 //!
-//! All that must survive a restart of the agent is in the runtime (labels and annotations); `Memory` holds only what may be found out again.
+//! State that must survive a restart of the agent is in the runtime's labels and annotations instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,7 +79,7 @@ impl Memory {
 
 /// What is to become of the pod.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Fate {
+pub enum TargetState {
     Run,
     /// Its object is being deleted, or is gone: stop it, and leave nothing.
     Stop {

@@ -1,7 +1,7 @@
-//! Plans as rows: what the runtime shows, in brief, against what is to be done, in brief.
+//! Rows: the runtime's state against the expected actions, both in a short notation.
 //!
-//! Shown: `s0+` a ready sandbox of attempt 0, `s0-` one that is not; `web/1@s0=run`, `=new`, `=odd`, `=x3` (ended with code 3 a second ago),
-//! `=x3~20` with 20 s of back-off to wait. Done: see `brief`.
+//! `s0+` is a ready sandbox of attempt 0 and `s0-` one that is not ready. A container is `web/1@s0=run`, `=new`, `=odd`, `=x3` (exited with
+//! code 3 a second ago) or `=x3~20` (with 20 s of back-off). For the actions, see `brief`.
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
@@ -128,12 +128,18 @@ fn ready_memory() -> Memory {
     }
 }
 
-fn check_with(spec: Value, fate: Fate, memory: &Memory, shown: &str, expected: &str) {
+fn check_with(
+    spec: Value,
+    target_state: TargetState,
+    memory: &Memory,
+    shown: &str,
+    expected: &str,
+) {
     let pod = pod(spec);
     let observed = observed(&pod, shown);
     let input = Input {
         pod: &pod,
-        fate,
+        target_state,
         observed: &observed,
         memory,
         now: now(),
@@ -144,14 +150,14 @@ fn check_with(spec: Value, fate: Fate, memory: &Memory, shown: &str, expected: &
 }
 
 fn check(spec: Value, shown: &str, expected: &str) {
-    check_with(spec, Fate::Run, &ready_memory(), shown, expected);
+    check_with(spec, TargetState::Run, &ready_memory(), shown, expected);
 }
 
 #[test]
 fn from_nothing_to_running() {
     check_with(
         web(),
-        Fate::Run,
+        TargetState::Run,
         &Memory {
             start_time: ago(1),
             ..Memory::default()
@@ -185,7 +191,7 @@ fn restarts_back_off() {
     let memory = ready_memory();
     let input = Input {
         pod: &old,
-        fate: Fate::Run,
+        target_state: TargetState::Run,
         observed: &shown,
         memory: &memory,
         now: now(),
@@ -223,12 +229,18 @@ fn the_restart_policy_is_kept() {
     };
     check_with(
         never(),
-        Fate::Run,
+        TargetState::Run,
         &ended,
         "s0+ web/0@s0=x0",
         "stop s0, ended",
     );
-    check_with(never(), Fate::Run, &ended, "s0- web/0@s0=x0", "ended");
+    check_with(
+        never(),
+        TargetState::Run,
+        &ended,
+        "s0- web/0@s0=x0",
+        "ended",
+    );
     // After the sandbox has gone with its container, there is nothing to make a new one for.
     check(never(), "s0- web/0@s0=x137", "ended");
 }
@@ -285,10 +297,16 @@ fn sidecars_stay() {
         }
     };
     check(spec(), "s0+", "start side/0@s0~0");
-    check_with(spec(), Fate::Run, &verdict(false), "s0+ side/0@s0=run", "");
     check_with(
         spec(),
-        Fate::Run,
+        TargetState::Run,
+        &verdict(false),
+        "s0+ side/0@s0=run",
+        "",
+    );
+    check_with(
+        spec(),
+        TargetState::Run,
         &verdict(true),
         "s0+ side/0@s0=run",
         "start web/0@s0~0",
@@ -301,7 +319,7 @@ fn sidecars_stay() {
     );
     check_with(
         spec(),
-        Fate::Run,
+        TargetState::Run,
         &verdict(true),
         "s0+ side/0@s0=run web/0@s0=x0",
         "ended",
@@ -312,7 +330,7 @@ fn sidecars_stay() {
     };
     check_with(
         spec(),
-        Fate::Run,
+        TargetState::Run,
         &ended,
         "s0+ side/0@s0=run web/0@s0=x0",
         "stop side/0:30h, ended",
@@ -334,7 +352,7 @@ fn probes_and_changes_restart() {
     };
     check_with(
         web(),
-        Fate::Run,
+        TargetState::Run,
         &failed("liveness"),
         "s0+ web/0@s0=run",
         "stop web/0:30h",
@@ -342,7 +360,7 @@ fn probes_and_changes_restart() {
     let own = json!([{"name": "web", "image": "i", "livenessProbe": {"terminationGracePeriodSeconds": 3}}]);
     check_with(
         with(web(), "containers", own),
-        Fate::Run,
+        TargetState::Run,
         &failed("liveness"),
         "s0+ web/0@s0=run",
         "stop web/0:3h",
@@ -356,7 +374,7 @@ fn probes_and_changes_restart() {
     let memory = ready_memory();
     let input = Input {
         pod: &changed,
-        fate: Fate::Run,
+        target_state: TargetState::Run,
         observed: &shown,
         memory: &memory,
         now: now(),
@@ -391,18 +409,24 @@ fn problems_are_waited_for() {
         problems: [("web".to_owned(), problem(seconds))].into(),
         ..ready_memory()
     };
-    check_with(web(), Fate::Run, &held(5), "s0+", "again +5");
-    check_with(web(), Fate::Run, &held(0), "s0+", "start web/0@s0~0");
+    check_with(web(), TargetState::Run, &held(5), "s0+", "again +5");
+    check_with(web(), TargetState::Run, &held(0), "s0+", "start web/0@s0~0");
     let pod_held = |seconds| Memory {
         pod_problem: Some(problem(seconds)),
         volumes_ready: false,
         ..ready_memory()
     };
-    check_with(web(), Fate::Run, &pod_held(5), "", "again +5");
-    check_with(web(), Fate::Run, &pod_held(0), "", "volumes, sandbox 0");
+    check_with(web(), TargetState::Run, &pod_held(5), "", "again +5");
     check_with(
         web(),
-        Fate::Run,
+        TargetState::Run,
+        &pod_held(0),
+        "",
+        "volumes, sandbox 0",
+    );
+    check_with(
+        web(),
+        TargetState::Run,
         &pod_held(0),
         "s0+ web/0@s0=run",
         "volumes",
@@ -411,7 +435,7 @@ fn problems_are_waited_for() {
 
 #[test]
 fn deletion_goes_in_order() {
-    let stop = |elapsed: i64| Fate::Stop {
+    let stop = |elapsed: i64| TargetState::Stop {
         since: ago(elapsed),
         grace_s: 30,
     };
@@ -454,7 +478,7 @@ fn a_deadline_is_looked_for() {
     };
     check_with(
         spec,
-        Fate::Run,
+        TargetState::Run,
         &passed,
         "s0+ web/0@s0=run",
         "stop web/0:30h, ended",
@@ -462,12 +486,12 @@ fn a_deadline_is_looked_for() {
 }
 
 /// Phase, Ready and each container's state in brief.
-fn told(spec: Value, fate: Fate, memory: &Memory, shown: &str) -> String {
+fn told(spec: Value, target_state: TargetState, memory: &Memory, shown: &str) -> String {
     let pod = pod(spec);
     let observed = observed(&pod, shown);
     let input = Input {
         pod: &pod,
-        fate,
+        target_state,
         observed: &observed,
         memory,
         now: now(),
@@ -519,8 +543,8 @@ fn statuses() {
             json!([{"name": "web", "image": "i", "readinessProbe": {}}]),
         )
     };
-    let run = Fate::Run;
-    let stop = Fate::Stop {
+    let run = TargetState::Run;
+    let stop = TargetState::Stop {
         since: ago(1),
         grace_s: 30,
     };
@@ -541,7 +565,7 @@ fn statuses() {
         .into(),
         ..ready_memory()
     };
-    for (spec, fate, memory, shown, expected) in [
+    for (spec, target_state, memory, shown, expected) in [
         (
             web(),
             run,
@@ -649,7 +673,7 @@ fn statuses() {
         ),
     ] {
         assert_eq!(
-            told(spec, fate, memory, shown),
+            told(spec, target_state, memory, shown),
             expected,
             "shown: {shown:?}"
         );
@@ -664,7 +688,7 @@ fn a_condition_keeps_its_time_while_it_holds() {
     let at = |now: Timestamp, before: &Value| {
         let input = Input {
             pod: &pod,
-            fate: Fate::Run,
+            target_state: TargetState::Run,
             observed: &shown,
             memory: &memory,
             now,
@@ -677,7 +701,7 @@ fn a_condition_keeps_its_time_while_it_holds() {
     let gone = observed(&pod, "s0+ web/0@s0=x1");
     let input = Input {
         pod: &pod,
-        fate: Fate::Run,
+        target_state: TargetState::Run,
         observed: &gone,
         memory: &memory,
         now: now(),

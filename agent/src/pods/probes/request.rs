@@ -1,4 +1,4 @@
-//! Asks one probe once: HTTP, TCP or a command in the container. Life-cycle hooks are the same requests.
+//! Runs one probe or lifecycle hook once: an HTTP request, a TCP connection, or a command in the container.
 
 use std::io;
 use std::sync::Arc;
@@ -20,25 +20,25 @@ use super::Target;
 use crate::unverified_tls;
 
 /// As much of a failed command's output as an event shows.
-const MOST_OUTPUT: usize = 1024;
+const MAX_OUTPUT_BYTES: usize = 1024;
 
 /// One answer, with what was wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct ProbeResponse {
     pub ok: bool,
     pub message: String,
 }
 
-impl Answer {
+impl ProbeResponse {
     fn ok() -> Self {
-        Answer {
+        ProbeResponse {
             ok: true,
             message: String::new(),
         }
     }
 
     fn no(message: impl Into<String>) -> Self {
-        Answer {
+        ProbeResponse {
             ok: false,
             message: message.into(),
         }
@@ -49,7 +49,7 @@ impl Answer {
     }
 }
 
-pub(super) async fn ask(target: &Target, probe: &Probe) -> Answer {
+pub(super) async fn ask(target: &Target, probe: &Probe) -> ProbeResponse {
     let patience = Duration::from_secs(u64::from(probe.timeout_seconds.unwrap_or(1).max(1)));
     if let Some(exec) = &probe.exec {
         return command(target, exec, patience).await;
@@ -58,16 +58,16 @@ pub(super) async fn ask(target: &Target, probe: &Probe) -> Answer {
         match (&probe.http_get, &probe.tcp_socket) {
             (Some(get), _) => http_get(target, get).await,
             (None, Some(socket)) => tcp(target, socket).await,
-            (None, None) => Answer::ok(),
+            (None, None) => ProbeResponse::ok(),
         }
     };
     timeout(patience, asked).await.unwrap_or_else(|_| {
-        Answer::no("context deadline exceeded (timeout while awaiting an answer)")
+        ProbeResponse::no("context deadline exceeded (timeout while awaiting an answer)")
     })
 }
 
 /// Runs a postStart or preStop hook within `patience`.
-pub async fn run_hook(target: &Target, hook: &Hook, patience: Duration) -> Answer {
+pub async fn run_hook(target: &Target, hook: &Hook, patience: Duration) -> ProbeResponse {
     if let Some(exec) = &hook.exec {
         return command(target, exec, patience).await;
     }
@@ -78,26 +78,26 @@ pub async fn run_hook(target: &Target, hook: &Hook, patience: Duration) -> Answe
         if let Some(sleep) = &hook.sleep {
             tokio::time::sleep(Duration::from_secs(sleep.seconds)).await;
         }
-        Answer::ok()
+        ProbeResponse::ok()
     };
     timeout(patience, asked)
         .await
-        .unwrap_or_else(|_| Answer::no(format!("not done in {patience:?}")))
+        .unwrap_or_else(|_| ProbeResponse::no(format!("timed out after {patience:?}")))
 }
 
-async fn command(target: &Target, exec: &Exec, patience: Duration) -> Answer {
+async fn command(target: &Target, exec: &Exec, patience: Duration) -> ProbeResponse {
     let run = target
         .runtime
         .exec(&target.container_id, &exec.command, patience);
     match timeout(patience + Duration::from_secs(1), run).await {
-        Err(_) => Answer::no(format!("command timed out after {patience:?}")),
-        Ok(Err(error)) => Answer::no(error.to_string()),
-        Ok(Ok(output)) if output.exit_code == 0 => Answer::ok(),
+        Err(_) => ProbeResponse::no(format!("command timed out after {patience:?}")),
+        Ok(Err(error)) => ProbeResponse::no(error.to_string()),
+        Ok(Ok(output)) if output.exit_code == 0 => ProbeResponse::ok(),
         Ok(Ok(output)) => {
             let mut text = output.stdout;
             text.extend(output.stderr);
-            text.truncate(MOST_OUTPUT);
-            Answer::no(String::from_utf8_lossy(&text).into_owned())
+            text.truncate(MAX_OUTPUT_BYTES);
+            ProbeResponse::no(String::from_utf8_lossy(&text).into_owned())
         }
     }
 }
@@ -109,19 +109,19 @@ async fn connect(host: &str, port: Option<u16>) -> Result<TcpStream, String> {
         .map_err(|error| format!("dial tcp {host}:{port}: {error}"))
 }
 
-async fn tcp(target: &Target, socket: &TcpSocket) -> Answer {
+async fn tcp(target: &Target, socket: &TcpSocket) -> ProbeResponse {
     let host = if socket.host.is_empty() {
         &target.ip
     } else {
         &socket.host
     };
     match connect(host, socket.port.resolve(&target.spec)).await {
-        Ok(_) => Answer::ok(),
-        Err(message) => Answer::no(message),
+        Ok(_) => ProbeResponse::ok(),
+        Err(message) => ProbeResponse::no(message),
     }
 }
 
-async fn http_get(target: &Target, get: &HttpGet) -> Answer {
+async fn http_get(target: &Target, get: &HttpGet) -> ProbeResponse {
     let host = if get.host.is_empty() {
         &target.ip
     } else {
@@ -130,7 +130,7 @@ async fn http_get(target: &Target, get: &HttpGet) -> Answer {
     let port = get.port.resolve(&target.spec);
     let stream = match connect(host, port).await {
         Ok(stream) => stream,
-        Err(message) => return Answer::no(message),
+        Err(message) => return ProbeResponse::no(message),
     };
     let authority = format!("{host}:{}", port.unwrap_or_default());
     let asked = if get.scheme.eq_ignore_ascii_case("https") {
@@ -142,9 +142,9 @@ async fn http_get(target: &Target, get: &HttpGet) -> Answer {
         status_of(stream, get, &authority).await
     };
     match asked {
-        Ok(code) if (200..400).contains(&code) => Answer::ok(),
-        Ok(code) => Answer::no(format!("HTTP probe failed with statuscode: {code}")),
-        Err(message) => Answer::no(message),
+        Ok(code) if (200..400).contains(&code) => ProbeResponse::ok(),
+        Ok(code) => ProbeResponse::no(format!("HTTP probe failed with statuscode: {code}")),
+        Err(message) => ProbeResponse::no(message),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Carries out a pod's actions. Each failure becomes a `Problem` in the memory, with a back-off, for the next plan and the status to see.
+//! Carries out the planner's actions. A failure is recorded as a `Problem` with a back-off, for the next plan and for the status.
 
 mod image;
 mod network;
@@ -19,7 +19,7 @@ use crate::env::Downward;
 use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem, Stop};
 use crate::pods::probes;
 use crate::runtime::logs;
-use crate::runtime::{Held, RuntimeError, configs, unsupported};
+use crate::runtime::{PodSummary, RuntimeError, configs, unsupported};
 use crate::volumes::{self, PodDirs};
 
 /// A container that was told to stop gets at least this after its hook (Kubernetes: two seconds).
@@ -27,10 +27,10 @@ const LEAST_GRACE_S: u32 = 2;
 
 /// How an action, or a list of them, ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Done {
+pub(super) enum Outcome {
     All,
     /// One failed, and the memory holds why and until when; only in `one`.
-    Told,
+    BackingOff,
     /// One failed and the rest was left: to be tried again in a moment.
     Failed,
     /// A sandbox or container was skipped because the node's network is not ready.
@@ -40,7 +40,7 @@ pub(super) enum Done {
 }
 
 /// Everything that carrying out needs; it changes only the memory, which it gives back.
-pub(super) struct Act {
+pub(super) struct ActionRunner {
     pub context: Arc<NodeContext>,
     pub pod: Arc<Pod>,
     pub dirs: PodDirs,
@@ -53,32 +53,32 @@ pub(super) struct Act {
     pub silent: bool,
 }
 
-impl Act {
-    pub async fn run(mut self, actions: Vec<Action>) -> (Done, Memory) {
-        let mut done = Done::All;
+impl ActionRunner {
+    pub async fn run(mut self, actions: Vec<Action>) -> (Outcome, Memory) {
+        let mut done = Outcome::All;
         for action in actions {
             if self.interrupt.is_cancelled() {
                 break;
             }
             match self.one(action).await {
-                Done::All => {}
+                Outcome::All => {}
                 // Without volumes or a sandbox nothing else can be; a container that can't be started keeps no other from starting.
-                Done::Told if self.memory.pod_problem.is_some() => break,
-                Done::Told => {}
-                Done::NetworkNotReady => done = Done::NetworkNotReady,
-                ended @ (Done::Failed | Done::Gone) => return (ended, self.memory),
+                Outcome::BackingOff if self.memory.pod_problem.is_some() => break,
+                Outcome::BackingOff => {}
+                Outcome::NetworkNotReady => done = Outcome::NetworkNotReady,
+                ended @ (Outcome::Failed | Outcome::Gone) => return (ended, self.memory),
             }
         }
         (done, self.memory)
     }
 
-    async fn one(&mut self, action: Action) -> Done {
+    async fn one(&mut self, action: Action) -> Outcome {
         let creates = matches!(
             action,
             Action::RunSandbox { .. } | Action::StartContainer { .. }
         );
         if creates && !self.network_is_ready() {
-            return Done::NetworkNotReady;
+            return Outcome::NetworkNotReady;
         }
         let runtime = self.context.runtime.clone();
         let outcome = match action {
@@ -99,18 +99,18 @@ impl Act {
             Action::StopSandbox { id } => runtime.stop_sandbox(&id).await,
             Action::RemoveSandbox { id } => runtime.remove_sandbox(&id).await,
             Action::CleanUp => return self.clean_up().await,
-            Action::Gone => return Done::Gone,
+            Action::Gone => return Outcome::Gone,
         };
         match outcome {
-            Ok(()) => Done::All,
+            Ok(()) => Outcome::All,
             Err(error) => {
-                tracing::warn!(pod = self.pod.path(), %error, "an action failed");
-                Done::Failed
+                tracing::warn!(pod = self.pod.path(), %error, "failed to stop or remove a container or sandbox; retrying");
+                Outcome::Failed
             }
         }
     }
 
-    async fn prepare_volumes(&mut self) -> Done {
+    async fn prepare_volumes(&mut self) -> Outcome {
         let (context, pod, dirs, ips) = (
             self.context.clone(),
             self.pod.clone(),
@@ -139,7 +139,7 @@ impl Act {
             Ok(Ok(())) => {
                 self.memory.volumes_ready = true;
                 self.memory.pod_problem = None;
-                return Done::All;
+                return Outcome::All;
             }
             Ok(Err(error)) => error.to_string(),
             Err(panic) => panic.to_string(),
@@ -160,14 +160,14 @@ impl Act {
             failed,
         );
         self.memory.pod_problem = Some(problem);
-        Done::Told
+        Outcome::BackingOff
     }
 
-    async fn run_sandbox(&mut self, attempt: u32) -> Done {
+    async fn run_sandbox(&mut self, attempt: u32) -> Outcome {
         let config = self.sandbox_config(attempt);
         let log_directory = config.log_directory.clone();
         if let Err(error) = std::fs::create_dir_all(&log_directory) {
-            tracing::warn!(log_directory, %error, "no directory for logs");
+            tracing::warn!(log_directory, %error, "failed to create the pod's log directory");
         }
         match self.create_sandbox(config).await {
             Ok(()) => {
@@ -175,7 +175,7 @@ impl Act {
                     self.event("Warning", "UnsupportedField", message, "");
                 }
                 self.memory.pod_problem = None;
-                Done::All
+                Outcome::All
             }
             Err(error) => {
                 let message = format!("Failed to create pod sandbox: {error}");
@@ -187,7 +187,7 @@ impl Act {
                     message,
                 );
                 self.memory.pod_problem = Some(problem);
-                Done::Told
+                Outcome::BackingOff
             }
         }
     }
@@ -236,16 +236,16 @@ impl Act {
     }
 
     /// All at once: hook, then signal, within one grace.
-    async fn stop_all(&mut self, stops: Vec<Stop>) -> Done {
+    async fn stop_all(&mut self, stops: Vec<Stop>) -> Outcome {
         let outcomes = join_all(stops.iter().map(|stop| self.stop(stop))).await;
-        let mut done = Done::All;
+        let mut done = Outcome::All;
         for (stop, outcome) in stops.into_iter().zip(outcomes) {
             if stop.hook {
                 self.memory.hooked.insert(stop.id.clone());
             }
             if let Err(error) = outcome {
-                tracing::warn!(pod = self.pod.path(), container = stop.name, %error, "cannot stop");
-                done = Done::Failed;
+                tracing::warn!(pod = self.pod.path(), container = stop.name, %error, "failed to stop a container");
+                done = Outcome::Failed;
             }
         }
         done
@@ -298,7 +298,7 @@ impl Act {
         }
     }
 
-    async fn clean_up(&mut self) -> Done {
+    async fn clean_up(&mut self) -> Outcome {
         let (dirs, logs) = (self.dirs.clone(), self.log_dir());
         let cgroup = configs::pod_cgroup(&self.pod, &self.context.facts);
         let cleaned = tokio::task::spawn_blocking(move || {
@@ -309,12 +309,12 @@ impl Act {
         })
         .await;
         match cleaned {
-            Ok(Ok(())) => Done::All,
+            Ok(Ok(())) => Outcome::All,
             Ok(Err(error)) => {
-                tracing::warn!(pod = self.pod.path(), %error, "cannot clean up");
-                Done::Failed
+                tracing::warn!(pod = self.pod.path(), %error, "failed to remove the pod's volumes; retrying");
+                Outcome::Failed
             }
-            Err(_) => Done::Failed,
+            Err(_) => Outcome::Failed,
         }
     }
 
@@ -359,12 +359,12 @@ fn remove_logs(dir: &Path) {
     if let Err(error) = std::fs::remove_dir_all(dir)
         && error.kind() != std::io::ErrorKind::NotFound
     {
-        tracing::warn!(dir = %dir.display(), %error, "logs are left");
+        tracing::warn!(dir = %dir.display(), %error, "failed to remove the pod's logs");
     }
 }
 
 /// A pod that only the runtime knows: just enough of it to be taken down.
-pub fn orphan(uid: &str, held: &Held) -> Pod {
+pub fn orphan(uid: &str, held: &PodSummary) -> Pod {
     let mut pod = Pod::default();
     pod.metadata.uid = uid.to_owned();
     pod.metadata.namespace = held.namespace.clone();

@@ -1,5 +1,4 @@
-//! What a pod's worker tells as events: what `kubectl describe` shows below the pod. Reasons and texts are those that people know from the
-//! kubelet.
+//! Records the pod's Events, with the kubelet's reasons and messages.
 
 use serde_json::Value;
 use types::pod::Pod;

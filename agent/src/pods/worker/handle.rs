@@ -1,4 +1,4 @@
-//! What is wanted of a pod, and how the node tells its worker. A level, not a queue: the worker looks when it can, and finds the newest.
+//! Passes a pod's desired state from the node loop to its worker. It is not a queue: the worker sees only the newest state.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 

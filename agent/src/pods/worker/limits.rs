@@ -1,12 +1,12 @@
 //! The worker's part in a pod's restrictions: reporting those that the node cannot enforce, and evicting for storage limits.
 
 use super::{Worker, eviction};
-use crate::pods::plan::Fate;
+use crate::pods::plan::TargetState;
 use crate::runtime::unsupported;
 
 impl Worker {
     fn is_active(&self) -> bool {
-        self.fate == Fate::Run && !self.memory.ended
+        self.target_state == TargetState::Run && !self.memory.ended
     }
 
     /// A pod that an earlier release started despite such fields keeps running in its sandbox.

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::Worker;
-use crate::pods::plan::Fate;
-use crate::pods::probes::{self, Finding};
+use crate::pods::plan::TargetState;
+use crate::pods::probes::{self, ProbeResult};
 use crate::runtime::observed::State;
 
 impl Worker {
@@ -17,14 +17,14 @@ impl Worker {
             .filter(|container| container.state == State::Running)
             .collect();
         self.probers.retain(|id, task| {
-            let lives =
-                running.iter().any(|container| container.id == *id) && self.fate == Fate::Run;
+            let lives = running.iter().any(|container| container.id == *id)
+                && self.target_state == TargetState::Run;
             if !lives {
                 task.abort();
             }
             lives
         });
-        if self.fate != Fate::Run {
+        if self.target_state != TargetState::Run {
             return;
         }
         let ip = self.ips().first().cloned().unwrap_or_default();
@@ -59,7 +59,7 @@ impl Worker {
         }
     }
 
-    pub(super) fn learn(&mut self, finding: Finding) {
+    pub(super) fn learn(&mut self, finding: ProbeResult) {
         if let Some(complaint) = finding.complaint {
             let name = self
                 .observed

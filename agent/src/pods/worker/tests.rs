@@ -1,4 +1,4 @@
-//! Workers on a runtime in memory and a paused clock: what they call, and what they report.
+//! Tests workers against the fake runtime on a paused clock: their calls and their reports.
 
 use serde_json::json;
 use tokio::time::{Instant, timeout};

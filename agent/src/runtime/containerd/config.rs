@@ -1,6 +1,6 @@
-//! containerd's configuration in the form that its version reads: 2 for containerd 1.6 and 1.7, 3 for 2.x.
+//! Writes containerd's configuration: version 2 for containerd 1.6 and 1.7, version 3 for 2.x.
 //!
-//! The cgroup driver is cgroupfs under cgroup v1 and v2 alike: the agent makes no systemd units, and cgroup parents are plain paths.
+//! The cgroup driver is cgroupfs under both cgroup v1 and v2, so cgroup parents are plain paths and no systemd units are created.
 
 use std::path::Path;
 

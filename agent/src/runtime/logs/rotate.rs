@@ -1,4 +1,4 @@
-//! Rotates the log of a running container once it is too large: renamed, and the runtime asked for a new file. The kubelet's defaults.
+//! Rotates a running container's log at the kubelet's default size: renames the file and asks the runtime to reopen it.
 
 use std::fs;
 use std::io;

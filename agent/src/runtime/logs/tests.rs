@@ -1,4 +1,4 @@
-//! Logs in temporary directories.
+//! Tests reading and rotating logs in temporary directories.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ fn log(text: &str) -> (tempfile::TempDir, PathBuf) {
     (dir, path)
 }
 
-async fn all(path: &Path, wanted: Wanted) -> String {
+async fn all(path: &Path, wanted: LogOptions) -> String {
     let (sink, mut chunks) = mpsc::channel(1024);
     read(path, &wanted, || false, sink).await.unwrap();
     let mut text = Vec::new();
@@ -34,44 +34,44 @@ async fn what_is_wanted() {
     let (_dir, path) = log(LINES);
     let since = Some("2026-01-01T00:00:03Z".parse().unwrap());
     for (wanted, expected) in [
-        (Wanted::default(), "one\ntwo\nthree  spaced\n\n"),
+        (LogOptions::default(), "one\ntwo\nthree  spaced\n\n"),
         (
-            Wanted {
+            LogOptions {
                 tail_lines: Some(2),
                 ..Default::default()
             },
             "three  spaced\n\n",
         ),
         (
-            Wanted {
+            LogOptions {
                 tail_lines: Some(0),
                 ..Default::default()
             },
             "",
         ),
         (
-            Wanted {
+            LogOptions {
                 tail_lines: Some(99),
                 ..Default::default()
             },
             "one\ntwo\nthree  spaced\n\n",
         ),
         (
-            Wanted {
+            LogOptions {
                 since,
                 ..Default::default()
             },
             "three  spaced\n\n",
         ),
         (
-            Wanted {
+            LogOptions {
                 limit_bytes: Some(5),
                 ..Default::default()
             },
             "one\nt",
         ),
         (
-            Wanted {
+            LogOptions {
                 tail_lines: Some(1),
                 timestamps: true,
                 ..Default::default()
@@ -99,13 +99,13 @@ async fn rotated_files_are_one_log() {
     assert!(!rotate::rotate(&path, Timestamp::UNIX_EPOCH, 1000).unwrap());
     assert_eq!(rotate::rotated(&path).len(), rotate::MAX_FILES - 1);
     assert_eq!(
-        all(&path, Wanted::default()).await,
+        all(&path, LogOptions::default()).await,
         "round 3\nround 4\nround 5\nround 6\nlast\n"
     );
     assert_eq!(
         all(
             &path,
-            Wanted {
+            LogOptions {
                 tail_lines: Some(3),
                 ..Default::default()
             }
@@ -123,7 +123,7 @@ async fn a_long_tail_crosses_blocks() {
     let (_dir, path) = log(&text);
     let found = all(
         &path,
-        Wanted {
+        LogOptions {
             tail_lines: Some(5_000),
             ..Default::default()
         },
@@ -143,7 +143,7 @@ async fn a_follower_sees_rotation_and_the_end() {
     let reading = {
         let (path, alive) = (path.clone(), alive.clone());
         tokio::spawn(async move {
-            let wanted = Wanted {
+            let wanted = LogOptions {
                 follow: true,
                 ..Default::default()
             };

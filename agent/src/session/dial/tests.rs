@@ -1,4 +1,4 @@
-//! The real dialer against a real server on loopback, with certificates on both sides.
+//! Tests `TonicDialer` against a gRPC server on loopback, with mutual TLS.
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::net::TcpListener;

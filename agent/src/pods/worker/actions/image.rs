@@ -3,13 +3,13 @@
 use k8s_cri::v1::AuthConfig;
 use types::pod::Container;
 
-use super::Act;
+use super::ActionRunner;
 use super::start::Failure;
 use crate::images::credentials::Keyring;
 use crate::objects::{Missing, Source};
 use crate::runtime::{Image, RuntimeError};
 
-impl Act {
+impl ActionRunner {
     /// The image, pulled if its policy asks for it.
     pub(super) async fn image(&self, spec: &Container) -> Result<Image, Failure> {
         let reference = &spec.image;
@@ -70,7 +70,11 @@ impl Act {
             &spec.name,
         );
         let present = self.context.runtime.image(reference).await.map_err(look)?;
-        present.ok_or_else(|| failed(format!("image \"{reference}\" is not there after its pull")))
+        present.ok_or_else(|| {
+            failed(format!(
+                "image \"{reference}\" not found after it was pulled"
+            ))
+        })
     }
 
     /// Tries each credential in turn. The pull is anonymous only if there is none.

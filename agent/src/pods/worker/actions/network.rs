@@ -2,13 +2,13 @@
 
 use chrono::TimeDelta;
 
-use super::Act;
+use super::ActionRunner;
 
 /// A shorter wait is normal after the agent starts, and gets no event.
 const FIRST_EVENT_AFTER: TimeDelta = TimeDelta::seconds(3);
 const EVENT_INTERVAL: TimeDelta = TimeDelta::seconds(60);
 
-impl Act {
+impl ActionRunner {
     pub(super) fn network_is_ready(&mut self) -> bool {
         let Err(cause) = self.context.facts.network.ready(&self.pod) else {
             self.memory.network_event_at = None;

@@ -1,9 +1,9 @@
-//! Starts one attempt of a container: image, environment, mounts, creation, start, postStart. Where it fails is what the status says:
-//! ErrImagePull, CreateContainerConfigError, CreateContainerError, or, once it was made, an exit like any other.
+//! Starts one attempt of a container: image, environment, mounts, create, start, postStart. The failing step determines the status:
+//! ErrImagePull, CreateContainerConfigError, CreateContainerError, or an ordinary exit once the container exists.
 
 use std::time::Duration;
 
-use super::{Act, Done};
+use super::{ActionRunner, Outcome};
 use crate::env::{self, Downward};
 use crate::pods::probes;
 use crate::pods::worker::pod_cgroup;
@@ -17,25 +17,25 @@ const POST_START_TIMEOUT: Duration = Duration::from_secs(600);
 /// (reason, reason once its back-off is waited for, message)
 pub(super) type Failure = (&'static str, &'static str, String);
 
-impl Act {
+impl ActionRunner {
     pub(super) async fn start_container(
         &mut self,
         name: &str,
         sandbox_id: &str,
         attempt: u32,
         backoff_s: u32,
-    ) -> Done {
+    ) -> Outcome {
         let pod = self.pod.clone();
         let Some(spec) = pod.container(name) else {
-            return Done::All;
+            return Outcome::All;
         };
         let started = self.make(spec, sandbox_id, attempt, backoff_s).await;
         match started {
             Ok(()) => {
                 self.memory.problems.remove(name);
-                Done::All
+                Outcome::All
             }
-            Err(_) if self.interrupt.is_cancelled() => Done::All,
+            Err(_) if self.interrupt.is_cancelled() => Outcome::All,
             Err((reason, later, message)) => {
                 let told = match reason {
                     "ErrImagePull" | "ErrImageNeverPull" | "ImageInspectError" => {
@@ -54,7 +54,7 @@ impl Act {
                     .filter(|before| before.reason == reason);
                 let problem = self.problem(before, reason, later, message);
                 self.memory.problems.insert(name.to_owned(), problem);
-                Done::Told
+                Outcome::BackingOff
             }
         }
     }
@@ -171,7 +171,7 @@ impl Act {
                 .stop_container(id, self.pod.grace_s())
                 .await
             {
-                tracing::warn!(pod = self.pod.path(), %error, "cannot stop after its hook failed");
+                tracing::warn!(pod = self.pod.path(), %error, "failed to stop a container after its postStart hook failed");
             }
         }
     }
