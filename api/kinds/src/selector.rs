@@ -7,8 +7,6 @@ use crate::error::StatusError;
 use crate::kind::Kind;
 use std::fmt;
 
-pub use types::selector::LabelSelector;
-
 /// Terms `field=value` and `field!=value`, all of which must hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FieldSelector {

@@ -13,7 +13,8 @@ const NOT_EMPTY: &str = "must be non-empty";
 
 /// Has no vowels and nothing that looks like one, so that generated names spell no words.
 const SAFE_CHARACTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
-const SUFFIX_LEN: usize = 5;
+/// Characters in the suffix of a generated name.
+pub const SUFFIX_LEN: usize = 5;
 
 /// The character of a generated name that stands for `number`.
 pub fn safe_character(number: u64) -> char {

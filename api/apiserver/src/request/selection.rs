@@ -6,9 +6,10 @@ use super::{Query, Target};
 use eventstore::Object;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::selector::{FieldSelector, LabelSelector};
+use kinds::selector::FieldSelector;
 use serde::Deserialize;
 use serde_json::Value;
+use types::selector::LabelSelector;
 
 #[derive(Clone)]
 pub(crate) struct Selection {

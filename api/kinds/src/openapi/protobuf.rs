@@ -4,6 +4,7 @@
 //! parts of OpenAPI that the parent module renders. Each function is named after the message that it builds.
 
 use serde_json::Value;
+use types::json::{entries, items};
 
 /// The response's type. Clients also ask for it with `@v1.0`, which is not a valid media type.
 pub const CONTENT_TYPE: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
@@ -49,7 +50,7 @@ fn path_item(item: &Value) -> Message {
         .fold(Message::default(), |message, (number, method)| {
             message.repeated(number, item.get(method), operation)
         })
-        .repeated(9, items(&item["parameters"]), parameters_item)
+        .repeated(9, items(&item["parameters"]).iter(), parameters_item)
 }
 
 fn operation(operation: &Value) -> Message {
@@ -59,7 +60,7 @@ fn operation(operation: &Value) -> Message {
         .string(5, &operation["operationId"])
         .strings(6, &operation["produces"])
         .strings(7, &operation["consumes"])
-        .repeated(8, items(&operation["parameters"]), parameters_item)
+        .repeated(8, items(&operation["parameters"]).iter(), parameters_item)
         .message(9, responses)
         .extensions(13, operation)
 }
@@ -101,7 +102,7 @@ fn schema(value: &Value) -> Message {
         .string(1, &value["$ref"])
         .string(2, &value["format"])
         .strings(19, &value["required"])
-        .repeated(20, items(&value["enum"]), any)
+        .repeated(20, items(&value["enum"]).iter(), any)
         .repeated(21, value.get("additionalProperties"), wrapped)
         .repeated(22, value.get("type"), |name| {
             Message::default().string(1, name)
@@ -116,14 +117,6 @@ fn schema(value: &Value) -> Message {
 /// The field holds YAML, of which JSON is a subset.
 fn any(value: &Value) -> Message {
     Message::default().bytes(2, value.to_string().as_bytes())
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn entries(map: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    map.as_object().into_iter().flatten()
 }
 
 /// An encoded message. Each method appends a field by its number, and nothing if the JSON value is absent.
@@ -151,7 +144,9 @@ impl Message {
     }
 
     fn strings(self, number: u32, list: &Value) -> Self {
-        items(list).fold(self, |message, item| message.string(number, item))
+        items(list)
+            .iter()
+            .fold(self, |message, item| message.string(number, item))
     }
 
     fn message(self, number: u32, inner: Self) -> Self {

@@ -8,9 +8,8 @@ use serde_json::{Value, json};
 use types::json::{entries, items, object_at, take_from, text};
 use types::names;
 
-/// Longest generated name, and how much of it is random (Kubernetes: `names.SimpleNameGenerator`).
+/// Longest generated name (Kubernetes: `names.SimpleNameGenerator`).
 const GENERATED_MAX: usize = 63;
-const SUFFIX_LENGTH: usize = 5;
 const ANNOTATIONS_MAX_BYTES: usize = 256 << 10;
 const STANDARD_FINALIZERS: &[&str] = &["kubernetes", "orphan", "foregroundDeletion"];
 
@@ -54,7 +53,7 @@ pub fn prepare_create(kind: &Kind, object: &mut Value, context: &Context) {
 
 /// `web-` and `x7k2m` make `web-x7k2m`; a long prefix is cut.
 pub fn generated_name(prefix: &str, suffix: &str) -> String {
-    let mut end = prefix.len().min(GENERATED_MAX - SUFFIX_LENGTH);
+    let mut end = prefix.len().min(GENERATED_MAX - names::SUFFIX_LEN);
     while !prefix.is_char_boundary(end) {
         end -= 1;
     }

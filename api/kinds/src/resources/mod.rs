@@ -15,8 +15,6 @@ pub mod reviews;
 pub mod selector;
 pub mod strategy;
 
-pub use types::names;
-
 use crate::kind::KindRow;
 
 /// Every kind that is stored. `core/v1` first, then by group, in the order of `kubectl api-resources`.

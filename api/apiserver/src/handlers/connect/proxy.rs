@@ -12,6 +12,7 @@ use eventstore::{Key, View};
 use http::{HeaderName, Method, Request, Response, StatusCode, Uri, header};
 use kinds::error::StatusError;
 use serde_json::Value;
+use types::json::items;
 
 const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
@@ -105,10 +106,6 @@ fn through_proxy(location: &str, host: &str, prefix: &str) -> Option<String> {
     })
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 fn is_tcp(port: &Value) -> bool {
     port["protocol"]
         .as_str()
@@ -126,8 +123,10 @@ fn number_of(value: &Value) -> Option<u32> {
 /// Without a port: the first that the pod declares, or 80.
 fn pod_port(pod: &Value, port: &str) -> Result<u32, StatusError> {
     let spec = &pod["spec"];
-    let containers = items(&spec["containers"]).chain(items(&spec["initContainers"]));
-    let declared = containers.flat_map(|container| items(&container["ports"]));
+    let containers = items(&spec["containers"])
+        .iter()
+        .chain(items(&spec["initContainers"]).iter());
+    let declared = containers.flat_map(|container| items(&container["ports"]).iter());
     let mut declared = declared.filter(|one| is_tcp(one));
     let number = |one: &Value| number_of(&one["containerPort"]);
     if port.is_empty() {
@@ -142,7 +141,9 @@ fn pod_port(pod: &Value, port: &str) -> Result<u32, StatusError> {
 
 /// The name of the service's port, by which EndpointSlices know it. Without a port: the service's only one.
 fn service_port<'a>(service: &'a Value, port: &str) -> Result<&'a str, StatusError> {
-    let ports = items(&service["spec"]["ports"]).filter(|one| is_tcp(one));
+    let ports = items(&service["spec"]["ports"])
+        .iter()
+        .filter(|one| is_tcp(one));
     let ports: Vec<&Value> = ports.collect();
     let number = port_number(port);
     let is_meant = |one: &&&Value| match number {
@@ -181,9 +182,11 @@ fn service_endpoint(
         .collect();
     let mut ready = Vec::new();
     for slice in &slices {
-        let port = items(&slice["ports"]).find(|port| name_of(port) == port_name);
+        let port = items(&slice["ports"])
+            .iter()
+            .find(|port| name_of(port) == port_name);
         if let Some(port) = port.and_then(|port| number_of(&port["port"])) {
-            let endpoints = items(&slice["endpoints"]);
+            let endpoints = items(&slice["endpoints"]).iter();
             let endpoints = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
             ready.extend(endpoints.map(|endpoint| (endpoint, port)));
         }
@@ -204,8 +207,10 @@ fn pod_of(view: &View, namespace: &str, endpoint: &Value) -> Option<Value> {
     let name = reference["name"].as_str()?;
     let pod = view.get(&Key::new("pods", namespace, name))?.to_value();
     let (status, address) = (&pod["status"], &endpoint["addresses"][0]);
-    let has_address =
-        status["podIP"] == *address || items(&status["podIPs"]).any(|ip| ip["ip"] == *address);
+    let has_address = status["podIP"] == *address
+        || items(&status["podIPs"])
+            .iter()
+            .any(|ip| ip["ip"] == *address);
     (reference["kind"] == "Pod" && has_address).then_some(pod)
 }
 

@@ -7,9 +7,9 @@ use apiserver::request::limits::BODY_BYTES_MAX;
 use kinds::error::FieldError;
 use kinds::kind::KindRow;
 use kinds::resources::core::{node, pod};
-use kinds::resources::names;
 use kinds::schema::{SchemaSet, decode, json};
 use serde_json::{Map, Value};
+use types::names;
 
 const PHASES: [&str; 5] = ["Failed", "Pending", "Running", "Succeeded", "Unknown"];
 
