@@ -4,7 +4,7 @@ use eventstore::{Actor, ProposalId};
 use seams::Entropy;
 
 /// A new id, and its first attempt.
-pub(crate) fn drawn(entropy: &dyn Entropy) -> ProposalId {
+pub(crate) fn new_id(entropy: &dyn Entropy) -> ProposalId {
     ProposalId {
         uuid: uuid::Builder::from_random_bytes(random(entropy)).into_uuid(),
         attempt: 0,
@@ -18,7 +18,7 @@ pub(crate) fn random(entropy: &dyn Entropy) -> [u8; 16] {
 }
 
 /// Who works on a server's directory, where no request tells it.
-pub(crate) fn operator(user: &str) -> Actor {
+pub(crate) fn operator_actor(user: &str) -> Actor {
     Actor::User {
         user: user.into(),
         groups: Vec::new(),

@@ -1,7 +1,4 @@
-//! Reading the past: any read as of any moment (`/at/…`), what happened to an object, and why.
-//!
-//! `GET /reckon/v1/history|why|events|status|verify`, JSON, for `reckon` itself; `holds` keeps history from being pruned, `restore`
-//! writes the past forward. What is before the horizon is refused, never answered wrong.
+//! The routes under `/reckon/v1/`, which the `reckon` command calls: history, why, events, status, verify, holds, backup and restore.
 
 use crate::archive::{self, download};
 use crate::audit::{history, holds, verify, why};
@@ -15,7 +12,7 @@ use kinds::error::StatusError;
 
 /// Serves `/reckon/v1/…`, apart from the paths that other routes claim.
 pub struct HistoryRoutes {
-    pub archiving: archive::Shown,
+    pub archiving: archive::SharedStatus,
 }
 
 impl Routes for HistoryRoutes {
@@ -28,7 +25,10 @@ impl Routes for HistoryRoutes {
     }
 }
 
-async fn serve(call: &RequestContext, archiving: &archive::Shown) -> Result<Reply, StatusError> {
+async fn serve(
+    call: &RequestContext,
+    archiving: &archive::SharedStatus,
+) -> Result<Reply, StatusError> {
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     match path.split_once('/') {
         None if path == "holds" => return holds::serve(call, None).await,

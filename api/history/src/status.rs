@@ -12,7 +12,7 @@ const LATE_S: u64 = 30;
 /// This server's own state, as it stands: it answers though no leader is known.
 pub(crate) fn serve(
     call: &RequestContext,
-    archiving: &archive::Shown,
+    archiving: &archive::SharedStatus,
 ) -> Result<Reply, StatusError> {
     let replica = call.replica();
     let mut status = serde_json::to_value(replica.status())
@@ -26,17 +26,17 @@ pub(crate) fn serve(
         .collect();
     status["level"] = json!(view.level);
     status["cluster"] = json!(view.cluster);
-    if let Some(archive) = archive::shown(replica, archiving) {
+    if let Some(archive) = archive::status(replica, archiving) {
         let why = match &archive.error {
             Some(error) => Some(error.as_str()),
-            None if archive.lag_s >= LATE_S => Some("what was begun does not come to an end"),
+            None if archive.lag_s >= LATE_S => Some("an upload has not finished"),
             None => None,
         };
         if let (Some(why), Some(warnings)) = (why, status["warnings"].as_array_mut()) {
             let late = match archive.revision {
-                Some(_) if archive.lag_s == 0 => "the archive can't be used".to_owned(),
-                Some(_) => format!("history is not archived since {} s", archive.lag_s),
-                None => "it is not known how far history is archived".to_owned(),
+                Some(_) if archive.lag_s == 0 => "the archive is unusable".to_owned(),
+                Some(_) => format!("history has not been archived for {} s", archive.lag_s),
+                None => "the last archived revision is unknown".to_owned(),
             };
             warnings.push(json!(format!("{late}: {why}")));
         }

@@ -1,7 +1,7 @@
-//! `--archive URL`: the leader writes history away as it is made.
+//! The archiver (`--archive URL`): the leader appends new history to the archive every few seconds, and the other servers track its progress.
 
-use super::opener::Opening;
-use super::write::{Next, Source, Written, left, write};
+use super::opener::Opener;
+use super::write::{Next, Source, Written, find_end, write};
 use super::{Archive, ArchiveError, integrity, merge};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// A segment's bytes before compression.
 pub const SEGMENT_BYTES: usize = 8 << 20;
 /// A leader that nobody has told how far its archive reaches may look for so long before that counts as not archived.
-const FIRST_LOOK: Duration = Duration::from_secs(30);
+const FIRST_SCAN_GRACE: Duration = Duration::from_secs(30);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Within it a leader folds what the one before has archived.
 const FOLD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,7 +32,7 @@ pub const METHOD_ARCHIVED: &str = "archived";
 /// How the archive stands, as this server knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Archiving {
+pub struct ArchiveStatus {
     pub url: String,
     /// All up to here is archived: as the archive told this server, or the leader did. None: it has heard of neither since it started,
     /// or what the archive has is not of this history.
@@ -49,7 +49,7 @@ pub struct Archiving {
     led: Option<Instant>,
 }
 
-impl Archiving {
+impl ArchiveStatus {
     fn to(url: &str) -> Self {
         Self {
             url: url.to_owned(),
@@ -58,106 +58,104 @@ impl Archiving {
     }
 
     /// Whether nobody could tell yet how far it reaches.
-    fn looks_first(&self) -> bool {
-        let looks = self.led.is_none_or(|since| since.elapsed() < FIRST_LOOK);
+    fn is_first_scan(&self) -> bool {
+        let looks = self
+            .led
+            .is_none_or(|since| since.elapsed() < FIRST_SCAN_GRACE);
         self.revision.is_none() && self.error.is_none() && looks
     }
 }
 
 /// What all may look at while it is kept.
-pub type Shown = Arc<Mutex<Option<Archiving>>>;
+pub type SharedStatus = Arc<Mutex<Option<ArchiveStatus>>>;
 
 /// Of a server that archives there, or nowhere, and has not begun.
-pub fn begun(url: Option<&str>) -> Shown {
-    Arc::new(Mutex::new(url.map(Archiving::to)))
+pub fn initial_status(url: Option<&str>) -> SharedStatus {
+    Arc::new(Mutex::new(url.map(ArchiveStatus::to)))
 }
 
 /// Runs as long as the server; works while it leads.
-pub async fn keep(replica: Replica, url: String, shown: Shown) {
-    let (opening, severed) = (Opening::at(&url), AtomicBool::new(false));
-    let written = keep_every(INTERVAL, &replica, &url, &shown, opening.clone(), &severed);
+pub async fn run(replica: Replica, url: String, shared: SharedStatus) {
+    let (opener, has_gap) = (Opener::at(&url), AtomicBool::new(false));
+    let written = run_every(INTERVAL, &replica, &url, &shared, opener.clone(), &has_gap);
     // Beside, for what is new must not wait for them.
-    let merged = merge::keep(&replica, opening.clone());
-    tokio::join!(
-        written,
-        merged,
-        integrity::keep(&replica, opening, &severed)
-    );
+    let merged = merge::run(&replica, opener.clone());
+    tokio::join!(written, merged, integrity::run(&replica, opener, &has_gap));
 }
 
 /// Whether the archive is this server's to look after. The history of one that is fenced is not the majority's.
-pub(super) fn looks_after(replica: &Replica) -> bool {
+pub(super) fn is_archiver(replica: &Replica) -> bool {
     replica.node().status().leads() && replica.fenced().is_none() && replica.view().level > 0
 }
 
-/// `severed`: something is missing before what is archived last (`whole`).
-pub async fn keep_every(
+/// `has_gap`: something is missing before what is archived last (`integrity`).
+pub async fn run_every(
     interval: Duration,
     replica: &Replica,
     url: &str,
-    shown: &Shown,
-    mut opening: Opening,
-    severed: &AtomicBool,
+    shared: &SharedStatus,
+    mut opener: Opener,
+    has_gap: &AtomicBool,
 ) {
-    let show = |change: &dyn Fn(&mut Archiving)| {
-        let mut shown = lock(shown);
-        change(shown.get_or_insert_with(|| Archiving::to(url)));
+    let update = |change: &dyn Fn(&mut ArchiveStatus)| {
+        let mut shared = lock(shared);
+        change(shared.get_or_insert_with(|| ArchiveStatus::to(url)));
     };
-    show(&|_| {});
+    update(&|_| {});
     // How far it has come, also where it could not go on from there.
     let known: Mutex<Option<Written>> = Mutex::default();
     let know = |written| *lock(&known) = written;
     loop {
         sleep(interval).await;
-        if !looks_after(replica) {
+        if !is_archiver(replica) {
             know(None);
-            show(&|shown| {
-                if shown.led.take().is_some() {
-                    shown.error = None;
+            update(&|shared| {
+                if shared.led.take().is_some() {
+                    shared.error = None;
                 }
             });
-            if let Some((leader, told)) = ask(replica).await {
-                show(&|shown| hear(shown, &leader, &told));
+            if let Some((leader, leader_status)) = ask_leader(replica).await {
+                update(&|shared| record_leader_status(shared, &leader, &leader_status));
             }
             continue;
         }
-        show(&|shown| {
+        update(&|shared| {
             // What was said of another leader is not true of this one.
-            if shown.led.is_none() {
-                (shown.led, shown.error) = (Some(Instant::now()), None);
+            if shared.led.is_none() {
+                (shared.led, shared.error) = (Some(Instant::now()), None);
             }
         });
-        let source = OfServer {
+        let source = ReplicaSource {
             replica: replica.clone(),
             of: OfStore {
                 store: replica.store().clone(),
                 segment_bytes: SEGMENT_BYTES,
             },
         };
-        let look = severed.load(Ordering::Relaxed);
+        let rescan = has_gap.load(Ordering::Relaxed);
         let reached = |written: &Written| {
-            if look {
-                severed.store(false, Ordering::Relaxed);
+            if rescan {
+                has_gap.store(false, Ordering::Relaxed);
             }
             // What is ahead of this history is not of it, or is not folded yet.
             let here = written.revision <= replica.view().revision;
-            show(&|shown| shown.revision = here.then_some(written.revision));
+            update(&|shared| shared.revision = here.then_some(written.revision));
             know(Some(written.clone()));
         };
         let before = lock(&known).clone();
-        let archive = opening.archive().await;
-        match go_on(archive, &source, before, look, reached).await {
-            Ok(written) => show(&|shown| {
-                shown.revision = Some(written.revision);
-                shown.files += written.files;
-                shown.bytes += written.bytes;
-                shown.error = None;
+        let archive = opener.archive().await;
+        match archive_new_events(archive, &source, before, rescan, reached).await {
+            Ok(written) => update(&|shared| {
+                shared.revision = Some(written.revision);
+                shared.files += written.files;
+                shared.bytes += written.bytes;
+                shared.error = None;
             }),
             Err(error) => {
-                tracing::warn!(%error, "history could not be archived; trying again");
-                show(&|shown| {
-                    shown.failures += 1;
-                    shown.error = Some(error.to_string());
+                tracing::warn!(%error, "failed to archive history; retrying");
+                update(&|shared| {
+                    shared.failures += 1;
+                    shared.error = Some(error.to_string());
                 });
             }
         }
@@ -168,28 +166,28 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Behind what is known, or else behind what whoever led before has left. `look`: behind what can be restored.
-async fn go_on(
+/// Behind what is known, or else behind what whoever led before has left. `rescan`: behind what can be restored.
+async fn archive_new_events(
     archive: Result<Archive, ArchiveError>,
-    source: &OfServer,
+    source: &ReplicaSource,
     known: Option<Written>,
-    look: bool,
+    rescan: bool,
     reached: impl Fn(&Written) + Send,
 ) -> Result<Written, ArchiveError> {
     let (archive, view) = (archive?, source.replica.view());
     let known = match known {
-        _ if look => None,
-        None => left(&archive, view.cluster, view.revision).await?,
+        _ if rescan => None,
+        None => find_end(&archive, view.cluster, view.revision).await?,
         known => known,
     };
     write(&archive, source, known.as_ref(), reached).await
 }
 
 /// What the leader says of its archive. None: it keeps none.
-type Told = Option<(String, Option<u64>)>;
+type LeaderStatus = Option<(String, Option<u64>)>;
 
 /// So that whoever leads next knows how far the archive reaches, though it can't be read then. None: nobody could be asked.
-async fn ask(replica: &Replica) -> Option<(String, Told)> {
+async fn ask_leader(replica: &Replica) -> Option<(String, LeaderStatus)> {
     let (_, leader) = replica.node().led()?;
     if leader.id == replica.node().id() {
         return None;
@@ -197,47 +195,45 @@ async fn ask(replica: &Replica) -> Option<(String, Told)> {
     let asked = replica
         .node()
         .call(&leader, METHOD_ARCHIVED, Bytes::new(), ASK_TIMEOUT);
-    let told = decode(&asked.await.ok()?).ok()?;
-    Some((leader.name, told))
+    let leader_status = decode(&asked.await.ok()?).ok()?;
+    Some((leader.name, leader_status))
 }
 
-fn hear(shown: &mut Archiving, leader: &str, told: &Told) {
-    shown.error = match told {
-        Some((url, revision)) if *url == shown.url => {
-            shown.revision = revision.or(shown.revision);
+fn record_leader_status(shared: &mut ArchiveStatus, leader: &str, leader_status: &LeaderStatus) {
+    shared.error = match leader_status {
+        Some((url, revision)) if *url == shared.url => {
+            shared.revision = revision.or(shared.revision);
             None
         }
-        Some((url, _)) => Some(format!("{leader}, which leads, archives to {url}")),
-        None => Some(format!(
-            "{leader}, which leads, was started without --archive"
-        )),
+        Some((url, _)) => Some(format!("the leader {leader} archives to {url}")),
+        None => Some(format!("the leader {leader} was started without --archive")),
     };
 }
 
 /// The leader's side.
-pub fn told(replica: &Replica, shown: &Shown) -> Result<Bytes, Refusal> {
+pub fn serve_status(replica: &Replica, shared: &SharedStatus) -> Result<Bytes, Refusal> {
     if !replica.node().status().leads() {
-        let why = "this server does not lead";
+        let why = "this server is not the leader";
         return Err(Refusal::new(RefusalCode::Unavailable, why));
     }
-    let shown = lock(shown);
-    let told: Told = shown
+    let shared = lock(shared);
+    let leader_status: LeaderStatus = shared
         .as_ref()
-        .map(|shown| (shown.url.clone(), shown.revision));
-    Ok(encode(&told).into())
+        .map(|shared| (shared.url.clone(), shared.revision));
+    Ok(encode(&leader_status).into())
 }
 
 /// How it stands at this moment, also while something is being written; None: no archive is kept.
-pub fn shown(replica: &Replica, shown: &Shown) -> Option<Archiving> {
-    let shown = lock(shown).clone()?;
+pub fn status(replica: &Replica, shared: &SharedStatus) -> Option<ArchiveStatus> {
+    let shared = lock(shared).clone()?;
     // Where another leads and archives, that one says how late it is.
-    let tells = shown.error.is_some() || replica.node().status().leads();
-    let lag_s = match tells && !shown.looks_first() {
+    let tells = shared.error.is_some() || replica.node().status().leads();
+    let lag_s = match tells && !shared.is_first_scan() {
         // What nobody has told of is not taken for archived.
-        true => lag_s(replica, shown.revision.unwrap_or(0)),
+        true => lag_s(replica, shared.revision.unwrap_or(0)),
         false => 0,
     };
-    Some(Archiving { lag_s, ..shown })
+    Some(ArchiveStatus { lag_s, ..shared })
 }
 
 /// The age of the first event behind a revision, as far as history reaches.
@@ -252,13 +248,13 @@ fn lag_s(replica: &Replica, revision: u64) -> u64 {
 }
 
 /// A server's own store, of which no horizon passes what is being read.
-struct OfServer {
+struct ReplicaSource {
     replica: Replica,
     of: OfStore,
 }
 
 #[async_trait]
-impl Source for OfServer {
+impl Source for ReplicaSource {
     async fn cluster(&self) -> Result<Uuid, ArchiveError> {
         self.of.cluster().await
     }
@@ -297,7 +293,7 @@ impl Source for OfStore {
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
-        let page = self.store.base_page(from).map_err(of_store)?;
+        let page = self.store.base_page(from).map_err(store_error)?;
         Ok(page.map(|(_, page)| page.into()))
     }
 
@@ -308,15 +304,15 @@ impl Source for OfStore {
             Ok(None) | Err(ReadError::FutureRevision { .. }) => Ok(Next::Nothing),
             Err(ReadError::Compacted { .. }) => Ok(Next::Pruned),
             Err(ReadError::Inside { asked, ends }) => {
-                Err(ArchiveError::of_another_history(&format!(
-                    "an event ended at revision {asked} where this was archived, and here it goes on to revision {ends}"
+                Err(ArchiveError::different_history(&format!(
+                    "an event ends at revision {asked} in the archive, but at revision {ends} in this cluster"
                 )))
             }
-            Err(error) => Err(of_store(error)),
+            Err(error) => Err(store_error(error)),
         }
     }
 }
 
-fn of_store(error: ReadError) -> ArchiveError {
+fn store_error(error: ReadError) -> ArchiveError {
     ArchiveError::Source(error.to_string())
 }

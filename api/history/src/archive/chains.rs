@@ -1,47 +1,25 @@
-//! What an archive has of one cluster: stretches of its history, each of which is loaded by itself.
+//! Scans one cluster's archive, and sorts its files into chains and defects.
 //!
-//! There are several where archiving was broken off for longer than history was kept: the next stretch begins with a new base, and of what
-//! was between nothing is left. A moment is of the stretch that provably holds it, or it is refused: it is never answered by another one.
+//! There are several chains if archiving was interrupted for longer than history was retained. Each later chain starts with a new base.
 
-use super::defects::{Gap, Wrong};
-use super::load::read_segment;
-use super::{Archive, ArchiveError, BaseFiles, Chain, Contents, SegmentName, Stored};
+use super::chain::read_segment;
+use super::defects::{Defect, Gap};
+use super::{Archive, ArchiveError, BaseFiles, Chain, Contents, SegmentName, StoredFile};
 use eventstore::{Digest, Envelope, Time, decode};
 use eventstore_disk::backup::{BaseHead, FileError, SegmentHead};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
-use std::cmp::{Ordering, Reverse};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// Files whose heads are read at once.
 const READS: usize = 16;
 /// How often an archive is looked at again whose files become others meanwhile. Each look reads only what is new.
-pub(super) const LOOKS: usize = 20;
+pub(super) const MAX_SCANS: usize = 20;
 
 /// Of segments that were read before, so that a file is read once however often an archive is looked at.
 pub(super) type Heads = BTreeMap<Path, SegmentHead>;
-
-/// What is asked for: the end, the event that holds a revision, or the last one stamped at or before a time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
-    End,
-    Revision(u64),
-    Time(Time),
-}
-
-impl Moment {
-    pub fn parse(at: Option<&str>) -> Result<Self, ArchiveError> {
-        let Some(at) = at else { return Ok(Self::End) };
-        let revision = at.parse().ok().map(Self::Revision);
-        let moment = revision.or_else(|| Time::parse(at).map(Self::Time));
-        moment.ok_or_else(|| {
-            ArchiveError::Asked(format!(
-                "'{at}' is neither a revision nor a time: say 120, or 2026-01-31T12:00:00Z"
-            ))
-        })
-    }
-}
 
 /// All files of one cluster, as they belong together.
 #[derive(Clone, Debug)]
@@ -52,10 +30,10 @@ pub struct Chains {
     /// Bases inside of a chain, which goes without them.
     pub spare: Vec<BaseFiles>,
     /// Pages of bases whose writer was stopped before the last: of no use, and no loss.
-    pub broken_off: Vec<Stored>,
-    pub wrong: Vec<Wrong>,
+    pub broken_off: Vec<StoredFile>,
+    pub wrong: Vec<Defect>,
     /// Damaged segments of which a chain has all: nothing is lost with them, and they may be removed.
-    pub needless: Vec<Wrong>,
+    pub needless: Vec<Defect>,
     /// The highest revision that any file tells of, and the latest time.
     pub highest: u64,
     pub latest: Time,
@@ -65,42 +43,42 @@ impl Chains {
     /// Reads the head of every file. What is damaged or missing is in what is returned; an error says that the store can't be read, or has
     /// nothing of that cluster.
     pub async fn of(archive: &Archive, cluster: Uuid) -> Result<Self, ArchiveError> {
-        let found = Self::found(archive, cluster, &mut Heads::new()).await?;
+        let found = Self::find(archive, cluster, &mut Heads::new()).await?;
         found.ok_or_else(|| {
             ArchiveError::Asked(format!(
-                "{} has nothing of cluster {cluster}",
+                "{} has no backup of cluster {cluster}",
                 archive.url()
             ))
         })
     }
 
     /// The same. None: there is nothing of that cluster.
-    pub(super) async fn found(
+    pub(super) async fn find(
         archive: &Archive,
         cluster: Uuid,
         heads: &mut Heads,
     ) -> Result<Option<Self>, ArchiveError> {
-        let (mut before, mut looks) = (None, 1);
+        let (mut before, mut scans) = (None, 1);
         loop {
-            match Self::look(archive, cluster, heads).await {
+            match Self::scan(archive, cluster, heads).await {
                 Ok(None) => return Ok(None),
                 Ok(Some(chains)) => {
                     // A long list is several answers, between which segments may have become one whose place was passed already: what is
                     // missing is missing twice.
                     let breaks = chains.breaks();
-                    if breaks.is_empty() || before.as_ref() == Some(&breaks) || looks >= LOOKS {
+                    if breaks.is_empty() || before.as_ref() == Some(&breaks) || scans >= MAX_SCANS {
                         return Ok(Some(chains));
                     }
                     before = Some(breaks);
                 }
-                Err(error) if error.is_gone() && looks < LOOKS => {}
+                Err(error) if error.is_not_found() && scans < MAX_SCANS => {}
                 Err(error) => return Err(error),
             }
-            looks += 1;
+            scans += 1;
         }
     }
 
-    async fn look(
+    async fn scan(
         archive: &Archive,
         cluster: Uuid,
         heads: &mut Heads,
@@ -125,8 +103,8 @@ impl Chains {
         for chain in &mut chains.all {
             chain.count_twice(archive).await?;
         }
-        chains.sever(archive, segments).await?;
-        chains.pass_over_needless();
+        chains.find_disconnected(archive, segments).await?;
+        chains.separate_redundant();
         Ok(Some(chains))
     }
 
@@ -144,9 +122,9 @@ impl Chains {
     async fn segments(
         &mut self,
         archive: &Archive,
-        named: BTreeMap<SegmentName, Stored>,
+        named: BTreeMap<SegmentName, StoredFile>,
         known: &mut Heads,
-    ) -> Result<Vec<(Stored, SegmentHead)>, ArchiveError> {
+    ) -> Result<Vec<(StoredFile, SegmentHead)>, ArchiveError> {
         let heads = named.into_iter().map(|(name, file)| {
             let known = known.get(&file.name).cloned();
             async move {
@@ -174,18 +152,22 @@ impl Chains {
             };
             known.insert(file.name.clone(), head.clone());
             if head.cluster != self.cluster {
-                self.damaged(file, 0, format!("it is of cluster {}", head.cluster));
+                self.damaged(
+                    file,
+                    0,
+                    format!("the file belongs to cluster {}", head.cluster),
+                );
                 continue;
             }
             let last = name.merged.map_or(head.last, |merged| merged.last);
             let why = if head.first != first {
                 format!(
-                    "by its name it begins at revision {first}, by its head at {}",
+                    "the file name says it starts at revision {first}, but its header says {}",
                     head.first
                 )
             } else if head.last != last {
                 format!(
-                    "by its name it ends at revision {last}, by its head at {}",
+                    "the file name says it ends at revision {last}, but its header says {}",
                     head.last
                 )
             } else {
@@ -199,19 +181,19 @@ impl Chains {
         }
         // Of those that begin at one revision the longest comes first: it has what the others have.
         segments.sort_by_key(|(_, head)| (head.first, Reverse(head.last)));
-        let segments = self.checked(archive, segments).await?;
+        let segments = self.verify_boundaries(archive, segments).await?;
         for (_, head) in &segments {
-            self.saw(head.last, head.time);
+            self.observe(head.last, head.time);
         }
         Ok(segments)
     }
 
     /// No checksum was looked at yet: where a row ends or breaks a head may be damaged that says so, and the file is read whole.
-    async fn checked(
+    async fn verify_boundaries(
         &mut self,
         archive: &Archive,
-        segments: Vec<(Stored, SegmentHead)>,
-    ) -> Result<Vec<(Stored, SegmentHead)>, ArchiveError> {
+        segments: Vec<(StoredFile, SegmentHead)>,
+    ) -> Result<Vec<(StoredFile, SegmentHead)>, ArchiveError> {
         let follows = |(before, next): (&SegmentHead, &SegmentHead)| {
             (before.last + 1, before.digest) == (next.first, next.before)
         };
@@ -239,7 +221,7 @@ impl Chains {
     async fn bases(
         &mut self,
         archive: &Archive,
-        named: BTreeMap<u64, BTreeMap<u32, Stored>>,
+        named: BTreeMap<u64, BTreeMap<u32, StoredFile>>,
     ) -> Result<Vec<BaseFiles>, ArchiveError> {
         let mut bases = Vec::new();
         for (revision, pages) in named {
@@ -258,7 +240,7 @@ impl Chains {
     fn base(
         &mut self,
         revision: u64,
-        named: Vec<(u32, Stored, Result<BaseHead, FileError>)>,
+        named: Vec<(u32, StoredFile, Result<BaseHead, FileError>)>,
     ) -> Option<BaseFiles> {
         let (mut pages, mut heads, mut damaged) = (Vec::new(), Vec::<BaseHead>::new(), false);
         for (page, file, head) in named {
@@ -272,14 +254,18 @@ impl Chains {
             };
             let beginning = &head.beginning;
             if beginning.cluster != self.cluster {
-                self.damaged(file, 0, format!("it is of cluster {}", beginning.cluster));
+                self.damaged(
+                    file,
+                    0,
+                    format!("the file belongs to cluster {}", beginning.cluster),
+                );
                 damaged = true;
                 continue;
             }
-            self.saw(beginning.revision, beginning.clock);
+            self.observe(beginning.revision, beginning.clock);
             if (beginning.revision, head.page) != (revision, page) {
                 let why = format!(
-                    "by its name it is page {page} of revision {revision}, by its head page {} of revision {}",
+                    "the file name says page {page} of revision {revision}, but its header says page {} of revision {}",
                     head.page, beginning.revision
                 );
                 self.damaged(file, beginning.revision, why);
@@ -304,8 +290,8 @@ impl Chains {
             .iter()
             .all(|head| head.beginning.digest == last.beginning.digest);
         let why = match missing {
-            Some(page) => format!("page {page} of the base is missing before it"),
-            None if !one_moment => "the pages of the base are not of one moment".to_owned(),
+            Some(page) => format!("page {page} of the base is missing"),
+            None if !one_moment => "the pages of the base have different digests".to_owned(),
             None if whole => match decode::<Envelope>(&last.event) {
                 Ok(event) if event.last == revision => {
                     return Some(BaseFiles {
@@ -315,7 +301,9 @@ impl Chains {
                         head: last,
                     });
                 }
-                Ok(_) | Err(_) => format!("the event in its head is not that of {revision}"),
+                Ok(_) | Err(_) => {
+                    format!("the event in the file's header does not end at revision {revision}")
+                }
             },
             None => {
                 self.broken_off.extend(pages);
@@ -324,7 +312,7 @@ impl Chains {
         };
         let file = pages.pop().into_iter().collect();
         self.broken_off.extend(pages);
-        self.wrong.push(Wrong {
+        self.wrong.push(Defect {
             files: file,
             last: revision,
             why,
@@ -333,7 +321,7 @@ impl Chains {
         None
     }
 
-    fn join(&mut self, bases: Vec<BaseFiles>, segments: &[(Stored, SegmentHead)]) {
+    fn join(&mut self, bases: Vec<BaseFiles>, segments: &[(StoredFile, SegmentHead)]) {
         let starts = std::iter::once(None).chain(bases.into_iter().map(Some));
         for base in starts {
             let chain = Chain::from(self.cluster, base, segments);
@@ -352,15 +340,15 @@ impl Chains {
 
     /// Segments that no chain has: each run of them. Those that are all in a longer one are no loss, and are passed over: they became that
     /// one, and whoever did it was stopped before they went.
-    async fn sever(
+    async fn find_disconnected(
         &mut self,
         archive: &Archive,
-        segments: Vec<(Stored, SegmentHead)>,
+        segments: Vec<(StoredFile, SegmentHead)>,
     ) -> Result<(), ArchiveError> {
         let chains = self.all.iter().flat_map(|chain| &chain.segments);
         let used = chains.map(|(file, head)| (head.first, (file.clone(), head.last)));
-        let used: BTreeMap<u64, (Stored, u64)> = used.collect();
-        let mut longer = Longer::default();
+        let used: BTreeMap<u64, (StoredFile, u64)> = used.collect();
+        let mut longer = SegmentDigests::default();
         let mut before: Option<SegmentHead> = None;
         for (file, head) in segments {
             let around = used.range(..=head.first).next_back();
@@ -390,9 +378,10 @@ impl Chains {
                             missing.0, missing.1
                         )
                     } else {
-                        "it does not follow from the events before: their digests differ".to_owned()
+                        "the file does not continue the preceding events: the digests differ"
+                            .to_owned()
                     };
-                    self.wrong.push(Wrong {
+                    self.wrong.push(Defect {
                         files: vec![file],
                         last: head.last,
                         why,
@@ -406,7 +395,7 @@ impl Chains {
     }
 
     /// Whoever archives leaves a damaged file where it is, and writes beside it what it had (`write`).
-    fn pass_over_needless(&mut self) {
+    fn separate_redundant(&mut self) {
         let (wrong, all) = (std::mem::take(&mut self.wrong), &self.all);
         let (needless, wrong): (Vec<_>, Vec<_>) = wrong
             .into_iter()
@@ -414,13 +403,13 @@ impl Chains {
         self.wrong = wrong;
         self.needless = needless;
         for needless in &mut self.needless {
-            needless.why += "; other files have what it had, and it may be removed";
+            needless.why += "; other files contain its events, so it can be removed";
         }
     }
 
-    fn damaged(&mut self, file: Stored, last: u64, why: String) {
+    fn damaged(&mut self, file: StoredFile, last: u64, why: String) {
         self.highest = self.highest.max(last);
-        self.wrong.push(Wrong {
+        self.wrong.push(Defect {
             files: vec![file],
             last,
             why,
@@ -428,7 +417,7 @@ impl Chains {
         });
     }
 
-    fn saw(&mut self, revision: u64, time: Time) {
+    fn observe(&mut self, revision: u64, time: Time) {
         self.highest = self.highest.max(revision);
         self.latest = self.latest.max(time);
     }
@@ -449,121 +438,34 @@ impl Chains {
     }
 
     /// What lies behind all that can be restored, if anything does.
-    pub fn lost(&self) -> Option<&Wrong> {
+    pub fn lost(&self) -> Option<&Defect> {
         let ends = self.newest().map_or(0, Chain::last);
         self.wrong.iter().find(|wrong| wrong.last > ends)
     }
 
     /// Where the first files begin that reach behind a revision and would be of use if what is missing before them were there.
-    pub(super) fn severed(&self, behind: u64) -> Option<u64> {
-        let severed = self.wrong.iter();
-        let severed = severed.filter(|wrong| !wrong.damaged && wrong.last > behind);
-        let names = severed.filter_map(|wrong| wrong.files.first()?.name.filename());
+    pub(super) fn first_disconnected(&self, behind: u64) -> Option<u64> {
+        let disconnected = self.wrong.iter();
+        let disconnected = disconnected.filter(|wrong| !wrong.damaged && wrong.last > behind);
+        let names = disconnected.filter_map(|wrong| wrong.files.first()?.name.filename());
         let names = names.filter_map(SegmentName::parse);
         names.map(|name| name.first).min()
-    }
-
-    /// The chain of which a moment is. An error says what can be had instead.
-    pub fn holding(&self, moment: Moment) -> Result<&Chain, ArchiveError> {
-        let newest = self.newest().ok_or_else(|| {
-            let why: Vec<String> = self.wrong.iter().map(Wrong::to_string).collect();
-            let why = match &why[..] {
-                [] => "its only base was never ended".to_owned(),
-                why => why.join("; "),
-            };
-            let cluster = self.cluster;
-            ArchiveError::Asked(format!(
-                "nothing of cluster {cluster} can be restored: {why}"
-            ))
-        })?;
-        let holds = |chain: &&Chain| match moment {
-            Moment::End => chain.last() == newest.last(),
-            Moment::Revision(revision) => (chain.first()..=chain.last()).contains(&revision),
-            Moment::Time(time) => self.holds(chain, time),
-        };
-        match (moment, self.lost()) {
-            (Moment::End, Some(lost)) => Err(self.refused(&format!(
-                "the archive reaches further than what can be restored of it: {lost}. Name a moment with --at"
-            ))),
-            _ => {
-                let holding = self.all.iter().filter(holds);
-                let holding = holding.max_by_key(|chain| reach(chain));
-                holding.ok_or_else(|| self.refused(&self.why_not(moment, newest)))
-            }
-        }
-    }
-
-    /// Whether the last event at or before a time is surely one of this chain's.
-    fn holds(&self, chain: &Chain, time: Time) -> bool {
-        let begun = chain.begins().is_none_or(|begins| begins <= time);
-        let next = self.all.iter().find(|next| next.adjoins(chain));
-        let nothing_between = || {
-            next.and_then(Chain::begins)
-                .is_some_and(|begins| time < begins)
-        };
-        begun
-            && match time.cmp(&chain.time()) {
-                Ordering::Less => true,
-                // What is missing may have been stamped in the same millisecond.
-                Ordering::Equal => nothing_between() || self.highest <= chain.last(),
-                Ordering::Greater => nothing_between(),
-            }
-    }
-
-    fn why_not(&self, moment: Moment, newest: &Chain) -> String {
-        let whole = self.highest <= newest.last();
-        match moment {
-            Moment::Revision(revision) if revision > newest.last() && whole => {
-                let ends = newest.last();
-                format!("the archive ends at revision {ends}, {revision} is behind it")
-            }
-            Moment::Revision(revision) if self.all.iter().all(|chain| revision < chain.first()) => {
-                let first = self.all.iter().map(Chain::first).min().unwrap_or_default();
-                format!("the archive begins at revision {first}, {revision} is before it")
-            }
-            Moment::Revision(revision) => format!("the archive does not have revision {revision}"),
-            Moment::Time(time) if time > newest.time() && whole => {
-                let (ends, time) = (newest.time().milli(), time.milli());
-                format!("the archive ends at {ends}, {time} is behind it")
-            }
-            Moment::Time(time) => {
-                let before = |chain: &Chain| chain.begins().is_some_and(|begins| time < begins);
-                let at = time.milli();
-                if self.all.iter().all(before) {
-                    return format!("the archive has nothing from before {at}");
-                }
-                let ends = self.all.iter().find(|chain| chain.time() == time);
-                match ends.map(Chain::last) {
-                    Some(last) => format!(
-                        "more may have happened at {at} than the archive has, which breaks off there: name the revision, {last}"
-                    ),
-                    None => format!("the archive does not have what happened last before {at}"),
-                }
-            }
-            Moment::End => "the archive has no end".to_owned(),
-        }
-    }
-
-    fn refused(&self, why: &str) -> ArchiveError {
-        let stretches: Vec<String> = self.all.iter().map(Chain::to_string).collect();
-        let stretches = stretches.join("; ");
-        ArchiveError::Asked(format!("{why}. What can be restored: {stretches}"))
     }
 }
 
 /// The segment that was read last, by the digests of its events.
 #[derive(Default)]
-struct Longer {
+struct SegmentDigests {
     file: Option<Path>,
     digests: BTreeSet<Digest>,
 }
 
-impl Longer {
+impl SegmentDigests {
     /// Whether all events of a segment are in that file.
     async fn has(
         &mut self,
         archive: &Archive,
-        file: &Stored,
+        file: &StoredFile,
         head: &SegmentHead,
     ) -> Result<bool, ArchiveError> {
         if self.file.as_ref() != Some(&file.name) {
@@ -580,7 +482,7 @@ impl Longer {
 }
 
 /// The one that reaches furthest, and of those the longest.
-fn reach(chain: &Chain) -> (u64, Reverse<u64>) {
+pub(super) fn reach(chain: &Chain) -> (u64, Reverse<u64>) {
     (chain.last(), Reverse(chain.first()))
 }
 

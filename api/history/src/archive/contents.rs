@@ -1,4 +1,4 @@
-//! What there is of a cluster, by the names of the files.
+//! Lists a cluster's archive files, and parses their names.
 
 use super::{Archive, ArchiveError};
 use futures::TryStreamExt;
@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 /// A file, by its name, and how long it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredFile {
     pub name: Path,
     pub bytes: u64,
 }
@@ -20,9 +20,9 @@ pub struct Stored {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contents {
     /// The pages of each base, by its revision.
-    pub bases: BTreeMap<u64, BTreeMap<u32, Stored>>,
+    pub bases: BTreeMap<u64, BTreeMap<u32, StoredFile>>,
     /// In the order of their first revisions.
-    pub segments: BTreeMap<SegmentName, Stored>,
+    pub segments: BTreeMap<SegmentName, StoredFile>,
 }
 
 /// What a segment's name tells: `<first>`, or `<first>-<last>-<bytes>` where several became one, or where a damaged file has the short name.
@@ -113,7 +113,7 @@ impl Archive {
         cluster: Uuid,
         revision: u64,
         most: usize,
-    ) -> Result<BTreeMap<SegmentName, Stored>, ArchiveError> {
+    ) -> Result<BTreeMap<SegmentName, StoredFile>, ArchiveError> {
         let (mut segments, by_name) = (BTreeMap::new(), self.lists_by_name());
         self.each(cluster, SEGMENTS, revision, |name, stored| {
             if let Some(name) = SegmentName::parse(name) {
@@ -145,7 +145,7 @@ impl Archive {
         cluster: Uuid,
         kind: &str,
         revision: u64,
-        mut take: impl FnMut(&str, Stored) -> bool,
+        mut take: impl FnMut(&str, StoredFile) -> bool,
     ) -> Result<(), ArchiveError> {
         let folder = self.folder(cluster).join(kind);
         let mut files = match revision.checked_sub(1) {
@@ -161,7 +161,7 @@ impl Archive {
             let Some(name) = location.filename().map(str::to_owned) else {
                 continue;
             };
-            let stored = Stored {
+            let stored = StoredFile {
                 name: location,
                 bytes: size,
             };

@@ -1,12 +1,12 @@
-//! What of an archive can't be restored: files that are of no use, and what was never archived.
+//! The parts of an archive that cannot be restored: unusable files, and gaps that were never archived.
 
-use super::{Chain, SegmentName, Stored};
+use super::{Chain, SegmentName, StoredFile};
 use std::fmt;
 
 /// Files that can't be used as they should: one that is damaged, or several in a row whose predecessor is missing.
 #[derive(Clone, Debug)]
-pub struct Wrong {
-    pub files: Vec<Stored>,
+pub struct Defect {
+    pub files: Vec<StoredFile>,
     /// How far they reach, as far as can be known.
     pub last: u64,
     pub why: String,
@@ -14,7 +14,7 @@ pub struct Wrong {
     pub damaged: bool,
 }
 
-impl Wrong {
+impl Defect {
     /// Whether it is a damaged segment whose revisions, as far as can be known, are all in that chain.
     pub(super) fn is_needless(&self, chain: &Chain) -> bool {
         let name = self.files.first().and_then(|file| file.name.filename());
@@ -26,7 +26,7 @@ impl Wrong {
     }
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for Defect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [first, rest @ ..] = &self.files[..] else {
             return f.write_str(&self.why);
@@ -34,7 +34,7 @@ impl fmt::Display for Wrong {
         write!(f, "{}: {}", first.name, self.why)?;
         match rest.len() {
             0 => Ok(()),
-            more => write!(f, "; it and {more} more behind it are of no use"),
+            more => write!(f, "; this file and the next {more} are unusable"),
         }
     }
 }

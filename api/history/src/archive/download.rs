@@ -1,4 +1,4 @@
-//! `GET /reckon/v1/backup/base` and `/backup/events`: the files of a backup, for `reckon backup create` to put where its user keeps them.
+//! `GET /reckon/v1/backup/base` and `/backup/events`: the files that `reckon backup create` downloads and writes to an archive.
 
 use super::SEGMENT_BYTES;
 use apiserver::request::RequestContext;
@@ -22,7 +22,7 @@ pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, St
             let from: Option<Continue> = match call.query.text("continue") {
                 "" => None,
                 text => Some(serde_json::from_str(text).map_err(|error| {
-                    StatusError::bad_request(format!("continue names no page of a base: {error}"))
+                    StatusError::bad_request(format!("invalid continue token: {error}"))
                 })?),
             };
             Ok(
@@ -39,7 +39,7 @@ pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, St
             let after = match call.query.text("after") {
                 "" => 0,
                 after => after.parse().map_err(|_| {
-                    StatusError::bad_request(format!("after={after:?} is no revision"))
+                    StatusError::bad_request(format!("after must be a revision, not {after:?}"))
                 })?,
             };
             let segment = pins::segment_after(call.replica(), after, SEGMENT_BYTES);

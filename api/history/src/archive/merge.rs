@@ -1,18 +1,14 @@
-//! Small segments become longer ones, so that an archive is read in few requests.
+//! Merges small segments into larger ones, so that an archive can be read in few requests. Each event is rewritten only a few times.
 //!
-//! The leader writes what is new every few seconds, thousands of files a day. Those at the end that together are many times as long as
-//! the longest of them become one, over and over, until it is as long as a segment may be: an event is written anew a few times in its life.
-//!
-//! They are made of files, never of a server's history, which may have pruned since what the archive still has. A file goes only where a
-//! longer one, which was read back, has all its events; so each event is in some file, wherever this is stopped and however many do it at
-//! once. Readers take the longest, and look again where a file has gone (`chains`, `load`). The newest segment is left as it is: writers go
-//! on behind it, and programs that know no merged ones still find it.
+//! Merging reads files, not the server's history, which may have been pruned. A file is deleted only after a merged file with all its events
+//! has been read back, so merging is safe to interrupt and to run concurrently. The newest segment is never merged: writers append after it,
+//! and older releases, which do not know merged names, must find it.
 
-use super::archiver::looks_after;
+use super::archiver::is_archiver;
+use super::chain::read_segment;
 use super::contents::Merged;
-use super::load::read_segment;
-use super::opener::Opening;
-use super::{Archive, ArchiveError, READS, SEGMENT_BYTES, SegmentName, Stored};
+use super::opener::Opener;
+use super::{Archive, ArchiveError, READS, SEGMENT_BYTES, SegmentName, StoredFile};
 use eventstore_disk::backup::{FileError, Merge, Segment, SegmentHead};
 use futures::{StreamExt, TryStreamExt};
 use replica::Replica;
@@ -26,19 +22,19 @@ use uuid::Uuid;
 /// Between two looks for what has become many.
 const INTERVAL: Duration = Duration::from_secs(60);
 /// How many times as long as its longest part a new file is.
-const GROWS: u64 = 8;
+const GROWTH_FACTOR: u64 = 8;
 /// One that takes so much room is long enough, whatever it unpacks to.
 const LONG_BYTES: u64 = SEGMENT_BYTES as u64 / 8;
 /// Files whose names are looked at together: an archive may have hundreds of thousands that were never merged.
 const NAMES_MAX: usize = 16_384;
 
 /// Runs as long as the server; works while it leads.
-pub async fn keep(replica: &Replica, opening: Opening) {
-    keep_every(INTERVAL, replica, opening).await;
+pub async fn run(replica: &Replica, opener: Opener) {
+    run_every(INTERVAL, replica, opener).await;
 }
 
-pub async fn keep_every(interval: Duration, replica: &Replica, mut opening: Opening) {
-    let leads = || looks_after(replica);
+pub async fn run_every(interval: Duration, replica: &Replica, mut opener: Opener) {
+    let leads = || is_archiver(replica);
     let mut from = 0;
     loop {
         sleep(interval).await;
@@ -46,22 +42,22 @@ pub async fn keep_every(interval: Duration, replica: &Replica, mut opening: Open
             from = 0;
             continue;
         }
-        let merged = match opening.archive().await {
+        let merged = match opener.archive().await {
             Ok(archive) => merge(&archive, replica.view().cluster, &mut from, leads).await,
             Err(error) => Err(error),
         };
         if let Err(error) = merged {
-            tracing::warn!(%error, "the archive's small files could not be made longer ones; trying again");
+            tracing::warn!(%error, "failed to merge archive segments; retrying");
         }
     }
 }
 
-/// Merges all that is to be, from a revision on, which moves to where the next call need begin. `go_on` is asked before each new file.
+/// Merges all that is to be, from a revision on, which moves to where the next call need begin. `may_continue` is asked before each new file.
 pub async fn merge(
     archive: &Archive,
     cluster: Uuid,
     from: &mut u64,
-    go_on: impl Fn() -> bool + Send + Sync,
+    may_continue: impl Fn() -> bool + Send + Sync,
 ) -> Result<(), ArchiveError> {
     let mut before = None;
     loop {
@@ -75,13 +71,13 @@ pub async fn merge(
             continue;
         }
         before = last;
-        clear(archive, &mut named).await?;
+        remove_superseded(archive, &mut named).await?;
         let pieces = named
             .into_iter()
-            .map(|(name, stored)| Piece::new(name, stored));
-        let mut row: Vec<Piece> = pieces.collect();
+            .map(|(name, stored)| Candidate::new(name, stored));
+        let mut row: Vec<Candidate> = pieces.collect();
         while let Some(due) = due(&row) {
-            if !go_on() {
+            if !may_continue() {
                 return Ok(());
             }
             let begins = due.start;
@@ -103,15 +99,15 @@ pub async fn merge(
 }
 
 /// A file of a row.
-struct Piece {
+struct Candidate {
     name: SegmentName,
-    stored: Stored,
+    stored: StoredFile,
     /// It grows no more.
     done: bool,
 }
 
-impl Piece {
-    fn new(name: SegmentName, stored: Stored) -> Self {
+impl Candidate {
+    fn new(name: SegmentName, stored: StoredFile) -> Self {
         let unpacked = name.merged.map_or(0, |merged| merged.bytes);
         Self {
             done: unpacked >= SEGMENT_BYTES as u64 || stored.bytes >= LONG_BYTES,
@@ -122,7 +118,7 @@ impl Piece {
 }
 
 /// Which of them are to become one, if any: all between two that are done, or enough at the end.
-fn due(row: &[Piece]) -> Option<Range<usize>> {
+fn due(row: &[Candidate]) -> Option<Range<usize>> {
     let mut begins = 0;
     for (at, piece) in row.iter().enumerate() {
         if piece.done {
@@ -136,7 +132,7 @@ fn due(row: &[Piece]) -> Option<Range<usize>> {
     for (at, piece) in row.iter().enumerate().skip(begins).rev() {
         all += piece.stored.bytes;
         longest = longest.max(piece.stored.bytes);
-        if all >= GROWS * longest {
+        if all >= GROWTH_FACTOR * longest {
             due = Some(at..row.len());
         }
     }
@@ -147,9 +143,9 @@ fn due(row: &[Piece]) -> Option<Range<usize>> {
 async fn longer(
     archive: &Archive,
     cluster: Uuid,
-    row: &[Piece],
-) -> Result<Option<(usize, Piece)>, ArchiveError> {
-    let files: Vec<Stored> = row.iter().map(|piece| piece.stored.clone()).collect();
+    row: &[Candidate],
+) -> Result<Option<(usize, Candidate)>, ArchiveError> {
+    let files: Vec<StoredFile> = row.iter().map(|piece| piece.stored.clone()).collect();
     let reads = files.clone().into_iter();
     let reads = reads.map(|file| async move { archive.read(&file).await });
     let mut reads = futures::stream::iter(reads).buffered(READS);
@@ -167,7 +163,7 @@ async fn longer(
                 Ok(true)
             }
         });
-        if !added.map_err(unmade)? {
+        if !added.map_err(merge_error)? {
             break;
         }
         parts += 1;
@@ -181,7 +177,7 @@ async fn longer(
         return Ok(None);
     };
     let bytes = merge.bytes() as u64;
-    let (head, file) = blocking(|| merge.finish()).map_err(unmade)?;
+    let (head, file) = blocking(|| merge.finish()).map_err(merge_error)?;
     let merged = Merged {
         last: head.last,
         bytes,
@@ -192,7 +188,7 @@ async fn longer(
     };
     let stored = put(archive, cluster, name, &head, file).await?;
     archive.remove(files.into_iter().take(parts)).await?;
-    Ok(Some((parts, Piece::new(name, stored))))
+    Ok(Some((parts, Candidate::new(name, stored))))
 }
 
 /// Writes it, and reads it back: it is about to be all that there is of these events.
@@ -202,14 +198,14 @@ async fn put(
     name: SegmentName,
     head: &SegmentHead,
     file: Vec<u8>,
-) -> Result<Stored, ArchiveError> {
+) -> Result<StoredFile, ArchiveError> {
     let path = archive.segment_name(cluster, name);
     archive.put_new(&path, file.into()).await?;
     let stored = archive.stored(path).await?;
     let there = read_segment(archive, &stored).await?;
     if there.head != *head {
         return Err(ArchiveError::Asked(format!(
-            "{} is there already and is not of this history",
+            "{} already exists and belongs to a different history",
             stored.name
         )));
     }
@@ -217,9 +213,9 @@ async fn put(
 }
 
 /// Removes files whose events a merged one has: whoever made it was stopped before they went, or wrote them anew since.
-async fn clear(
+async fn remove_superseded(
     archive: &Archive,
-    named: &mut BTreeMap<SegmentName, Stored>,
+    named: &mut BTreeMap<SegmentName, StoredFile>,
 ) -> Result<(), ArchiveError> {
     let merged: Vec<SegmentName> = named.keys().copied().collect();
     for name in merged.into_iter().filter(|name| name.merged.is_some()) {
@@ -273,8 +269,8 @@ fn is_longer(merged: &SegmentName, other: &SegmentName) -> bool {
         && (length(merged), merged) > (length(other), other)
 }
 
-fn unmade(error: FileError) -> ArchiveError {
-    ArchiveError::Source(format!("a longer segment cannot be made: {error}"))
+fn merge_error(error: FileError) -> ArchiveError {
+    ArchiveError::Source(format!("failed to merge segments: {error}"))
 }
 
 #[cfg(test)]
@@ -284,13 +280,13 @@ mod tests {
     use object_store::path::Path;
 
     /// Files by how long they are; done are those of `LONG_BYTES` and more.
-    fn row(bytes: &[u64]) -> Vec<Piece> {
+    fn row(bytes: &[u64]) -> Vec<Candidate> {
         let piece = |(first, bytes): (u64, &u64)| {
-            let stored = Stored {
+            let stored = StoredFile {
                 name: Path::default(),
                 bytes: *bytes,
             };
-            Piece::new(SegmentName::of_first(first), stored)
+            Candidate::new(SegmentName::of_first(first), stored)
         };
         (1..).zip(bytes).map(piece).collect()
     }

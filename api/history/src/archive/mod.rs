@@ -1,38 +1,42 @@
-//! Where backups lie: files of a cluster's history under a URL, on a disk or in an object store.
+//! Backups: a cluster's history as files under a URL, on a disk or in an object store. `eventstore_disk::backup` defines their contents.
 //!
-//! `<url>/<cluster id>/events/<first revision>` are segments, in a row; `<url>/<cluster id>/base/<revision>-<page>` the bases, for clusters
-//! whose history no longer went back to their founding when the archive was begun, or to where it was broken off. A file is written once and
-//! never changed, so any number of writers can work on one archive: the first wins, and what the others would have written is the same
-//! history. Small segments become longer ones in time, which say so by their names (`contents`), and only then go (`merge`). A damaged file
-//! stays as well: what it had is written beside it (`write`).
-//!
-//! What is in the files is `eventstore_disk::backup`'s.
+//! `<url>/<cluster id>/events/<first revision>` are segments of events. `<url>/<cluster id>/base/<revision>-<page>` are bases (snapshots),
+//! written when the history that the archive needs next has been pruned. Files are immutable, so several writers can share an archive: the
+//! first one wins, and the others would have written the same history.
 
 pub mod archiver;
+pub mod chain;
 mod chains;
 mod cloud;
 mod contents;
 mod defects;
 pub(crate) mod download;
+mod error;
 pub mod integrity;
-pub mod load;
+mod load;
 pub mod merge;
 pub mod opener;
+mod select;
 mod verify;
 pub mod write;
 
-pub use archiver::{Archiving, OfStore, keep};
-pub use archiver::{METHOD_ARCHIVED, SEGMENT_BYTES, Shown, begun, shown, told};
-pub use chains::{Chains, Moment};
-pub use contents::{Contents, SegmentName, Stored};
-pub use defects::{Gap, Wrong};
-pub use load::{BaseFiles, Chain, Loaded, load};
+pub use archiver::{ArchiveStatus, OfStore, run};
+pub use archiver::{
+    METHOD_ARCHIVED, SEGMENT_BYTES, SharedStatus, initial_status, serve_status, status,
+};
+pub use chain::{BaseFiles, Chain};
+pub use chains::Chains;
+pub use contents::{Contents, SegmentName, StoredFile};
+pub use defects::{Defect, Gap};
+pub use error::ArchiveError;
+pub use load::{Loaded, load};
 pub use merge::merge;
+pub use select::{Moment, select_cluster};
 pub use verify::{Report, Verified, verify};
 pub use write::{Next, Source, Written, write};
 
 use bytes::Bytes;
-use eventstore_disk::backup::{Base, BaseHead, FileError, LoadError, Segment, SegmentHead};
+use eventstore_disk::backup::{Base, BaseHead, FileError, Segment, SegmentHead};
 use futures::StreamExt;
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
@@ -55,70 +59,6 @@ const READS: usize = 8;
 /// For how long a request that failed is tried again: several times the 30 s after which one that hangs fails. Those are object_store's, and
 /// are not made fewer, for a whole file has to go up in them. For gs and az its own three minutes stay.
 const RETRY: Duration = Duration::from_secs(120);
-
-#[derive(Debug, thiserror::Error)]
-pub enum ArchiveError {
-    #[error("'{url}' is no URL of an archive: {why}; say file:///DIR or s3://BUCKET/PREFIX")]
-    Url { url: String, why: String },
-    #[error("{url}: {error}{}", without_credentials(.error))]
-    Store {
-        url: String,
-        error: object_store::Error,
-    },
-    #[error("{file}: {error}")]
-    File { file: String, error: FileError },
-    #[error("{file}: {error}")]
-    Load { file: String, error: LoadError },
-    #[error("{0}")]
-    Source(String),
-    #[error("{0}")]
-    Asked(String),
-}
-
-/// Where S3's credentials are missing, object_store asks the cloud's machine that this may be: nobody would guess it from what comes of that.
-fn without_credentials(error: &object_store::Error) -> &'static str {
-    // Wherever AWS_METADATA_ENDPOINT leads.
-    const MACHINES: &str = "/latest/api/token";
-    match error.to_string().contains(MACHINES) {
-        true => {
-            ". There are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION, or AWS_ENDPOINT for a server of \
-             your own)"
-        }
-        false => "",
-    }
-}
-
-impl ArchiveError {
-    /// The archive has revisions that this cluster has not, though it was looked at with all that was acknowledged.
-    pub fn ahead(archived: u64) -> Self {
-        Self::of_another_history(&format!(
-            "the archive reaches revision {archived}, and this cluster does not"
-        ))
-    }
-
-    fn of_another_history(what: &str) -> Self {
-        Self::Asked(format!(
-            "{what}. This cluster's disks were put back to an earlier state, or another one writes there: archive to another URL, or move what \
-             that one has of this cluster out of the way"
-        ))
-    }
-
-    /// The file is not there any more: segments become longer ones while others read.
-    pub fn is_gone(&self) -> bool {
-        let Self::Store { error, .. } = self else {
-            return false;
-        };
-        matches!(error, object_store::Error::NotFound { .. })
-    }
-
-    /// The store did not answer, or could not. What it refuses, or does not have, is another error.
-    fn may_pass(&self) -> bool {
-        let Self::Store { error, .. } = self else {
-            return false;
-        };
-        matches!(error, object_store::Error::Generic { .. })
-    }
-}
 
 /// All clusters' archives under one URL.
 #[derive(Clone, Debug)]
@@ -161,9 +101,9 @@ impl Archive {
             "file" => {
                 let folder = parsed
                     .to_file_path()
-                    .map_err(|()| no_url("it names no directory of this machine".to_owned()))?;
+                    .map_err(|()| no_url("it is not a local path".to_owned()))?;
                 if !folder.is_dir() {
-                    return Err(no_url(format!("{} is no directory", folder.display())));
+                    return Err(no_url(format!("{} is not a directory", folder.display())));
                 }
                 let store = LocalFileSystem::new_with_prefix(&folder).map_err(failed)?;
                 (Arc::new(store.with_fsync(true)), Path::default())
@@ -187,7 +127,7 @@ impl Archive {
                     object_store::parse_url_opts(&parsed, settings).map_err(failed)?;
                 (Arc::from(store), prefix)
             }
-            other => return Err(no_url(format!("{other} is not known"))),
+            other => return Err(no_url(format!("unknown scheme {other}"))),
         };
         Ok(Self {
             url: url.to_owned(),
@@ -225,38 +165,38 @@ impl Archive {
     }
 
     /// One that is there.
-    pub async fn stored(&self, name: Path) -> Result<Stored, ArchiveError> {
+    pub async fn stored(&self, name: Path) -> Result<StoredFile, ArchiveError> {
         let found = self.store.head(&name).await.map_err(self.failed())?;
-        Ok(Stored {
+        Ok(StoredFile {
             name,
             bytes: found.size,
         })
     }
 
-    pub async fn read(&self, file: &Stored) -> Result<Bytes, ArchiveError> {
+    pub async fn read(&self, file: &StoredFile) -> Result<Bytes, ArchiveError> {
         let found = self.store.get(&file.name).await.map_err(self.failed())?;
         found.bytes().await.map_err(self.failed())
     }
 
     /// What a segment says it has.
-    pub async fn segment_head(&self, file: &Stored) -> Result<SegmentHead, ArchiveError> {
+    pub async fn segment_head(&self, file: &StoredFile) -> Result<SegmentHead, ArchiveError> {
         self.head(file, HEAD_BYTES, Segment::read_head).await
     }
 
     /// What a page of a base says it has.
-    pub async fn base_head(&self, file: &Stored) -> Result<BaseHead, ArchiveError> {
+    pub async fn base_head(&self, file: &StoredFile) -> Result<BaseHead, ArchiveError> {
         self.head(file, BASE_HEAD_BYTES, Base::read_head).await
     }
 
     async fn head<H>(
         &self,
-        file: &Stored,
+        file: &StoredFile,
         most_bytes: u64,
         read: impl Fn(&[u8]) -> Result<H, FileError>,
     ) -> Result<H, ArchiveError> {
         // No store gives a range of nothing.
         if file.bytes == 0 {
-            return Err(of_file(file)(FileError::Short));
+            return Err(file_error(file)(FileError::Short));
         }
         let range = 0..most_bytes.min(file.bytes);
         let beginning = self.store.get_range(&file.name, range).await;
@@ -265,7 +205,7 @@ impl Archive {
             Err(FileError::Short) if file.bytes > most_bytes => read(&self.read(file).await?),
             head => head,
         }
-        .map_err(of_file(file))
+        .map_err(file_error(file))
     }
 
     /// Writes a file that is not there yet; false: it is.
@@ -281,7 +221,7 @@ impl Archive {
     /// Files that are gone already are no error.
     pub async fn remove(
         &self,
-        files: impl IntoIterator<Item = Stored>,
+        files: impl IntoIterator<Item = StoredFile>,
     ) -> Result<(), ArchiveError> {
         let names: Vec<_> = files.into_iter().map(|file| Ok(file.name)).collect();
         let mut removed = self
@@ -301,7 +241,7 @@ impl Archive {
     }
 }
 
-fn of_file(file: &Stored) -> impl FnOnce(FileError) -> ArchiveError {
+fn file_error(file: &StoredFile) -> impl FnOnce(FileError) -> ArchiveError {
     let file = file.name.to_string();
     move |error| ArchiveError::File { file, error }
 }
@@ -318,14 +258,14 @@ mod tests {
         let url = format!("file://{}", there.display());
         let error = Archive::open(&url).unwrap_err().to_string();
         assert!(
-            error.contains(&format!("{} is no directory", there.display())),
+            error.contains(&format!("{} is not a directory", there.display())),
             "{error}"
         );
         assert!(!folder.path().join("backups").exists());
         Archive::begin(&url).unwrap();
         Archive::open(&url).unwrap();
         let error = Archive::begin("file://elsewhere/x").unwrap_err();
-        assert!(error.to_string().contains("no URL"), "{error}");
+        assert!(error.to_string().contains("invalid archive URL"), "{error}");
     }
 
     /// A restore takes hours, and one request that hangs must not end it.

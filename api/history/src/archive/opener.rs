@@ -1,7 +1,6 @@
-//! Opens an archive where that may hang: a network share that does not answer keeps whoever looks at it for as long as it likes.
+//! Opens an archive with a timeout, because opening a directory on an unreachable network share can block forever.
 //!
-//! That is a thread of its own, and never a second one as long as the first has not come back. It is none of the runtime's: those are few, and
-//! a server that stops waits for all of them.
+//! The open runs on a thread of its own, at most one at a time. It is not one of the runtime's blocking threads, because shutdown waits for those.
 
 use super::{Archive, ArchiveError};
 use std::sync::Arc;
@@ -13,32 +12,32 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Past it whoever archives says that nothing answers.
-const ANSWERS: Duration = Duration::from_secs(10);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Opened = Result<Archive, ArchiveError>;
 
 /// Opens the same archive again and again.
-pub struct Opening {
+pub struct Opener {
     open: Arc<dyn Fn() -> Opened + Send + Sync>,
     /// What was begun and has not come back yet.
-    under_way: Option<oneshot::Receiver<Opened>>,
+    in_flight: Option<oneshot::Receiver<Opened>>,
 }
 
 /// Each waits for its own.
-impl Clone for Opening {
+impl Clone for Opener {
     fn clone(&self) -> Self {
         Self {
             open: self.open.clone(),
-            under_way: None,
+            in_flight: None,
         }
     }
 }
 
-impl Opening {
+impl Opener {
     pub fn of(open: impl Fn() -> Opened + Send + Sync + 'static) -> Self {
         Self {
             open: Arc::new(open),
-            under_way: None,
+            in_flight: None,
         }
     }
 
@@ -50,7 +49,7 @@ impl Opening {
             let opened = match was_there.load(Ordering::Relaxed) {
                 true => Archive::open(&url).map_err(|error| match error {
                     ArchiveError::Url { why, .. } => ArchiveError::Asked(format!(
-                        "{url} was there and is not any more: {why}. Mount what it lies on, or make the directory again"
+                        "{url} no longer exists: {why}. Mount its file system, or create the directory again"
                     )),
                     other => other,
                 }),
@@ -64,21 +63,21 @@ impl Opening {
     }
 
     pub async fn archive(&mut self) -> Opened {
-        self.within(ANSWERS).await
+        self.within(OPEN_TIMEOUT).await
     }
 
     async fn within(&mut self, limit: Duration) -> Opened {
-        let mut opening = match self.under_way.take() {
-            Some(opening) => opening,
+        let mut opener = match self.in_flight.take() {
+            Some(opener) => opener,
             None => on_a_thread(self.open.clone())?,
         };
-        let answer = timeout(limit, &mut opening).await;
+        let answer = timeout(limit, &mut opener).await;
         match answer {
-            Ok(opened) => opened.unwrap_or_else(|_| Err(failed(&"it could not be opened"))),
+            Ok(opened) => opened.unwrap_or_else(|_| Err(failed(&"failed to open the archive"))),
             Err(_) => {
-                self.under_way = Some(opening);
+                self.in_flight = Some(opener);
                 Err(failed(
-                    &"what the archive lies on does not answer: it may be a network share whose server is gone",
+                    &"timed out opening the archive; if it is on a network share, check that the share's server is reachable",
                 ))
             }
         }
@@ -121,21 +120,21 @@ mod tests {
         let (answer, hangs) = mpsc::channel();
         let (hangs, begun) = (Mutex::new(hangs), Arc::new(AtomicUsize::new(0)));
         let count = begun.clone();
-        let mut opening = Opening::of(move || {
+        let mut opener = Opener::of(move || {
             count.fetch_add(1, Ordering::Relaxed);
             hangs.lock().unwrap().recv().unwrap();
             Ok(Archive::in_memory())
         });
         for _ in 0..3 {
-            let error = opening.within(Duration::from_millis(10)).await;
+            let error = opener.within(Duration::from_millis(10)).await;
             let error = error.unwrap_err().to_string();
-            assert!(error.contains("does not answer"), "{error}");
+            assert!(error.contains("timed out opening the archive"), "{error}");
         }
         answer.send(()).unwrap();
-        opening.archive().await.unwrap();
+        opener.archive().await.unwrap();
         assert_eq!(begun.load(Ordering::Relaxed), 1);
         answer.send(()).unwrap();
-        opening.archive().await.unwrap();
+        opener.archive().await.unwrap();
         assert_eq!(begun.load(Ordering::Relaxed), 2);
     }
 
@@ -143,21 +142,21 @@ mod tests {
     async fn a_directory_that_is_gone_is_not_made_again() {
         let folder = tempfile::tempdir().unwrap();
         let there = folder.path().join("share/backups");
-        let mut opening = Opening::at(&format!("file://{}", there.display()));
-        let mut other = opening.clone();
-        opening.archive().await.unwrap();
+        let mut opener = Opener::at(&format!("file://{}", there.display()));
+        let mut other = opener.clone();
+        opener.archive().await.unwrap();
         // Secrets are in it.
         assert_eq!(
             fs::metadata(&there).unwrap().permissions().mode() & 0o777,
             0o700
         );
         fs::remove_dir(&there).unwrap();
-        for opening in [&mut opening, &mut other] {
-            let error = opening.archive().await.unwrap_err().to_string();
-            assert!(error.contains("is not any more"), "{error}");
+        for opener in [&mut opener, &mut other] {
+            let error = opener.archive().await.unwrap_err().to_string();
+            assert!(error.contains("no longer exists"), "{error}");
             assert!(!there.exists());
         }
         fs::create_dir(&there).unwrap();
-        opening.archive().await.unwrap();
+        opener.archive().await.unwrap();
     }
 }

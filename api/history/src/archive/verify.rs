@@ -1,8 +1,8 @@
-//! `reckon backup verify`: every stretch is loaded as a restore would load it, and what belongs to none is read.
+//! `reckon backup verify`: loads every chain as a restore would, and reads the files that belong to no chain.
 
+use super::chain::{read_page, read_segment};
 use super::load;
-use super::load::{read_page, read_segment};
-use super::{Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, READS, Stored};
+use super::{Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, READS, StoredFile};
 use eventstore::Digest;
 use eventstore_disk::{Store, StoreConfig};
 use futures::StreamExt;
@@ -33,13 +33,13 @@ pub struct Report {
     pub needless: Vec<String>,
 }
 
-/// Reads every file. Takes room for the longest stretch under a directory, and leaves nothing there. `told` is called with the revision reached.
+/// Reads every file. Takes room for the longest stretch under a directory, and leaves nothing there. `on_progress` is called with the revision reached.
 /// An error says that the store, or that directory, can't be used.
 pub async fn verify(
     archive: &Archive,
     chains: &Chains,
     place: &Path,
-    told: impl Fn(u64),
+    on_progress: impl Fn(u64),
 ) -> Result<Report, ArchiveError> {
     let mut report = Report {
         gaps: chains.gaps(),
@@ -50,14 +50,14 @@ pub async fn verify(
     };
     for (chain, number) in chains.all.iter().zip(1..) {
         let folder = place.join(format!("stretch-{number}"));
-        let verified = whole(archive, chain, &chains.spare, &folder, &told).await;
+        let verified = verify_chain(archive, chain, &chains.spare, &folder, &on_progress).await;
         std::fs::remove_dir_all(&folder).map_err(|error| source(&error))?;
         match verified {
             Ok(verified) => report.sound.push(verified),
             Err(error @ (ArchiveError::File { .. } | ArchiveError::Load { .. })) => {
                 // One is named already; others may be damaged too.
                 let error = error.to_string();
-                let found = all_read(archive, chain.files()).await?;
+                let found = find_damaged(archive, chain.files()).await?;
                 if !found.contains(&error) {
                     report.wrong.push(error);
                 }
@@ -71,23 +71,23 @@ pub async fn verify(
     let severed = chains.wrong.iter().filter(|wrong| !wrong.damaged);
     let severed = severed.flat_map(|wrong| &wrong.files);
     let rest = spare.chain(&chains.broken_off).chain(severed);
-    report.wrong.extend(all_read(archive, rest).await?);
+    report.wrong.extend(find_damaged(archive, rest).await?);
     Ok(report)
 }
 
-async fn whole(
+async fn verify_chain(
     archive: &Archive,
     chain: &Chain,
     spare: &[BaseFiles],
     folder: &Path,
-    told: impl Fn(u64),
+    on_progress: impl Fn(u64),
 ) -> Result<Verified, ArchiveError> {
     let directory = FileDirectory::open(folder).map_err(|error| source(&error))?;
     let directory: Arc<dyn Directory> = Arc::new(directory);
-    let loaded = load(archive, chain, &*directory, "state", told).await?;
+    let loaded = load(archive, chain, &*directory, "state", on_progress).await?;
     let store = Store::open(directory, "state", StoreConfig::default());
     let store = store.map_err(|error| source(&error))?;
-    let versions = checked(&store, chain).await?;
+    let versions = verify_store(&store, chain).await?;
     for base in spare {
         let beginning = &base.head.beginning;
         let event = match store.recorded_at(beginning.revision) {
@@ -98,7 +98,7 @@ async fn whole(
         if (event.revision(), event.digest) != (beginning.revision, beginning.digest) {
             let name = base.pages.first().map(|page| page.name.to_string());
             return Err(ArchiveError::Asked(format!(
-                "{}: it is of another history than the events around it",
+                "{}: the base belongs to a different history than the segments around it",
                 name.unwrap_or_default()
             )));
         }
@@ -113,7 +113,7 @@ async fn whole(
 
 /// Checks all that was loaded of a chain, and says how many versions of objects that is. On a thread of its own, and only for as long as it is
 /// waited for: who stops waiting removes all of it, and nothing may have it open then.
-async fn checked(store: &Store, chain: &Chain) -> Result<u64, ArchiveError> {
+async fn verify_store(store: &Store, chain: &Chain) -> Result<u64, ArchiveError> {
     let worker = ThreadRuntime.worker("verify");
     let worker = worker.map_err(|error| source(&error))?;
     // It goes before the worker does, which waits for its thread.
@@ -135,9 +135,9 @@ fn source(error: &dyn fmt::Display) -> ArchiveError {
 }
 
 /// Which of them are damaged.
-async fn all_read(
+async fn find_damaged(
     archive: &Archive,
-    files: impl Iterator<Item = &Stored>,
+    files: impl Iterator<Item = &StoredFile>,
 ) -> Result<Vec<String>, ArchiveError> {
     let mut wrong = Vec::new();
     let reads = files.map(|file| async move {
@@ -146,7 +146,7 @@ async fn all_read(
         }
         match read_segment(archive, file).await {
             // It was made part of a longer one meanwhile.
-            Err(error) if error.is_gone() => Ok(()),
+            Err(error) if error.is_not_found() => Ok(()),
             read => read.map(drop),
         }
     });

@@ -1,16 +1,13 @@
-//! Brings an archive up to what a cluster has: `reckon backup create` through the API, `--archive` on the leader.
+//! Brings an archive up to date, for `reckon backup create` and for the archiver.
 //!
-//! It goes on behind what can be restored, which need not be the last file: what lies behind a hole is of no use until the hole is filled, and
-//! history can do that as long as it reaches back so far. Nor is anything taken for archived because it was once written: before a file
-//! comes the one that it follows must be there.
-//!
-//! No old file may keep what is new from being archived: one that is damaged stays where it is, and what it had is written beside it; where one
-//! can't be read at all, it goes on behind the last.
+//! Writing continues after the last restorable revision, which fills a gap if the cluster still has that history. A file is written only if its
+//! predecessor exists. Old files never block new ones: a damaged segment stays, and its events are written under another name; if old files
+//! cannot be read at all, writing continues after the last file.
 
-use super::chains::{Heads, LOOKS};
+use super::chain::{read_page, read_segment};
+use super::chains::{Heads, MAX_SCANS};
 use super::contents::Merged;
-use super::load::{read_page, read_segment};
-use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, of_file};
+use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, file_error};
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Digest, encode};
@@ -21,9 +18,9 @@ use uuid::Uuid;
 /// An archive mostly ends so near to where history does.
 const NEAR_REVISIONS: u64 = 1_024;
 /// And otherwise so many times as far back, and again.
-const FURTHER: u64 = 16;
+const SEARCH_GROWTH: u64 = 16;
 /// So many files that lie beside each other, all of the same segment, may be damaged.
-const BESIDE_MAX: usize = 8;
+const MAX_ALTERNATE_NAMES: usize = 8;
 
 /// Where the files come from: a store, or a server's API.
 #[async_trait]
@@ -57,20 +54,20 @@ pub struct Written {
     /// The file that ends there; None: there is none.
     last: Option<Path>,
     /// Where files begin that lie behind a hole: once it is filled up to there, they are of use again.
-    severed: Option<u64>,
+    disconnected: Option<u64>,
 }
 
-/// Writes all that is not there yet. `told` is called with how far it reaches, first as it was found and then after each file. `known`: what
+/// Writes all that is not there yet. `on_progress` is called with how far it reaches, first as it was found and then after each file. `known`: what
 /// an earlier call returned or told, so that the archive need not be looked through again.
 pub async fn write(
     archive: &Archive,
     source: &dyn Source,
     known: Option<&Written>,
-    told: impl Fn(&Written) + Send,
+    on_progress: impl Fn(&Written) + Send,
 ) -> Result<Written, ArchiveError> {
     let cluster = source.cluster().await?;
     let known = known.filter(|known| known.cluster == cluster && known.last.is_some());
-    let mut writing = Writing {
+    let mut writer = Writer {
         archive,
         source,
         written: Written {
@@ -81,47 +78,47 @@ pub async fn write(
             ..known.cloned().unwrap_or_default()
         },
         heads: Heads::new(),
-        looks: 0,
+        scans: 0,
     };
     // Also where nothing is to be written: an archive that was emptied is no archive of all that.
-    if known.is_none() || !writing.is_there().await? {
-        writing.look().await?;
+    if known.is_none() || !writer.last_file_exists().await? {
+        writer.scan().await?;
     }
-    told(&writing.written);
+    on_progress(&writer.written);
     loop {
-        match source.segment_after(writing.written.revision).await? {
-            Next::Nothing => return Ok(writing.written),
-            Next::Pruned => writing.base().await?,
-            Next::Segment(file) => match writing.is_there().await? {
-                true => writing.segment(file).await?,
+        match source.segment_after(writer.written.revision).await? {
+            Next::Nothing => return Ok(writer.written),
+            Next::Pruned => writer.base().await?,
+            Next::Segment(file) => match writer.last_file_exists().await? {
+                true => writer.segment(file).await?,
                 // Somebody has emptied it, or mounted another disk there.
-                false => writing.look().await?,
+                false => writer.scan().await?,
             },
         }
-        writing.join().await?;
-        told(&writing.written);
+        writer.join().await?;
+        on_progress(&writer.written);
     }
 }
 
 /// What a call of `write` knows.
-struct Writing<'a> {
+struct Writer<'a> {
     archive: &'a Archive,
     source: &'a dyn Source,
     written: Written,
     heads: Heads,
-    looks: usize,
+    scans: usize,
 }
 
-impl Writing<'_> {
+impl Writer<'_> {
     /// Whether the file is there behind which it goes on.
-    async fn is_there(&self) -> Result<bool, ArchiveError> {
+    async fn last_file_exists(&self) -> Result<bool, ArchiveError> {
         let Some(last) = &self.written.last else {
             return Ok(true);
         };
         match self.archive.stored(last.clone()).await {
             Ok(_) => Ok(true),
             // Or it was made part of a longer one, for others came behind it.
-            Err(error) if error.is_gone() => Ok(false),
+            Err(error) if error.is_not_found() => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -130,48 +127,50 @@ impl Writing<'_> {
     ///
     /// That takes the names of all files and the head of each, as `reckon backup list` does: 16 at once, and but for the newest few dozen a file
     /// has about a mebibyte (`merge`), so ten gibibytes take half a minute where a request takes 50 ms. That is little for a command, and for
-    /// a leader that has found something missing; whoever comes to lead goes by `left`.
-    async fn look(&mut self) -> Result<(), ArchiveError> {
-        self.looks += 1;
-        if self.looks > LOOKS {
+    /// a leader that has found something missing; whoever comes to lead goes by `find_end`.
+    async fn scan(&mut self) -> Result<(), ArchiveError> {
+        self.scans += 1;
+        if self.scans > MAX_SCANS {
             return Err(ArchiveError::Asked(format!(
-                "{}: what is written there is gone again at once",
+                "{}: files disappear right after they are written; check what deletes them",
                 self.archive.url()
             )));
         }
         // Files of these names may be others by now.
         self.heads.clear();
         let cluster = self.written.cluster;
-        let found = Chains::found(self.archive, cluster, &mut self.heads).await;
+        let found = Chains::find(self.archive, cluster, &mut self.heads).await;
         let chains = match found {
-            Err(error) if matches!(error, ArchiveError::Store { .. }) && !error.is_gone() => {
-                return self.go_on_unseen(error).await;
+            Err(error) if matches!(error, ArchiveError::Store { .. }) && !error.is_not_found() => {
+                return self.append_unchecked(error).await;
             }
             found => found?,
         };
         let newest = chains.as_ref().and_then(Chains::newest);
         let ends = newest.map_or(0, Chain::last);
-        self.written.severed = chains.as_ref().and_then(|chains| chains.severed(ends));
+        self.written.disconnected = chains
+            .as_ref()
+            .and_then(|chains| chains.first_disconnected(ends));
         match newest {
-            Some(chain) => self.go_on_behind(chain).await,
+            Some(chain) => self.append_after(chain).await,
             None => self.base().await,
         }
     }
 
     /// A bucket's rule may have moved old files to where nobody can read them at once, or a disk has lost one. That is told once: whoever goes on
     /// from here does not look again.
-    async fn go_on_unseen(&mut self, error: ArchiveError) -> Result<(), ArchiveError> {
+    async fn append_unchecked(&mut self, error: ArchiveError) -> Result<(), ArchiveError> {
         let (files, bytes) = (self.written.files, self.written.bytes);
         // Of all names, for nobody says here where history ends.
-        let Some(left) = left(self.archive, self.written.cluster, 0).await? else {
+        let Some(end) = find_end(self.archive, self.written.cluster, 0).await? else {
             return Err(error);
         };
-        tracing::warn!(%error, "not all that is archived can be read; what is new is archived behind the last file");
+        tracing::warn!(%error, "failed to read part of the archive; appending new events after its last file");
         self.written = Written {
             files,
             bytes,
             unseen: Some(error.to_string()),
-            ..left
+            ..end
         };
         Ok(())
     }
@@ -179,25 +178,29 @@ impl Writing<'_> {
     /// Once a hole is filled, what lay behind it need not be written again.
     async fn join(&mut self) -> Result<(), ArchiveError> {
         let (cluster, reaches) = (self.written.cluster, self.written.revision);
-        let severed = self.written.severed;
-        if severed.is_none_or(|severed| severed > reaches + 1) {
+        let disconnected = self.written.disconnected;
+        if disconnected.is_none_or(|disconnected| disconnected > reaches + 1) {
             return Ok(());
         }
-        let chains = Chains::found(self.archive, cluster, &mut self.heads).await?;
+        let chains = Chains::find(self.archive, cluster, &mut self.heads).await?;
         let newest = chains.as_ref().and_then(Chains::newest);
         if let Some(chain) = newest.filter(|chain| chain.last() > reaches) {
-            self.go_on_behind(chain).await?;
+            self.append_after(chain).await?;
         }
         let reaches = self.written.revision;
-        self.written.severed = chains.as_ref().and_then(|chains| chains.severed(reaches));
+        self.written.disconnected = chains
+            .as_ref()
+            .and_then(|chains| chains.first_disconnected(reaches));
         Ok(())
     }
 
-    async fn go_on_behind(&mut self, chain: &Chain) -> Result<(), ArchiveError> {
+    async fn append_after(&mut self, chain: &Chain) -> Result<(), ArchiveError> {
         let last = chain.files().last();
         // Of a base only heads were read, and no checksum.
         if let Some(page) = last.filter(|_| chain.segments.is_empty()) {
-            read_page(self.archive, page).await.map_err(in_the_way)?;
+            read_page(self.archive, page)
+                .await
+                .map_err(blocked_by_damage)?;
         }
         let written = &mut self.written;
         (written.revision, written.digest) = (chain.last(), chain.digest());
@@ -211,7 +214,7 @@ impl Writing<'_> {
         (written.revision, written.digest, written.last) = (0, Digest::default(), None);
         let mut from = None;
         while let Some(page) = self.source.base_page(from).await? {
-            let mut head = Base::read_head(&page).map_err(of_source)?;
+            let mut head = Base::read_head(&page).map_err(invalid_source_file)?;
             let (revision, digest) = (head.beginning.revision, head.beginning.digest);
             let name = self.archive.base_name(written.cluster, revision, head.page);
             let bytes = page.len() as u64;
@@ -222,9 +225,9 @@ impl Writing<'_> {
                 // One that is there is of the same moment, but may end elsewhere: fewer resources may reach back so far by now.
                 let there = self.archive.stored(name.clone()).await?;
                 let found = self.archive.base_head(&there).await;
-                head = found.map_err(in_the_way)?;
+                head = found.map_err(blocked_by_damage)?;
                 if (head.beginning.revision, head.beginning.digest) != (revision, digest) {
-                    return Err(of_another(&name));
+                    return Err(foreign_file(&name));
                 }
             }
             (written.revision, written.digest, written.last) = (revision, digest, Some(name));
@@ -237,7 +240,7 @@ impl Writing<'_> {
     }
 
     async fn segment(&mut self, file: Bytes) -> Result<(), ArchiveError> {
-        let new = Segment::read_head(&file).map_err(of_source)?;
+        let new = Segment::read_head(&file).map_err(invalid_source_file)?;
         self.written.is_followed_by(&new)?;
         let (mut name, mut names) = (SegmentName::of_first(new.first), 1);
         loop {
@@ -245,13 +248,13 @@ impl Writing<'_> {
             let put = self.put(&path, &file, &new).await;
             let head = match put {
                 Ok(head) => head,
-                Err(ArchiveError::File { .. }) if names < BESIDE_MAX => {
+                Err(ArchiveError::File { .. }) if names < MAX_ALTERNATE_NAMES => {
                     names += 1;
-                    name = beside(name, &file)?;
+                    name = alternate_name(name, &file)?;
                     continue;
                 }
-                Err(error) if error.is_gone() => return self.look().await,
-                Err(error) => return Err(in_the_way(error)),
+                Err(error) if error.is_not_found() => return self.scan().await,
+                Err(error) => return Err(blocked_by_damage(error)),
             };
             let written = &mut self.written;
             (written.revision, written.digest, written.last) = (head.last, head.digest, Some(path));
@@ -281,11 +284,11 @@ impl Writing<'_> {
         // A file of another name was put there: nobody who reads takes it for what belongs there (`chains`).
         if (there.cluster, there.first) != (new.cluster, new.first) {
             let says = format!("revision {} of cluster {}", there.first, there.cluster);
-            return Err(of_file(&file)(FileError::Head(says)));
+            return Err(file_error(&file)(FileError::Head(says)));
         }
         match there.before == new.before {
             true => Ok(there),
-            false => Err(of_another(name)),
+            false => Err(foreign_file(name)),
         }
     }
 }
@@ -293,8 +296,8 @@ impl Writing<'_> {
 impl Written {
     fn is_followed_by(&self, head: &SegmentHead) -> Result<(), ArchiveError> {
         if self.revision > 0 && head.before != self.digest {
-            return Err(ArchiveError::of_another_history(&format!(
-                "what is archived up to revision {} is another history than this cluster's: its digest is {}, here it is {}",
+            return Err(ArchiveError::different_history(&format!(
+                "the archive holds a different history up to revision {}: its digest is {}, and this cluster's is {}",
                 self.revision, self.digest, head.before
             )));
         }
@@ -303,18 +306,18 @@ impl Written {
 }
 
 /// What an earlier leader has left, as `write` would have returned it. It is looked for from about the newest revision back, so that not all is
-/// listed; whether all before it is there is looked at later (`whole`). None: there is nothing, or its last file is damaged.
-pub async fn left(
+/// listed; whether all before it is there is looked at later (`integrity`). None: there is nothing, or its last file is damaged.
+pub async fn find_end(
     archive: &Archive,
     cluster: Uuid,
     newest: u64,
 ) -> Result<Option<Written>, ArchiveError> {
-    let (mut back, mut looks) = (NEAR_REVISIONS, 1);
+    let (mut back, mut scans) = (NEAR_REVISIONS, 1);
     loop {
         let from = newest.saturating_sub(back);
         let contents = archive.contents_from(cluster, from).await?;
         match end(archive, &contents).await {
-            Ok(None) if from > 0 => back = back.saturating_mul(FURTHER),
+            Ok(None) if from > 0 => back = back.saturating_mul(SEARCH_GROWTH),
             Ok(end) => {
                 return Ok(end.map(|(revision, digest, last)| Written {
                     cluster,
@@ -326,7 +329,7 @@ pub async fn left(
             }
             Err(ArchiveError::File { .. }) => return Ok(None),
             // Others came behind it, and it was made part of a longer one.
-            Err(error) if error.is_gone() && looks < LOOKS => looks += 1,
+            Err(error) if error.is_not_found() && scans < MAX_SCANS => scans += 1,
             Err(error) => return Err(error),
         }
     }
@@ -363,8 +366,8 @@ async fn end(
 
 /// The next name for a segment where a damaged file has this one. It is that of a merged segment, which all who read take. One byte more than it
 /// has makes another name again.
-fn beside(name: SegmentName, file: &[u8]) -> Result<SegmentName, ArchiveError> {
-    let Segment { head, events } = Segment::read(file).map_err(of_source)?;
+fn alternate_name(name: SegmentName, file: &[u8]) -> Result<SegmentName, ArchiveError> {
+    let Segment { head, events } = Segment::read(file).map_err(invalid_source_file)?;
     let bytes = match name.merged {
         Some(merged) => merged.bytes + 1,
         None => events.iter().map(|event| encode(event).len() as u64).sum(),
@@ -380,21 +383,21 @@ fn beside(name: SegmentName, file: &[u8]) -> Result<SegmentName, ArchiveError> {
 }
 
 /// A damaged file has the place of one that is to be written.
-fn in_the_way(error: ArchiveError) -> ArchiveError {
+fn blocked_by_damage(error: ArchiveError) -> ArchiveError {
     match error {
         ArchiveError::File { .. } => ArchiveError::Asked(format!(
-            "nothing can be archived behind {error}. Remove that file: what history still has of it is archived again"
+            "a damaged file blocks archiving: {error}. Remove the file; its contents are archived again from the retained history"
         )),
         other => other,
     }
 }
 
-fn of_another(name: &Path) -> ArchiveError {
-    ArchiveError::of_another_history(&format!(
-        "{name} is there already and is not of this history"
+fn foreign_file(name: &Path) -> ArchiveError {
+    ArchiveError::different_history(&format!(
+        "{name} already exists and belongs to a different history"
     ))
 }
 
-fn of_source(error: FileError) -> ArchiveError {
-    ArchiveError::Source(format!("the server sent no part of a backup: {error}"))
+fn invalid_source_file(error: FileError) -> ArchiveError {
+    ArchiveError::Source(format!("the server sent an invalid backup file: {error}"))
 }

@@ -1,4 +1,4 @@
-//! What differs between two versions of an object, in brief: for people who read history.
+//! Field-level differences between two versions of an object, for people who read history.
 
 use serde_json::{Value, json};
 
@@ -15,14 +15,14 @@ pub(crate) fn diff(before: &Value, after: &Value) -> Vec<Value> {
 }
 
 /// The same, and all of it: for who decides by it.
-pub(crate) fn changed(before: &Value, after: &Value) -> Vec<Value> {
+pub(crate) fn full_diff(before: &Value, after: &Value) -> Vec<Value> {
     let mut lines = Vec::new();
     walk("", before, after, usize::MAX, &mut lines);
     lines
 }
 
-/// An object that comes or goes as a side of `changed`, which names its fields one by one; nothing as the other.
-pub(crate) fn whole(object: &Value) -> Value {
+/// An object that comes or goes as a side of `full_diff`, which names its fields one by one; nothing as the other.
+pub(crate) fn without_noise(object: &Value) -> Value {
     let mut fields = object.as_object().cloned().unwrap_or_default();
     if let Some(metadata) = fields.get_mut("metadata").and_then(Value::as_object_mut) {
         for field in LEFT_OUT {
@@ -113,7 +113,7 @@ mod tests {
             .collect();
         let many = Value::Object(many);
         assert_eq!(diff(&json!({}), &many).len(), LINES_MAX);
-        assert_eq!(changed(&json!({}), &many).len(), 100);
+        assert_eq!(full_diff(&json!({}), &many).len(), 100);
     }
 
     #[test]
@@ -128,11 +128,17 @@ mod tests {
             .iter()
             .map(|(path, value)| json!({"path": path, "from": null, "to": value}))
             .collect();
-        assert_eq!(changed(&whole(&Value::Null), &whole(&object)), comes);
+        assert_eq!(
+            full_diff(&without_noise(&Value::Null), &without_noise(&object)),
+            comes
+        );
         let goes: Vec<Value> = rows
             .iter()
             .map(|(path, value)| json!({"path": path, "from": value, "to": null}))
             .collect();
-        assert_eq!(changed(&whole(&object), &whole(&Value::Null)), goes);
+        assert_eq!(
+            full_diff(&without_noise(&object), &without_noise(&Value::Null)),
+            goes
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! An event as people and `reckon` read it: who, what for, why, and what came of it.
+//! Renders an event as JSON: its actor, intent, cause and effect.
 
 use super::diff::diff;
 use eventstore::{Actor, Envelope, Happened, Intent, Key, Object, Outcome, ProposalId, Text};
@@ -145,24 +145,24 @@ fn intent(intent: &Intent) -> (&'static str, String) {
             propagation,
         } => (
             "Delete",
-            format!("Delete ({propagation}, {grace_s} s of grace)"),
+            format!("Delete ({propagation}, grace period {grace_s} s)"),
         ),
         Intent::Delete {
             grace_s: None,
             propagation,
         } => ("Delete", format!("Delete ({propagation})")),
-        Intent::DeleteCollection => ("DeleteCollection", "Delete with others".into()),
+        Intent::DeleteCollection => ("DeleteCollection", "Delete collection".into()),
         Intent::Status => ("Status", "Report status".into()),
         Intent::Scale { from, to } => ("Scale", format!("Scale {from} → {to}")),
         Intent::Bind { node, reason } => ("Bind", format!("Bind to {node}: {reason}")),
         Intent::Evict { reason } => ("Evict", format!("Evict: {reason}")),
         Intent::Taint { reason } => ("Taint", format!("Taint: {reason}")),
-        Intent::Collect { owner } => ("Collect", format!("Collect what {owner} owned")),
+        Intent::Collect { owner } => ("Collect", format!("Garbage-collect dependents of {owner}")),
         Intent::Remove { reason } => ("Remove", format!("Remove: {reason}")),
         Intent::Reconcile { what } => ("Reconcile", what.to_string()),
         Intent::Session => ("Session", "Session".into()),
         Intent::Round => ("Round", "Open a round".into()),
-        Intent::Found => ("Found", "Found the cluster".into()),
+        Intent::Found => ("Found", "Bootstrap the cluster".into()),
         Intent::Prune => ("Prune", "Prune history".into()),
         Intent::Hold => ("Hold", "Hold history".into()),
         Intent::Release => ("Release", "Release a hold".into()),
@@ -173,7 +173,7 @@ fn intent(intent: &Intent) -> (&'static str, String) {
 fn happened(happened: &Happened) -> String {
     match happened {
         Happened::Founded { cluster, level } => {
-            format!("cluster {cluster} founded at level {level}")
+            format!("cluster {cluster} bootstrapped with log format version {level}")
         }
         Happened::Objects(records) => match records.len() {
             1 => "1 object changed".into(),
@@ -186,7 +186,7 @@ fn happened(happened: &Happened) -> String {
         ),
         Happened::SessionOpened { node, server } => format!("session of {node} opened on {server}"),
         Happened::SessionLost { node, epoch } => format!("session {epoch} of {node} lost"),
-        Happened::LevelRaised { level } => format!("level raised to {level}"),
+        Happened::LevelRaised { level } => format!("log format version raised to {level}"),
         Happened::Pruned(horizons) => {
             let all = (horizons.all > 0).then(|| format!("all before {}", horizons.all));
             let one = |(resource, before): &(Text, u64)| format!("{resource} before {before}");
@@ -197,10 +197,10 @@ fn happened(happened: &Happened) -> String {
             format!("history pruned: {}", gone.join(", "))
         }
         Happened::Held { name, revision } => {
-            format!("history held from revision {revision} on for {name}")
+            format!("hold {name} set at revision {revision}")
         }
         Happened::Released { name, revision } => {
-            format!("hold {name} from revision {revision} on released")
+            format!("hold {name} at revision {revision} released")
         }
         Happened::Restored {
             before,
@@ -210,7 +210,7 @@ fn happened(happened: &Happened) -> String {
             at,
         } => {
             format!(
-                "cluster {cluster} restored from {before} with digest {digest}, as of revision {at}; {gap} revisions passed over"
+                "cluster {cluster} restored from {before} with digest {digest}, as of revision {at}; {gap} revisions skipped"
             )
         }
     }

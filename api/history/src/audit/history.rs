@@ -1,4 +1,4 @@
-//! `GET /reckon/v1/history`: an object's changes, newest first; or what came of a request by its Audit-Id. `…/events`: all events.
+//! `GET /reckon/v1/history`: an object's changes, newest first, or a request's outcome by its Audit-Id. `GET /reckon/v1/events`: all events.
 
 use super::event_json::{self, Restores};
 use super::query::{before_horizon, named, number};
@@ -127,7 +127,7 @@ async fn outcome(call: &RequestContext, id: &str) -> Result<Reply, StatusError> 
     if decided.is_err() && !matches!(last, Some((_, Outcome::Accepted { .. }))) {
         return Err(StatusError::timeout(
             &format!(
-                "what comes of request {id} is not known yet: it may still be done; ask again"
+                "the outcome of request {id} is not known yet, and it may still be applied; try again"
             ),
             1,
         ));
@@ -135,7 +135,7 @@ async fn outcome(call: &RequestContext, id: &str) -> Result<Reply, StatusError> 
     let (ProposalId { attempt, .. }, outcome) = last.ok_or_else(|| {
         // Who is cut off from the others tries on for as long as its caller may wait, and they can't know.
         let s = REQUEST_TIMEOUT.as_secs();
-        StatusError::new(404, "NotFound", format!("nothing is known of request {id}: it has changed nothing so far, or was longer ago than outcomes are kept. Until {s} s after it was sent it may still be done, by a server that is cut off from the others"), Value::Null)
+        StatusError::new(404, "NotFound", format!("no record of request {id}: it has changed nothing so far, or its outcome is no longer retained. A partitioned server may still apply it up to {s} s after it was sent"), Value::Null)
     })?;
     let mut told = match outcome {
         Outcome::Accepted { first, last } => {

@@ -1,5 +1,6 @@
-//! `/reckon/v1/holds`: who keeps history from being pruned, and from which revision on. GET lists, POST `{"name", "at"}` holds and names
-//! the resources whose history begins later, DELETE `…/NAME` releases.
+//! `/reckon/v1/holds`: named holds, each of which keeps history from a revision on from being pruned.
+//!
+//! GET lists them. POST `{"name", "at"}` sets one, and reports resources whose history starts later. DELETE `…/NAME` releases one.
 
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
@@ -50,14 +51,14 @@ async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
 async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
     let asked: Hold = serde_json::from_slice(&call.body).map_err(|error| {
         StatusError::bad_request(format!(
-            "the body is to be {{\"name\": …, \"at\": …}}: {error}"
+            "the request body must be {{\"name\": …, \"at\": …}}: {error}"
         ))
     })?;
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     if asked.name.is_empty() || asked.name.len() > NAME_CHARS_MAX || !asked.name.chars().all(plain)
     {
         return Err(StatusError::bad_request(
-            "a hold's name is made of letters, digits, '-', '.' and '_'",
+            "a hold's name must consist of 1 to 253 letters, digits, '-', '.' or '_'",
         ));
     }
     let revision = match &asked.at {
@@ -98,7 +99,7 @@ fn not_held(view: &View, name: &str) -> Result<(), StatusError> {
         None => Ok(()),
         Some((_, revision)) => {
             let why = format!(
-                "{name} holds from {revision} on; move it with --at, or let it go with --release"
+                "hold {name} already exists at revision {revision}; move it with --at, or remove it with --release"
             );
             Err(StatusError::new(409, "Conflict", why, Value::Null))
         }

@@ -15,12 +15,12 @@ pub(super) fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> 
         .or_else(|| call.catalog.by_word(resource))
         .ok_or_else(|| {
             StatusError::bad_request(format!(
-                "resource {resource:?} is not known; name it as in apps/deployments"
+                "unknown resource {resource:?}; use a name such as apps/deployments"
             ))
         })?;
     if name.is_empty() {
         return Err(StatusError::bad_request(
-            "name an object: resource=apps/deployments&namespace=default&name=web",
+            "name is required, as in resource=apps/deployments&namespace=default&name=web",
         ));
     }
     let namespace = match call.query.text("namespace") {
@@ -36,7 +36,7 @@ pub(super) fn before_horizon(call: &RequestContext, key: &Key) -> Result<(), Sta
     match call.replica().view().retention.horizon_of(&key.resource) {
         0 => Ok(()),
         horizon => Err(StatusError::expired(format!(
-            "whatever happened to it lies before the horizon {horizon}"
+            "no changes are retained: this object's history, if any, lies before the horizon {horizon}"
         ))),
     }
 }
@@ -46,7 +46,7 @@ pub(super) fn number(call: &RequestContext, name: &str) -> Result<Option<u64>, S
     match call.query.text(name) {
         "" => Ok(None),
         text => text.parse().map(Some).map_err(|_| {
-            StatusError::bad_request(format!("{name} must be a number, and is {text:?}"))
+            StatusError::bad_request(format!("{name} must be a number, not {text:?}"))
         }),
     }
 }

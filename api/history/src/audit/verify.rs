@@ -1,6 +1,6 @@
-//! `GET /reckon/v1/verify`: checks every digest of this server's history. JSON lines: progress, and at the end the finding.
+//! `GET /reckon/v1/verify`: checks every digest of this server's history. Answers in JSON lines: progress, then the result.
 //!
-//! It reads all of the disk, for minutes: it ends once nobody waits for it any more, and whoever asks meanwhile waits for its turn.
+//! The check reads the whole database and can take minutes, so one runs at a time, and it stops when its client disconnects.
 
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;

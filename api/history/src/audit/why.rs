@@ -1,8 +1,7 @@
-//! `GET /reckon/v1/why`: the chain of causes behind an object, from its creation (or a given revision) back to somebody's act.
+//! `GET /reckon/v1/why`: the chain of causes behind an object, from its creation (or a given revision) back to an outside action.
 //!
-//! A reconciler's event names the revision that woke it; the event that holds that revision is the link before. A user's act, an agent's
-//! report or a server's own act has no cause and ends the chain; a restore's further events name the one before. Where the rest lies
-//! before the horizon, the links up to there are told.
+//! A controller's event names the revision that triggered it, and the event with that revision is the previous link. An event of a user, an
+//! agent or a server has no cause and ends the chain. If the chain reaches the horizon, the links up to there are returned.
 
 use super::event_json::{self, Restores};
 use super::query::{before_horizon, named, number};

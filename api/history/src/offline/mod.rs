@@ -1,7 +1,6 @@
-//! A server that does not run: what its directory holds, and making a cluster of it alone when a majority is lost for good.
+//! Inspects the data directory of a stopped server, and recovers a cluster from it after the permanent loss of a majority.
 //!
-//! To say at which revision it would stand, the log behind what `state/` has flushed is folded in memory: nothing is applied, for
-//! what is in the log may be taken back once the server meets its leader.
+//! Inspection folds the unapplied log entries in memory only, because a leader may still overwrite them.
 
 mod recovery_entries;
 
@@ -9,7 +8,7 @@ use eventstore::{LevelTooHigh, Position, State};
 use eventstore_disk::{Store, StoreConfig, StoreError};
 use raft::{Applied, Member, Offline};
 use raft_storage::FileDirectory;
-use recovery_entries::{Succession, succession};
+use recovery_entries::{RecoveryEntries, recovery_entries};
 use seams::{Directory, DiskError, SystemClock, SystemEntropy};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -17,24 +16,24 @@ use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
-    #[error("{0} is no server's directory: there is no file 'node' in it")]
+    #[error("{0} is not a server's data directory: it has no file named 'node'")]
     NoServer(PathBuf),
-    #[error("a server runs on {path}{}: stop it first, or look at a copy", pid.map_or_else(String::new, |pid| format!(" (process {pid})")))]
+    #[error("a server is running on {path}{}; stop it first, or use a copy of the directory", pid.map_or_else(String::new, |pid| format!(" (process {pid})")))]
     Running { path: String, pid: Option<u32> },
-    #[error("the directory: {0}")]
+    #[error("failed to use the data directory: {0}")]
     Disk(#[from] DiskError),
-    #[error("the Raft log: {0}")]
+    #[error("failed to use the Raft log: {0}")]
     Log(#[from] std::io::Error),
-    #[error("the state: {0}")]
+    #[error("failed to read the state database: {0}")]
     Store(#[from] StoreError),
     #[error(transparent)]
     Level(#[from] LevelTooHigh),
     #[error(
-        "this server is fenced, for its state is not what the majority's is ({0}): recover from another server's disk; if there is none \
-         that can be used, say --even-if-fenced, and what this one has is the cluster's history from then on"
+        "this server is fenced because its state differs from the majority's ({0}); recover from another server's disk, or, if none is \
+         usable, pass --even-if-fenced to make this server's state the cluster's history"
     )]
     Fenced(String),
-    #[error("the cluster can't go on from this disk: {0}")]
+    #[error("failed to recover the cluster from this disk: {0}")]
     Refused(String),
 }
 
@@ -124,7 +123,7 @@ pub struct MayBeMissing {
 }
 
 impl Recovery {
-    fn of(before: Inspection, cluster: String, next: Option<&Succession>) -> Self {
+    fn of(before: Inspection, cluster: String, next: Option<&RecoveryEntries>) -> Self {
         let others = before
             .members
             .iter()
@@ -180,7 +179,7 @@ pub fn recover(data_dir: &Path, asked: &Asked) -> Result<Recovery, OfflineError>
         term: at.term,
         index: at.index,
     };
-    let next = succession(state, at, asked, &SystemClock, &SystemEntropy)?;
+    let next = recovery_entries(state, at, asked, &SystemClock, &SystemEntropy)?;
     let entries = next.as_ref().map(|next| next.entries.clone());
     let whose = opened
         .log

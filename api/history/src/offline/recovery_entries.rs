@@ -1,14 +1,11 @@
-//! What the log of a recovered cluster goes on with, behind all that its disk has.
+//! The log entries with which a recovered cluster continues.
 //!
-//! The servers that are lost may have given out revisions that this one never saw. They are not given out anew, for whoever has seen one of
-//! them would take another's object for the one it knows: an event passes over them, the same with which a cluster begins that is made from a
-//! backup. From there on it is another cluster, with an archive of its own.
-//!
-//! Its nodes are the ones of before, unlike those of a backup: the first half of the id stays, by which their agents know it, and so do their
-//! sessions, under new epochs: one whose agent does not come back is lost after the grace, as ever.
+//! The lost servers may have issued revisions that this one never saw. A `restored` event skips them, so that no client sees one revision with
+//! two meanings. From then on the cluster has a new id and its own archive. Unlike after a restore from a backup, it keeps its nodes: agents
+//! recognise the unchanged first half of the id, and their sessions are reopened with new epochs.
 
 use super::{Asked, OfflineError};
-use crate::local_proposal::{drawn, operator, random};
+use crate::local_proposal::{new_id, operator_actor, random};
 use bytes::Bytes;
 use eventstore::{
     Act, Cause, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
@@ -18,7 +15,7 @@ use seams::{Clock, Entropy};
 use uuid::Uuid;
 
 /// What follows the entry that says who the members are.
-pub(super) struct Succession {
+pub(super) struct RecoveryEntries {
     pub entries: Vec<Bytes>,
     /// The last of those that are passed over: the new cluster's first event.
     pub revision: u64,
@@ -27,24 +24,24 @@ pub(super) struct Succession {
 }
 
 /// `state`: with all of the log. `at`: where the members' entry stands. None: the cluster was never founded, and will be.
-pub(super) fn succession(
+pub(super) fn recovery_entries(
     state: State,
     at: Position,
     asked: &Asked,
     clock: &dyn Clock,
     entropy: &dyn Entropy,
-) -> Result<Option<Succession>, OfflineError> {
+) -> Result<Option<RecoveryEntries>, OfflineError> {
     let before = state.view().clone();
     if before.level == 0 {
         return Ok(None);
     }
-    let mut writing = Writing {
+    let mut writer = Writer {
         now: Time::from_ms(clock.wall_ms() as i64).max(before.clock),
         state,
         at,
         user: &asked.user,
         entropy,
-        id: drawn(entropy),
+        id: new_id(entropy),
         cause: 0,
         entries: Vec::new(),
     };
@@ -53,27 +50,27 @@ pub(super) fn succession(
         let intent = Intent::Reconcile {
             what: "raise the log's level to 2".into(),
         };
-        writing.take(intent, Act::RaiseLevel { level: 2 })?;
+        writer.take(intent, Act::RaiseLevel { level: 2 })?;
     }
-    let ends = writing.state.view().revision;
+    let ends = writer.state.view().revision;
     let restored = Act::Restored {
         cluster: after(before.cluster, entropy),
         gap: asked.gap,
         at: before.revision,
     };
     let at = before.revision;
-    writing.take(Intent::Restore { at }, restored)?;
-    let begins = writing.cause;
+    writer.take(Intent::Restore { at }, restored)?;
+    let begins = writer.cause;
     for (node, session) in before.sessions() {
         // One that was lost matters where the node is still waited for.
         if session.lost.is_none() || before.get(&Key::new("nodes", "", node.clone())).is_some() {
             let (node, server) = (node.clone(), session.server.clone());
-            writing.cause = begins;
-            writing.take(Intent::Session, Act::OpenSession { node, server })?;
+            writer.cause = begins;
+            writer.take(Intent::Session, Act::OpenSession { node, server })?;
         }
     }
-    Ok(Some(Succession {
-        entries: writing.entries,
+    Ok(Some(RecoveryEntries {
+        entries: writer.entries,
         revision: begins,
         gap: begins - ends,
     }))
@@ -81,13 +78,13 @@ pub(super) fn succession(
 
 /// An id of its own, in which agents know the cluster that they belong to ([`agent_protocol::has_nodes_of`]).
 fn after(cluster: Uuid, entropy: &dyn Entropy) -> Uuid {
-    let mut bytes = drawn(entropy).uuid.into_bytes();
+    let mut bytes = new_id(entropy).uuid.into_bytes();
     bytes[..8].copy_from_slice(&cluster.as_bytes()[..8]);
     Uuid::from_bytes(bytes)
 }
 
 /// Writes entries for a log that is not written yet, and folds them, so that what the server will make of them is known.
-struct Writing<'a> {
+struct Writer<'a> {
     state: State,
     /// Of the last entry.
     at: Position,
@@ -101,11 +98,11 @@ struct Writing<'a> {
     entries: Vec<Bytes>,
 }
 
-impl Writing<'_> {
+impl Writer<'_> {
     fn take(&mut self, intent: Intent, act: Act) -> Result<(), OfflineError> {
         let proposal = Proposal {
             id: self.id,
-            actor: operator(self.user),
+            actor: operator_actor(self.user),
             cause: Cause {
                 revision: self.cause,
                 round: 0,
@@ -130,7 +127,9 @@ impl Writing<'_> {
                 Ok(())
             }
             Some((_, Outcome::Rejected(why))) => Err(OfflineError::Refused(why.to_string())),
-            None => Err(OfflineError::Refused("nothing came of it".to_owned())),
+            None => Err(OfflineError::Refused(
+                "applying the recovery produced no outcome".to_owned(),
+            )),
         }
     }
 }
@@ -183,7 +182,7 @@ mod tests {
             user: "operator".to_owned(),
         };
         let at = Position { term: 2, index: 5 };
-        let make = |state, asked| succession(state, at, asked, &SystemClock, &SystemEntropy);
+        let make = |state, asked| recovery_entries(state, at, asked, &SystemClock, &SystemEntropy);
         assert!(make(State::default(), &asked).unwrap().is_none());
         for (level, raised) in [(1, 1), (2, 0)] {
             let mut state = founded(level);
@@ -228,7 +227,7 @@ mod tests {
         };
         for level in [1, 2] {
             let (state, at) = (founded(level), Position { term: 2, index: 5 });
-            let next = succession(state, at, &asked, &SystemClock, &SystemEntropy);
+            let next = recovery_entries(state, at, &asked, &SystemClock, &SystemEntropy);
             let next = next.unwrap().unwrap();
             let folder = tempfile::tempdir().unwrap();
             let directory = Arc::new(FileDirectory::open(folder.path()).unwrap());

@@ -69,7 +69,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         return Err(StatusError::method_not_allowed());
     }
     let asked: Asked = serde_json::from_slice(&call.body)
-        .map_err(|error| StatusError::bad_request(format!("the body is no restore: {error}")))?;
+        .map_err(|error| StatusError::bad_request(format!("invalid restore request: {error}")))?;
     let scope = scope(&call.catalog, &asked)?;
     let then = Moment::named(call.replica(), &asked.at, call.deadline).await?;
     // One that goes on may have deleted it.
@@ -186,12 +186,12 @@ impl Restore {
             self.take_all(plan.steps.into(), plan.waiting.len()).await?;
             useless = if self.events > before { 0 } else { useless + 1 };
             if useless > TRIES_MAX {
-                let why = "others change the same objects all the time; try again";
+                let why = "the restore keeps conflicting with other writes to the same objects; try again";
                 return Err(StatusError::new(409, "Conflict", why, Value::Null));
             }
         }
         Err(StatusError::internal(&format!(
-            "the restore did not end in {EVENTS_MAX} events"
+            "the restore did not finish within {EVENTS_MAX} events"
         )))
     }
 
@@ -279,7 +279,7 @@ impl Restore {
     fn waited_for(&self) -> Result<(), StatusError> {
         match &self.lines {
             Some(lines) if lines.is_closed() => {
-                let why = "nobody waits for the restore any more";
+                let why = "the restore was stopped because its client disconnected";
                 Err(StatusError::timeout(why, 0))
             }
             Some(_) | None => Ok(()),
@@ -297,7 +297,7 @@ impl Restore {
 fn partly(mut error: StatusError, revisions: &[u64]) -> StatusError {
     if !revisions.is_empty() {
         error.message += &format!(
-            "; the restore is done in part, by revision {}: ask again to go on, or restore the moment before it",
+            "; the restore was partly applied, in revision {}: run it again to continue, or restore an earlier revision to undo it",
             numbers(revisions)
         );
     }
@@ -342,17 +342,17 @@ fn scope(catalog: &Catalog, asked: &Asked) -> Result<Scope, StatusError> {
         (None, None) => None,
         (Some(resource), Some(name)) => {
             let kind = catalog.by_resource(resource).ok_or_else(|| {
-                StatusError::bad_request(format!("resource {resource:?} is not known"))
+                StatusError::bad_request(format!("unknown resource {resource:?}"))
             })?;
             if kind.nature == Nature::Observed {
                 return Err(StatusError::bad_request(format!(
-                    "{resource} say what is, not what somebody wants: a restore leaves them as they are"
+                    "{resource} cannot be restored, because they hold observed state rather than desired state"
                 )));
             }
             let namespace = match (kind.namespaced, asked.namespace.as_deref()) {
                 (true, None) => {
                     return Err(StatusError::bad_request(format!(
-                        "{resource} live in namespaces: name one"
+                        "{resource} are namespaced; specify a namespace"
                     )));
                 }
                 (true, Some(namespace)) => namespace,
@@ -365,7 +365,7 @@ fn scope(catalog: &Catalog, asked: &Asked) -> Result<Scope, StatusError> {
         }
         _ => {
             return Err(StatusError::bad_request(
-                "resource and name belong together",
+                "resource and name must be specified together",
             ));
         }
     };

@@ -9,7 +9,7 @@ use super::desired::{as_new, drop_empty, forget_claims, take_desired};
 use super::new_cluster::plan::{has_ended, is_owned};
 use super::owners::{self, has_controller};
 use super::reallocate;
-use crate::audit::diff::{changed, whole};
+use crate::audit::diff::{full_diff, without_noise};
 use apiserver::handlers::delete::{self, DeleteOptions};
 use apiserver::registry::namespaces::NAMESPACES;
 use apiserver::registry::read_at::Moment;
@@ -216,7 +216,10 @@ impl Planner<'_> {
             return None;
         }
         if !current.living() {
-            self.left(key, "it is being deleted: restore it again once it is gone");
+            self.left(
+                key,
+                "the object is being deleted; restore again after it is gone",
+            );
             return None;
         }
         let context = self.call.context();
@@ -229,7 +232,7 @@ impl Planner<'_> {
         if refused && another {
             self.left(
                 key,
-                "another has its name now, which can't become what this was: delete that, then restore again",
+                "a different object now has this name and its immutable fields differ; delete it, then restore again",
             );
             return None;
         }
@@ -254,7 +257,7 @@ impl Planner<'_> {
         let mut step = Step {
             key: key.clone(),
             change: "updated",
-            diff: changed(now, &new),
+            diff: full_diff(now, &new),
             expectations: vec![write::expect(key.clone(), Expected::Revision(*revision))],
             changes: vec![put(key, &new)?],
             exchanges: false,
@@ -271,7 +274,10 @@ impl Planner<'_> {
         }
         if has_ended(past, &new) {
             if self.scope.object.is_some() {
-                self.left(key, "it had ended, and would run once more");
+                self.left(
+                    key,
+                    "the object had completed, and would run again if re-created",
+                );
             }
             return Ok(());
         }
@@ -281,7 +287,10 @@ impl Planner<'_> {
         // Without an owner it would stay for good.
         if is_owned(&new) && owners.as_array().is_some_and(Vec::is_empty) {
             if self.scope.object.is_some() {
-                self.left(key, "all that owned it are gone, and it went with them");
+                self.left(
+                    key,
+                    "all of its owners are gone, and none of them is restored",
+                );
             }
             return Ok(());
         }
@@ -302,7 +311,10 @@ impl Planner<'_> {
                     expectations.push(write::expect(namespace, Expected::Absent));
                 }
                 None => {
-                    self.left(key, "its namespace is gone: restore that, or make it first");
+                    self.left(
+                        key,
+                        "its namespace does not exist; restore or create the namespace first",
+                    );
                     return Ok(());
                 }
             }
@@ -331,7 +343,7 @@ impl Planner<'_> {
         let mut step = Step {
             key: key.clone(),
             change: "created",
-            diff: changed(&whole(&Value::Null), &whole(&new)),
+            diff: full_diff(&without_noise(&Value::Null), &without_noise(&new)),
             expectations,
             changes: vec![put(key, &new)?],
             exchanges: false,
@@ -362,7 +374,10 @@ impl Planner<'_> {
         // They would be made again at once, and what is in them be gone.
         if &*key.resource == "namespaces" && NAMESPACES.contains(&key.name.as_str()) {
             if self.scope.object.is_some() {
-                self.left(key, "every cluster has it");
+                self.left(
+                    key,
+                    "the object is built in, and a restore never deletes it",
+                );
             }
             return Ok(());
         }
@@ -383,7 +398,10 @@ impl Planner<'_> {
         self.plan.steps.push(Step {
             key: key.clone(),
             change: "deleted",
-            diff: changed(&whole(&current.to_value()), &whole(&Value::Null)),
+            diff: full_diff(
+                &without_noise(&current.to_value()),
+                &without_noise(&Value::Null),
+            ),
             expectations: draft.expectations,
             changes,
             exchanges: false,
@@ -406,7 +424,9 @@ impl Planner<'_> {
         if let (None, Some(owner)) = (&owners, missing) {
             self.plan.waiting.push(Left {
                 key: key.clone(),
-                why: format!("its owner {owner} is not there: restore it again once that is"),
+                why: format!(
+                    "its owner {owner} does not exist; restore the owner, then restore again"
+                ),
             });
         }
         owners.map(Value::Array)
@@ -415,7 +435,10 @@ impl Planner<'_> {
     /// Its controller sees to it, which goes without saying unless it is the one object that was asked for.
     fn controlled(&mut self, key: &Key) {
         if self.scope.object.is_some() {
-            self.left(key, "it is its controller's: restore that");
+            self.left(
+                key,
+                "the object is managed by a controller; restore its owner instead",
+            );
         }
     }
 
@@ -459,7 +482,7 @@ fn objects(
     let chunk = moment.chunk(&resource, scope.namespace.as_deref(), None, OBJECTS_MAX)?;
     if chunk.more {
         return Err(StatusError::bad_request(format!(
-            "there are more than {OBJECTS_MAX} {resource}: restore namespace by namespace"
+            "there are more than {OBJECTS_MAX} {resource}; restore one namespace at a time"
         )));
     }
     let objects = chunk.objects.into_iter();

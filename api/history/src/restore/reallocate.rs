@@ -48,7 +48,7 @@ pub(super) fn mark(plan: &mut Plan) {
     let takes = |step: &mut Step| taken(step).any(|key| exchanged.contains(key));
     let waiting = plan.steps.extract_if(.., takes).map(|step| Left {
         key: step.key,
-        why: "too many are to exchange addresses or ports with it at once".to_owned(),
+        why: "too many objects need to swap IP addresses or ports in one event; restore fewer objects at a time".to_owned(),
     });
     plan.waiting.extend(waiting);
     plan.steps

@@ -1,7 +1,7 @@
 //! A restore that broke off goes on, through whichever server is asked: what it has done is in the log, under its id.
 
 use super::plan::Shown;
-use crate::audit::diff::{changed, whole};
+use crate::audit::diff::{full_diff, without_noise};
 use apiserver::request::RequestContext;
 use apiserver::response::{past_error, propose_error};
 use eventstore::{Cause, Event, Intent, Key, Object, Outcome};
@@ -76,7 +76,7 @@ pub(super) fn done(
         let event = store.event_at(last).map_err(past_error)?;
         let event = event.filter(|event| event.envelope.intent == Intent::Restore { at });
         let event = event.ok_or_else(|| {
-            StatusError::bad_request(format!("{id} is no restore as of revision {at}"))
+            StatusError::bad_request(format!("{id} is not the id of a restore to revision {at}"))
         })?;
         done.revisions.push(last);
         for (key, (before, after)) in objects(&event) {
@@ -105,8 +105,16 @@ fn show(key: &Key, before: Version, after: Version, shown: &mut Shown) {
     let (old, new) = (value(before), value(after));
     let living = after.is_some_and(|object| object.living());
     match (before.is_some(), living) {
-        (true, true) => shown.push(key, "updated", &changed(&old, &new)),
-        (true, false) => shown.push(key, "deleted", &changed(&whole(&old), &whole(&Value::Null))),
-        (false, _) => shown.push(key, "created", &changed(&whole(&Value::Null), &whole(&new))),
+        (true, true) => shown.push(key, "updated", &full_diff(&old, &new)),
+        (true, false) => shown.push(
+            key,
+            "deleted",
+            &full_diff(&without_noise(&old), &without_noise(&Value::Null)),
+        ),
+        (false, _) => shown.push(
+            key,
+            "created",
+            &full_diff(&without_noise(&Value::Null), &without_noise(&new)),
+        ),
     }
 }

@@ -22,11 +22,11 @@ use std::sync::Arc;
 const CLAIMS: [&str; 2] = ["~clusterips", "~nodeports"];
 
 /// Every object as of the moment.
-pub(crate) type Then = BTreeMap<Key, Arc<Object>>;
+pub(crate) type PastObjects = BTreeMap<Key, Arc<Object>>;
 
 /// The changes that can be made now, in order, each list of them together. None are left: it is done.
 pub(crate) fn plan(
-    then: &Then,
+    then: &PastObjects,
     now: &View,
     context: &Context,
 ) -> Result<Vec<Vec<Change>>, StatusError> {
@@ -64,7 +64,7 @@ enum Wanted {
 }
 
 fn wanted(
-    then: &Then,
+    then: &PastObjects,
     now: &View,
     object: &Object,
     context: &Context,
@@ -125,7 +125,7 @@ fn becomes(now: &View, object: &Object, body: Body) -> Option<Vec<Change>> {
 }
 
 /// Who owned it then and comes back, as they are now; None: one of them has to come first.
-fn owners(catalog: &Catalog, then: &Then, now: &View, object: &Value) -> Option<Vec<Value>> {
+fn owners(catalog: &Catalog, then: &PastObjects, now: &View, object: &Value) -> Option<Vec<Value>> {
     let comes_back = |(kind, key, uid): owners::Then| {
         let was = then
             .get(key)
@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(applied.events.len(), 1, "{applied:?}");
     }
 
-    fn all(state: &State) -> Then {
+    fn all(state: &State) -> PastObjects {
         let objects = state.view().objects();
         objects
             .map(|object| (object.key.clone(), object.clone()))

@@ -3,9 +3,9 @@
 use super::goes_on;
 use crate::harness::{Server, cluster, lead, server};
 use eventstore_disk::backup::Merge;
-use history::archive::archiver::{Archiving, Shown, keep_every, shown};
-use history::archive::load::read_segment;
-use history::archive::opener::Opening;
+use history::archive::archiver::{ArchiveStatus, SharedStatus, run_every, status};
+use history::archive::chain::read_segment;
+use history::archive::opener::Opener;
 use history::archive::{Archive, ArchiveError, Chains, Contents, integrity};
 use object_store::memory::InMemory;
 use object_store::path::Path;
@@ -33,18 +33,18 @@ async fn write(server: &Server, name: &str) {
 fn keeping(server: &Server, archive: &Archive, fails: &Arc<AtomicBool>) -> JoinHandle<()> {
     let (replica, seen) = (server.replica().clone(), server.archiving().clone());
     let (archive, fails) = (archive.clone(), fails.clone());
-    let opening = Opening::of(move || match fails.load(Ordering::Relaxed) {
+    let opener = Opener::of(move || match fails.load(Ordering::Relaxed) {
         true => Err(ArchiveError::Asked("refused".to_owned())),
         false => Ok(archive.clone()),
     });
-    tokio::spawn(keep_whole(replica, seen, opening))
+    tokio::spawn(keep_whole(replica, seen, opener))
 }
 
-/// As `keep`, but that it looks all the time whether something is missing.
-async fn keep_whole(replica: Replica, seen: Shown, opening: Opening) {
+/// As `run`, but that it looks all the time whether something is missing.
+async fn keep_whole(replica: Replica, seen: SharedStatus, opener: Opener) {
     let severed = AtomicBool::new(false);
-    let looked = integrity::keep_every(OFTEN, OFTEN, &replica, opening.clone(), &severed);
-    let written = keep_every(OFTEN, &replica, "memory:", &seen, opening, &severed);
+    let looked = integrity::run_every(OFTEN, OFTEN, &replica, opener.clone(), &severed);
+    let written = run_every(OFTEN, &replica, "memory:", &seen, opener, &severed);
     tokio::join!(written, looked);
 }
 
@@ -54,14 +54,14 @@ fn leader(servers: &[Server]) -> Option<usize> {
         .position(|server| server.replica().node().status().leads())
 }
 
-async fn until(server: &Server, seen: &Shown, holds: impl Fn(&Archiving) -> bool) -> Archiving {
+async fn until(server: &Server, seen: &SharedStatus, holds: impl Fn(&ArchiveStatus) -> bool) -> ArchiveStatus {
     for _ in 0..1_000 {
-        if let Some(stands) = shown(server.replica(), seen).filter(&holds) {
+        if let Some(stands) = status(server.replica(), seen).filter(&holds) {
             return stands;
         }
         sleep(OFTEN).await;
     }
-    panic!("it stands at {:?}", shown(server.replica(), seen));
+    panic!("it stands at {:?}", status(server.replica(), seen));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -74,15 +74,15 @@ async fn the_lag_is_told_while_nothing_comes_to_an_end() {
         store: store.clone(),
         prefix: Path::default(),
     };
-    let seen = Shown::default();
-    let keep = |opening| {
+    let seen = SharedStatus::default();
+    let run = |opener| {
         let (replica, seen) = (server.replica().clone(), seen.clone());
-        tokio::spawn(keep_whole(replica, seen, opening))
+        tokio::spawn(keep_whole(replica, seen, opener))
     };
-    let keeping = keep(Opening::of(move || Ok(archive.clone())));
+    let keeping = run(Opener::of(move || Ok(archive.clone())));
     write(&server, "a").await;
     let written = server.replica().view().revision;
-    let written = |stands: &Archiving| stands.revision >= Some(written) && stands.files > 0;
+    let written = |stands: &ArchiveStatus| stands.revision >= Some(written) && stands.files > 0;
     let stands = until(&server, &seen, written).await;
     assert!(stands.lag_s < 2, "{stands:?}");
 
@@ -95,7 +95,7 @@ async fn the_lag_is_told_while_nothing_comes_to_an_end() {
 
     // What ends in failure, between two tries.
     let refused = || Err(ArchiveError::Asked("refused".to_owned()));
-    let failing = keep(Opening::of(refused));
+    let failing = run(Opener::of(refused));
     let stands = until(&server, &seen, |stands| stands.failures >= 2).await;
     assert!(stands.lag_s >= 2, "{stands:?}");
     let later = until(&server, &seen, |later| later.lag_s > stands.lag_s).await;
@@ -114,7 +114,7 @@ async fn a_base_comes_first_where_history_was_pruned() {
     let archive = Archive::in_memory();
     let keeping = keeping(&server, &archive, &Arc::default());
     let written = server.replica().view().revision;
-    let reached = |stands: &Archiving| stands.revision >= Some(written);
+    let reached = |stands: &ArchiveStatus| stands.revision >= Some(written);
     until(&server, server.archiving(), reached).await;
     keeping.abort();
     let chains = Chains::of(&archive, server.replica().view().cluster).await;
@@ -139,7 +139,7 @@ async fn whoever_leads_next_knows_how_late_the_archive_is() {
     write(&servers[first], "a").await;
     let written = servers[first].replica().view().revision;
     for server in &servers {
-        let told = |stands: &Archiving| stands.revision >= Some(written);
+        let told = |stands: &ArchiveStatus| stands.revision >= Some(written);
         let stands = until(server, server.archiving(), told).await;
         assert_eq!((stands.lag_s, stands.error), (0, None));
     }
@@ -149,13 +149,13 @@ async fn whoever_leads_next_knows_how_late_the_archive_is() {
     sleep(Duration::from_secs(3)).await;
     let to = &servers[(first + 1) % 3];
     lead(&servers, (first + 1) % 3).await;
-    let leads = |_: &Archiving| to.replica().node().status().leads();
+    let leads = |_: &ArchiveStatus| to.replica().node().status().leads();
     let stands = until(to, to.archiving(), leads).await;
     assert!(stands.lag_s >= 3, "{stands:?}");
     let stands = until(to, to.archiving(), |stands| stands.failures > 1).await;
     assert!(stands.lag_s >= 3, "{stands:?}");
     fails.store(false, Ordering::Relaxed);
-    let mended = |stands: &Archiving| stands.lag_s < 2 && stands.error.is_none();
+    let mended = |stands: &ArchiveStatus| stands.lag_s < 2 && stands.error.is_none();
     until(to, to.archiving(), mended).await;
     all.iter().for_each(JoinHandle::abort);
 }
@@ -171,7 +171,7 @@ async fn what_nobody_has_told_is_not_taken_for_archived() {
     let stands = until(&server, server.archiving(), |stands| stands.failures > 0).await;
     assert!(stands.revision.is_none() && stands.lag_s >= 2, "{stands:?}");
     let (_, status) = server.get("/reckon/v1/status").await;
-    let said = "it is not known how far history is archived: refused";
+    let said = "the last archived revision is unknown: refused";
     assert_eq!(status["warnings"], json!([said]), "{status}");
     keeping.abort();
 }
@@ -182,11 +182,11 @@ async fn a_leader_without_an_archive_is_noticed() {
     let first = leader(&servers).unwrap();
     let follower = &servers[(first + 1) % 3];
     let keeping = keeping(follower, &Archive::in_memory(), &Arc::default());
-    let late = |stands: &Archiving| stands.error.is_some() && stands.lag_s > 0;
+    let late = |stands: &ArchiveStatus| stands.error.is_some() && stands.lag_s > 0;
     until(follower, follower.archiving(), late).await;
     let (_, status) = follower.get("/reckon/v1/status").await;
     let why = format!(
-        "{}, which leads, was started without --archive",
+        "the leader {} was started without --archive",
         servers[first].replica().name()
     );
     let said = status["warnings"][0].as_str().unwrap_or_default();
@@ -195,8 +195,8 @@ async fn a_leader_without_an_archive_is_noticed() {
 }
 
 /// The archive's end, once all up to a revision is there.
-async fn archived(server: &Server, revision: u64) -> Archiving {
-    let holds = |stands: &Archiving| stands.revision >= Some(revision) && stands.error.is_none();
+async fn archived(server: &Server, revision: u64) -> ArchiveStatus {
+    let holds = |stands: &ArchiveStatus| stands.revision >= Some(revision) && stands.error.is_none();
     until(server, server.archiving(), holds).await
 }
 
@@ -217,13 +217,13 @@ async fn an_archive_that_is_ahead_of_history_is_told() {
     assert!(archive.put_new(&last.name, file.into()).await.unwrap());
 
     let keeping = keeping(&server, &archive, &Arc::default());
-    let fails = |stands: &Archiving| stands.failures > 1;
+    let fails = |stands: &ArchiveStatus| stands.failures > 1;
     let stands = until(&server, server.archiving(), fails).await;
     assert_eq!(stands.revision, None, "{stands:?}");
     let (_, status) = server.get("/reckon/v1/status").await;
     let said = status["warnings"][0].as_str().unwrap_or_default();
     let expected =
-        "it is not known how far history is archived: the archive reaches revision 1099511627776,";
+        "the last archived revision is unknown: the archive reaches revision 1099511627776,";
     assert!(said.starts_with(expected), "{status}");
     // The way out that it names.
     let contents = archive.contents(cluster).await.unwrap();

@@ -121,7 +121,7 @@ impl Scene {
     }
 
     pub async fn restored(&self, at: Option<&str>) -> Result<(Restored, Store), String> {
-        let place = tempfile::tempdir_in(self.folder.path()).unwrap().keep();
+        let place = tempfile::tempdir_in(self.folder.path()).unwrap().run();
         restored(&self.archive, &place.join("new"), at, GAP).await
     }
 
@@ -211,19 +211,19 @@ async fn any_moment_of_any_stretch() {
     }
     for (lost, archived) in scene.lost.iter().zip(&scene.archived) {
         let end = archived.last().unwrap();
-        let why = format!("name the revision, {}", end.revision);
+        let why = format!("use revision {} instead", end.revision);
         scene
             .refuses(Some(&end.time.milli()), &[&why, named[0]])
             .await;
         for time in [end.time.plus_ms(1), lost.time] {
-            let parts = [&["the archive does not have what happened"], &named[..]].concat();
+            let parts = [&["falls into a gap in the archive"], &named[..]].concat();
             scene.refuses(Some(&time.milli()), &parts).await;
         }
     }
     for next in [second, third] {
         let before = next.begins().unwrap().plus_ms(-1);
         scene
-            .refuses(Some(&before.milli()), &["does not have what happened"])
+            .refuses(Some(&before.milli()), &["falls into a gap in the archive"])
             .await;
     }
     let behind = (ends[2] + 1).to_string();

@@ -50,7 +50,7 @@ async fn what_another_name_belongs_to() {
         (other, head.first, before.first),
     ] {
         let expected = format!(
-            "{}: by its name it begins at revision {named}, by its head at {says}",
+            "{}: the file name says it starts at revision {named}, but its header says {says}",
             name(path)
         );
         assert!(
@@ -60,7 +60,7 @@ async fn what_another_name_belongs_to() {
     }
     // It is named where its moment is asked for, and no other is refused.
     scene
-        .refuses(None, &["by its head at", "Name a moment with --at"])
+        .refuses(None, &["but its header says", "Choose an earlier revision or time with --at"])
         .await;
     scene
         .refuses(Some(&at(last[2].revision)), &["does not have revision"])
@@ -91,7 +91,7 @@ async fn what_another_name_belongs_to() {
     };
     for (path, says) in [(one, named(other)), (other, named(one))] {
         let expected = format!(
-            "{}: by its name it is page 0 of revision {}, by its head page 0 of revision {says}",
+            "{}: the file name says page 0 of revision {}, but its header says page 0 of revision {says}",
             name(path),
             named(path),
         );
@@ -109,7 +109,7 @@ async fn what_another_name_belongs_to() {
     swap(one, other);
     fs::rename(one, &aside).unwrap();
     let said = wrong(&scene).await;
-    let expected = "by its name it is page 1 of revision";
+    let expected = "the file name says page 1 of revision";
     assert!(
         said.iter().any(|wrong| wrong.contains(expected)),
         "{said:?}"
@@ -161,11 +161,11 @@ async fn what_is_behind_a_missing_or_damaged_file() {
             "{said}: {found:?}"
         );
         scene
-            .refuses(Some("99999999"), &["What can be restored: revisions 1 to"])
+            .refuses(Some("99999999"), &["Restorable ranges: revisions 1 to"])
             .await;
         // Only what is read tells that of a file whose head is right.
         if scene.chains().await.all[0].last() < head.first {
-            scene.refuses(None, &["Name a moment with --at"]).await;
+            scene.refuses(None, &["Choose an earlier revision or time with --at"]).await;
             scene
                 .refuses(Some(&behind), &["does not have revision"])
                 .await;

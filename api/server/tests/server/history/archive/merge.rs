@@ -4,14 +4,14 @@ use super::chains::{Scene, Was};
 use super::*;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use history::archive::opener::Opening;
-use history::archive::write::left;
+use history::archive::opener::Opener;
+use history::archive::write::find_end;
 use history::archive::{Chains, OfStore, SegmentName, load, merge, verify};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result as Stored,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result as StoredFile,
 };
 use std::fmt;
 use std::time::Duration;
@@ -39,7 +39,7 @@ fn take(left: &AtomicUsize) -> bool {
 }
 
 impl Stopping {
-    fn change(changes: &AtomicUsize) -> Stored<()> {
+    fn change(changes: &AtomicUsize) -> StoredFile<()> {
         match take(changes) {
             true => Ok(()),
             false => Err(object_store::Error::NotImplemented {
@@ -51,8 +51,8 @@ impl Stopping {
 
     fn count(
         &self,
-        files: BoxStream<'static, Stored<ObjectMeta>>,
-    ) -> BoxStream<'static, Stored<ObjectMeta>> {
+        files: BoxStream<'static, StoredFile<ObjectMeta>>,
+    ) -> BoxStream<'static, StoredFile<ObjectMeta>> {
         let listed = self.listed.clone();
         files
             .inspect(move |_| {
@@ -70,7 +70,7 @@ impl fmt::Display for Stopping {
 
 #[async_trait]
 impl ObjectStore for Stopping {
-    async fn put_opts(&self, at: &Path, file: PutPayload, how: PutOptions) -> Stored<PutResult> {
+    async fn put_opts(&self, at: &Path, file: PutPayload, how: PutOptions) -> StoredFile<PutResult> {
         Self::change(&self.changes)?;
         self.of.put_opts(at, file, how).await
     }
@@ -79,11 +79,11 @@ impl ObjectStore for Stopping {
         &self,
         at: &Path,
         how: PutMultipartOptions,
-    ) -> Stored<Box<dyn MultipartUpload>> {
+    ) -> StoredFile<Box<dyn MultipartUpload>> {
         self.of.put_multipart_opts(at, how).await
     }
 
-    async fn get_opts(&self, at: &Path, how: GetOptions) -> Stored<GetResult> {
+    async fn get_opts(&self, at: &Path, how: GetOptions) -> StoredFile<GetResult> {
         if self.cold.as_ref() == Some(at) && !how.head {
             return Err(object_store::Error::PermissionDenied {
                 path: at.to_string(),
@@ -101,8 +101,8 @@ impl ObjectStore for Stopping {
 
     fn delete_stream(
         &self,
-        files: BoxStream<'static, Stored<Path>>,
-    ) -> BoxStream<'static, Stored<Path>> {
+        files: BoxStream<'static, StoredFile<Path>>,
+    ) -> BoxStream<'static, StoredFile<Path>> {
         let (of, changes) = (self.of.clone(), self.changes.clone());
         files
             .then(move |file| {
@@ -116,7 +116,7 @@ impl ObjectStore for Stopping {
             .boxed()
     }
 
-    fn list(&self, under: Option<&Path>) -> BoxStream<'static, Stored<ObjectMeta>> {
+    fn list(&self, under: Option<&Path>) -> BoxStream<'static, StoredFile<ObjectMeta>> {
         self.count(self.of.list(under))
     }
 
@@ -124,15 +124,15 @@ impl ObjectStore for Stopping {
         &self,
         under: Option<&Path>,
         behind: &Path,
-    ) -> BoxStream<'static, Stored<ObjectMeta>> {
+    ) -> BoxStream<'static, StoredFile<ObjectMeta>> {
         self.count(self.of.list_with_offset(under, behind))
     }
 
-    async fn list_with_delimiter(&self, under: Option<&Path>) -> Stored<ListResult> {
+    async fn list_with_delimiter(&self, under: Option<&Path>) -> StoredFile<ListResult> {
         self.of.list_with_delimiter(under).await
     }
 
-    async fn copy_opts(&self, from: &Path, to: &Path, how: CopyOptions) -> Stored<()> {
+    async fn copy_opts(&self, from: &Path, to: &Path, how: CopyOptions) -> StoredFile<()> {
         self.of.copy_opts(from, to, how).await
     }
 }
@@ -274,8 +274,8 @@ async fn whoever_leads_makes_them_few() {
     let (replica, archive) = (scene.server.replica().clone(), scene.archive.clone());
     let keeping = tokio::spawn(async move {
         let often = Duration::from_millis(20);
-        let opening = Opening::of(move || Ok(archive.clone()));
-        merge::keep_every(often, &replica, opening).await;
+        let opener = Opener::of(move || Ok(archive.clone()));
+        merge::run_every(often, &replica, opener).await;
     });
     let few = async {
         while names(&scene.archive, cluster).await.len() > 8 {
@@ -326,7 +326,7 @@ async fn several_may_do_it_while_others_read() {
             loop {
                 match merge(&archive, cluster, &mut 0, || true).await {
                     Ok(()) => {}
-                    Err(error) => assert!(error.is_gone(), "{error}"),
+                    Err(error) => assert!(error.is_not_found(), "{error}"),
                 }
                 tokio::task::yield_now().await;
             }
@@ -409,8 +409,8 @@ async fn the_end_is_found_without_listing_all() {
         .unwrap();
     assert!(first.files > 1_200);
     listed.store(0, Ordering::Relaxed);
-    let left = async |newest| left(&scene.archive, first.cluster, newest).await.unwrap();
-    let found = left(first.revision).await;
+    let left = async |newest| find_end(&scene.archive, first.cluster, newest).await.unwrap();
+    let found = find_end(first.revision).await;
     let again = write(&scene.archive, &one_each, found.as_ref(), |_| {}).await;
     let again = again.unwrap();
     assert_eq!((again.revision, again.files), (first.revision, 0));

@@ -78,10 +78,10 @@ async fn a_server_begins_alone_on_what_is_whole() {
 
     for (name, members, expected) in [
         ("empty", 3, None),
-        ("killed", 1, Some("a restore that broke off is removed")),
-        ("killed", 3, Some("a restore that broke off is removed")),
-        ("unmarked", 1, Some("a restore that broke off is removed")),
-        ("whole", 2, Some("begins with one server")),
+        ("killed", 1, Some("holds an unfinished restore")),
+        ("killed", 3, Some("holds an unfinished restore")),
+        ("unmarked", 1, Some("holds an unfinished restore")),
+        ("whole", 2, Some("must start with a single server")),
         ("whole", 1, None),
         // As it is started once others have joined.
         ("whole", 3, None),
@@ -152,7 +152,7 @@ async fn too_wide_a_gap_is_refused_before_anything_is_made() {
     let place = folder.path().join("new");
     let error = restored(&archive, &place, None, MOST_GAP + 1).await.err();
     let expected =
-        "1099511627777 revisions are more than can be passed over: 1099511627776 at most";
+        "a gap of 1099511627777 revisions is too large; the maximum is 1099511627776";
     assert_eq!(error.as_deref(), Some(expected));
     assert!(!place.exists());
     restored(&archive, &place, None, MOST_GAP).await.unwrap();

@@ -83,7 +83,7 @@ async fn a_base_takes_the_place_of_a_lost_beginning() {
     let horizon = scene.server.replica().store().horizon();
     assert!(horizon > 0 && horizon < scene.written[0]);
     fs::remove_file(scene.files("events").remove(0)).unwrap();
-    scene.refuses(None, &["nothing of cluster"]).await;
+    scene.refuses(None, &["cannot be restored"]).await;
 
     let was = scene.write("since").await;
     let before = scene.files("events").len();
@@ -134,7 +134,7 @@ async fn a_damaged_file_in_the_way() {
             assert_eq!(again.unwrap().files, 0, "{row}");
             let needless = scene.chains().await.needless;
             let said: Vec<String> = needless.iter().map(ToString::to_string).collect();
-            let removable = said.iter().filter(|said| said.ends_with("may be removed"));
+            let removable = said.iter().filter(|said| said.ends_with("can be removed"));
             assert_eq!(removable.count(), many, "{row}: {said:?}");
             // What was written beside it is damaged too.
             if many == 1 {

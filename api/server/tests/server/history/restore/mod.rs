@@ -274,7 +274,7 @@ async fn what_is_its_controllers_is_left_to_it() {
         let asked =
             json!({"at": at, "namespace": "default", "resource": "configmaps", "name": name});
         let done = restore(&server, asked).await;
-        let left = json!([{"key": format!("configmaps/default/{name}"), "why": "it is its controller's: restore that"}]);
+        let left = json!([{"key": format!("configmaps/default/{name}"), "why": "the object is managed by a controller; restore its owner instead"}]);
         assert_eq!((&done["items"], &done["left"]), (&json!([]), &left));
     }
 }
@@ -357,7 +357,7 @@ async fn a_pod_that_had_ended_is_not_run_again() {
     let asked = json!({"at": at, "namespace": "default", "resource": "pods", "name": "done"});
     let done = restore(&server, asked).await;
     let left =
-        json!([{"key": "pods/default/done", "why": "it had ended, and would run once more"}]);
+        json!([{"key": "pods/default/done", "why": "the object had completed, and would run again if re-created"}]);
     assert_eq!((&done["items"], &done["left"]), (&json!([]), &left));
 }
 
@@ -407,7 +407,7 @@ async fn what_waits_for_its_owner_is_said() {
     let one = |name: &str, dry_run: bool| json!({"at": at.to_string(), "namespace": "default", "resource": "configmaps", "name": name, "dryRun": dry_run});
     for dry_run in [true, false] {
         let done = restore(&server, one("owned", dry_run)).await;
-        let why = "its owner configmaps/default/owner is not there: restore it again once that is";
+        let why = "its owner configmaps/default/owner does not exist; restore the owner, then restore again";
         assert_eq!(
             (&done["items"], &done["left"]),
             (
@@ -704,7 +704,7 @@ async fn revisions_that_were_passed_over_are_gone() {
         .await;
     let happened = events["items"][0]["happened"].as_str().unwrap().to_owned();
     assert!(
-        happened.contains("; 1000 revisions passed over"),
+        happened.contains("; 1000 revisions skipped"),
         "{happened}"
     );
 }

@@ -60,7 +60,7 @@ async fn another_of_that_name_is_not_made_what_it_can_not_be() {
     let asked = json!({"at": at.to_string(), "namespace": "default"});
     let done = restore(&server, asked).await;
     assert_eq!(items(&done), ["updated pods/image"], "{done}");
-    let why = "another has its name now, which can't become what this was: delete that, then restore again";
+    let why = "a different object now has this name and its immutable fields differ; delete it, then restore again";
     let stay = ["apps/deployments/default/web", "pods/default/mode"];
     assert_eq!(left(&done), stay.map(|key| format!("{key}: {why}")));
     let (_, image) = server.get(&format!("{PODS}/image")).await;
@@ -103,7 +103,7 @@ async fn what_belonged_to_a_pod_that_had_ended_does_not_come_back() {
     // Whoever asks for it by its name is told.
     let asked = json!({"at": at.to_string(), "namespace": "default", "resource": "configmaps", "name": "of-done"});
     let done = restore(&server, asked).await;
-    let why = "configmaps/default/of-done: all that owned it are gone, and it went with them";
+    let why = "configmaps/default/of-done: all of its owners are gone, and none of them is restored";
     assert_eq!((items(&done), left(&done)), (vec![], vec![why.to_owned()]));
 }
 
@@ -119,6 +119,6 @@ async fn the_first_namespaces_stay() {
     assert_eq!(namespaces, ["deleted namespaces/shop"], "{shown}");
     let asked = json!({"at": "1", "resource": "namespaces", "name": "default"});
     let done = restore(&server, asked).await;
-    let why = "namespaces/default: every cluster has it";
+    let why = "namespaces/default: the object is built in, and a restore never deletes it";
     assert_eq!((items(&done), left(&done)), (vec![], vec![why.to_owned()]));
 }

@@ -1,0 +1,161 @@
+//! A chain: a contiguous range of one cluster's archived history, which can be restored by itself.
+
+use super::{Archive, ArchiveError, StoredFile, file_error};
+use eventstore::{Digest, Text, Time};
+use eventstore_disk::backup::{Base, BaseHead, Segment, SegmentHead};
+use std::collections::BTreeSet;
+use std::fmt;
+use uuid::Uuid;
+
+/// A base that is whole.
+#[derive(Clone, Debug)]
+pub struct BaseFiles {
+    pub pages: Vec<StoredFile>,
+    /// Of the last page.
+    pub head: BaseHead,
+    /// Where the event begins at whose end it stands.
+    pub first: u64,
+    /// Resources whose past does not reach back so far, by any page.
+    pub without: BTreeSet<Text>,
+}
+
+/// An unbroken stretch of one cluster's history: its files in the order in which they are loaded.
+#[derive(Clone, Debug)]
+pub struct Chain {
+    pub cluster: Uuid,
+    /// None where the segments begin with the founding.
+    pub base: Option<BaseFiles>,
+    pub segments: Vec<(StoredFile, SegmentHead)>,
+    /// Events that are in two of its files.
+    pub(super) twice: u64,
+}
+
+impl Chain {
+    /// What follows a base, or the founding, without a gap.
+    pub fn from(
+        cluster: Uuid,
+        base: Option<BaseFiles>,
+        segments: &[(StoredFile, SegmentHead)],
+    ) -> Self {
+        let mut chain = Self {
+            cluster,
+            base,
+            segments: Vec::new(),
+            twice: 0,
+        };
+        for (file, head) in segments {
+            let (after, digest) = (chain.last(), chain.digest());
+            if head.last <= after {
+                continue;
+            }
+            // One that begins before is looked at as it is loaded.
+            let follows = head.first == after + 1 && head.before == digest;
+            if !follows && head.first > after {
+                break;
+            }
+            chain.segments.push((file.clone(), head.clone()));
+        }
+        chain
+    }
+
+    /// The first revision that can be restored.
+    pub fn first(&self) -> u64 {
+        self.base.as_ref().map_or(1, |base| base.first)
+    }
+
+    pub fn last(&self) -> u64 {
+        let of_base = self.base.as_ref().map(|base| base.head.beginning.revision);
+        let last = self.segments.last().map(|(_, head)| head.last);
+        last.or(of_base).unwrap_or_default()
+    }
+
+    /// Of the chain up to its last event.
+    pub fn digest(&self) -> Digest {
+        let of_base = self.base.as_ref().map(|base| base.head.beginning.digest);
+        let last = self.segments.last().map(|(_, head)| head.digest);
+        last.or(of_base).unwrap_or_default()
+    }
+
+    /// The time of its base; None: it begins with the founding.
+    pub fn begins(&self) -> Option<Time> {
+        self.base.as_ref().map(|base| base.head.beginning.clock)
+    }
+
+    /// The time of the last event.
+    pub fn time(&self) -> Time {
+        let last = self.segments.last().map(|(_, head)| head.time);
+        last.or(self.begins()).unwrap_or_default()
+    }
+
+    /// Whether its base stands at the event right behind another's end: nothing happened between.
+    pub(super) fn adjoins(&self, before: &Self) -> bool {
+        self.base.as_ref().is_some_and(|base| {
+            before.last() + 1 == base.first
+                && before.digest().chain(&base.head.event) == base.head.beginning.digest
+        })
+    }
+
+    pub fn files(&self) -> impl Iterator<Item = &StoredFile> {
+        let pages = self.base.iter().flat_map(|base| &base.pages);
+        pages.chain(self.segments.iter().map(|(file, _)| file))
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.files().map(|file| file.bytes).sum()
+    }
+
+    pub fn events(&self) -> u64 {
+        let events = self.segments.iter().map(|(_, head)| head.events);
+        events.sum::<u64>() - self.twice
+    }
+
+    /// A file that begins before the end of the one before it has some of its events too, and no head tells how many. So it is where a base
+    /// stands inside of a segment, and where a hole was filled (`write`).
+    pub(super) async fn count_twice(&mut self, archive: &Archive) -> Result<(), ArchiveError> {
+        let of_base = self.base.as_ref().map(|base| &base.head.beginning);
+        let (mut after, mut digest) = of_base.map_or((0, Digest::default()), |beginning| {
+            (beginning.revision, beginning.digest)
+        });
+        for (file, head) in &self.segments {
+            if head.first <= after {
+                match read_segment(archive, file).await {
+                    Ok(segment) => self.twice += segment.events_to(digest).unwrap_or(0) as u64,
+                    // It is named where it is loaded.
+                    Err(ArchiveError::File { .. }) => {}
+                    Err(other) => return Err(other),
+                }
+            }
+            (after, digest) = (head.last, head.digest);
+        }
+        Ok(())
+    }
+
+    /// Resources whose past is not all there.
+    pub fn without(&self) -> BTreeSet<Text> {
+        let of_base = self.base.iter().flat_map(|base| base.without.clone());
+        let of_segments = self
+            .segments
+            .iter()
+            .flat_map(|(_, head)| head.without.clone());
+        of_base.chain(of_segments).collect()
+    }
+}
+
+/// `revisions 1 to 120 (up to 2026-01-31T12:00:00.000Z)`
+impl fmt::Display for Chain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "revisions {} to {} (", self.first(), self.last())?;
+        match self.begins() {
+            Some(begins) => write!(f, "{} to {})", begins.milli(), self.time().milli()),
+            None => write!(f, "up to {})", self.time().milli()),
+        }
+    }
+}
+
+pub(super) async fn read_page(archive: &Archive, page: &StoredFile) -> Result<Base, ArchiveError> {
+    Base::read(&archive.read(page).await?).map_err(file_error(page))
+}
+
+pub async fn read_segment(archive: &Archive, file: &StoredFile) -> Result<Segment, ArchiveError> {
+    Segment::read(&archive.read(file).await?).map_err(file_error(file))
+}

@@ -1,0 +1,67 @@
+//! Errors of backups, of the archiver, and of restores from an archive.
+
+use eventstore_disk::backup::{FileError, LoadError};
+
+#[derive(Debug, thiserror::Error)]
+pub enum ArchiveError {
+    #[error("invalid archive URL '{url}': {why}; use file:///DIR or s3://BUCKET/PREFIX")]
+    Url { url: String, why: String },
+    #[error("{url}: {error}{}", without_credentials(.error))]
+    Store {
+        url: String,
+        error: object_store::Error,
+    },
+    #[error("{file}: {error}")]
+    File { file: String, error: FileError },
+    #[error("{file}: {error}")]
+    Load { file: String, error: LoadError },
+    #[error("{0}")]
+    Source(String),
+    #[error("{0}")]
+    Asked(String),
+}
+
+/// Where S3's credentials are missing, object_store asks the cloud's machine that this may be: nobody would guess it from what comes of that.
+fn without_credentials(error: &object_store::Error) -> &'static str {
+    // Wherever AWS_METADATA_ENDPOINT leads.
+    const MACHINES: &str = "/latest/api/token";
+    match error.to_string().contains(MACHINES) {
+        true => {
+            ". No credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION, or AWS_ENDPOINT for a \
+             self-hosted store)"
+        }
+        false => "",
+    }
+}
+
+impl ArchiveError {
+    /// The archive has revisions that this cluster has not, though it was looked at with all that was acknowledged.
+    pub fn ahead(archived: u64) -> Self {
+        Self::different_history(&format!(
+            "the archive reaches revision {archived}, which is ahead of this cluster"
+        ))
+    }
+
+    pub(super) fn different_history(what: &str) -> Self {
+        Self::Asked(format!(
+            "{what}. Either this cluster's disks were rolled back, or a copy of this cluster writes to the same URL: archive to another URL, or \
+             move this cluster's folder out of the archive"
+        ))
+    }
+
+    /// The file is not there any more: segments become longer ones while others read.
+    pub fn is_not_found(&self) -> bool {
+        let Self::Store { error, .. } = self else {
+            return false;
+        };
+        matches!(error, object_store::Error::NotFound { .. })
+    }
+
+    /// The store did not answer, or could not. What it refuses, or does not have, is another error.
+    pub(super) fn is_transient(&self) -> bool {
+        let Self::Store { error, .. } = self else {
+            return false;
+        };
+        matches!(error, object_store::Error::Generic { .. })
+    }
+}

@@ -1,0 +1,83 @@
+//! The first start of a server on a restored data directory, and the marker file that tells a finished restore from an interrupted one.
+
+use eventstore_disk::{Store, StoreConfig};
+use raft::WhoseDisk;
+use seams::{Directory, Entropy, Peer};
+use std::sync::Arc;
+
+/// Says that the directory holds a restored state, and that no server has begun on it yet.
+pub(super) const MARKER: &str = "restored";
+/// What it says until that state is whole.
+pub(super) const UNFINISHED: &[u8] = b"unfinished";
+
+/// Why a server can't begin on what is there.
+#[derive(Debug, thiserror::Error)]
+pub enum BeginError {
+    #[error(
+        "a restored cluster must start with a single server; list only this server in --initial-cluster, then join the others"
+    )]
+    NotAlone,
+    #[error(
+        "the data directory holds an unfinished restore; remove its contents and run the restore again"
+    )]
+    BrokeOff,
+    #[error("failed to use the data directory: {0}")]
+    Disk(#[from] seams::DiskError),
+    #[error("failed to use the data directory: {0}")]
+    Log(#[from] std::io::Error),
+    #[error("failed to read the state database: {0}")]
+    Store(#[from] eventstore_disk::StoreError),
+}
+
+impl BeginError {
+    /// What is on the disk is not what was written there.
+    pub fn is_corrupt(&self) -> bool {
+        match self {
+            Self::Disk(error) => error.is_corrupt(),
+            Self::Log(error) => seams::DiskError::makes_corrupt(error),
+            Self::Store(error) => error.is_corrupt(),
+            Self::NotAlone | Self::BrokeOff => false,
+        }
+    }
+}
+
+/// Makes a server of a restored directory when it is started for the first time: the only member, under the name and address that it is
+/// started with. Does nothing on any other directory.
+pub fn begin(
+    directory: &Arc<dyn Directory>,
+    cluster: &str,
+    members: &[Peer],
+    entropy: &dyn Entropy,
+) -> Result<(), BeginError> {
+    let marker = directory.read_file(MARKER)?.unwrap_or_default();
+    if marker == UNFINISHED {
+        return Err(BeginError::BrokeOff);
+    }
+    let database = replica::current_database(&**directory)?;
+    if marker.is_empty() {
+        let used = WhoseDisk::read(&**directory)?.is_some();
+        // A server that ended in its very first start has left an empty one.
+        if !used && directory.exists(&database)? {
+            let store = Store::open(directory.clone(), &database, StoreConfig::default())?;
+            if store.view().revision > 0 {
+                return Err(BeginError::BrokeOff);
+            }
+        }
+        return Ok(());
+    }
+    let [me] = members else {
+        return Err(BeginError::NotAlone);
+    };
+    let position = {
+        let store = Store::open(directory.clone(), &database, StoreConfig::default())?;
+        store.view().position
+    };
+    let position = raft::Position {
+        term: position.term,
+        index: position.index,
+    };
+    raft::begin_alone(&**directory, cluster, me, position, entropy)?;
+    // From here on it is a server's directory like any other.
+    directory.write_file(MARKER, b"")?;
+    Ok(())
+}
