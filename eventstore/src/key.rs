@@ -33,6 +33,11 @@ impl Key {
         Self::new("namespaces", "", name)
     }
 
+    /// The object of the node that a session belongs to.
+    pub fn node_object(name: impl Into<Text>) -> Self {
+        Self::new("nodes", "", name)
+    }
+
     pub fn hidden(&self) -> bool {
         self.resource.starts_with('~')
     }

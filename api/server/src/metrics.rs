@@ -11,12 +11,12 @@ use std::fmt;
 
 pub(crate) struct ServerCollector {
     replica: Replica,
-    archiving: archive::Shown,
+    archiving: archive::SharedStatus,
     broken: BrokenDecisions,
 }
 
 impl ServerCollector {
-    pub fn of(replica: Replica, archiving: archive::Shown, broken: BrokenDecisions) -> Self {
+    pub fn of(replica: Replica, archiving: archive::SharedStatus, broken: BrokenDecisions) -> Self {
         Self {
             replica,
             archiving,
@@ -307,8 +307,8 @@ fn disk(page: &mut Page, replica: &Replica) -> fmt::Result {
 }
 
 /// Only where one is kept.
-fn archive(page: &mut Page, replica: &Replica, shown: &archive::Shown) -> fmt::Result {
-    let Some(shown) = archive::shown(replica, shown) else {
+fn archive(page: &mut Page, replica: &Replica, shown: &archive::SharedStatus) -> fmt::Result {
+    let Some(shown) = archive::status(replica, shown) else {
         return Ok(());
     };
     page.gauge(

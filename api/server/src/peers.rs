@@ -19,12 +19,12 @@ use std::sync::Arc;
 /// Weakly held: the core's own node keeps the handler, so a strong handle would keep a server that has ended alive, raft and all.
 pub(crate) struct Peers {
     hub: WeakHub,
-    archiving: archive::Shown,
+    archiving: archive::SharedStatus,
 }
 
 impl Peers {
     /// Answers the others from now on.
-    pub fn listen(replica: &Replica, hub: &Hub, archiving: archive::Shown) {
+    pub fn listen(replica: &Replica, hub: &Hub, archiving: archive::SharedStatus) {
         let peers = Arc::new(Self {
             hub: hub.downgrade(),
             archiving,
@@ -65,7 +65,7 @@ impl Handler for Peers {
             }
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica())),
             METHOD_PIN => pins::told(hub.replica(), &body).await,
-            METHOD_ARCHIVED => archive::told(hub.replica(), &self.archiving),
+            METHOD_ARCHIVED => archive::serve_status(hub.replica(), &self.archiving),
             METHOD_DISK_USAGE => Ok(disk_check::answer(hub.replica(), &body)),
             METHOD_DIGEST => {
                 // It may be read from the disk, for which the log must not wait.

@@ -183,7 +183,7 @@ pub struct Parts {
     pub hub: Hub,
     pub api: Api,
     /// The state of the archive, if there is one.
-    pub archiving: archive::Shown,
+    pub archiving: archive::SharedStatus,
     /// The decisions that the controller loop has set aside.
     pub broken: BrokenDecisions,
     pub leading: JoinHandle<Result<(), LeaderError>>,
@@ -223,7 +223,7 @@ impl Parts {
             catalogs.clone(),
             Duration::from_secs(config.node_grace_s),
         );
-        let archiving = archive::begun(config.archive.as_deref());
+        let archiving = archive::initial_status(config.archive.as_deref());
         Peers::listen(&replica, &hub, archiving.clone());
         // A server that is asked to remove itself learns from the list of members that it is done.
         replica
@@ -263,7 +263,7 @@ impl Parts {
             tokio::spawn(pace_watches(replica.clone())).abort_handle(),
         ];
         if let Some(url) = config.archive.clone() {
-            let keeping = archive::keep(replica.clone(), url, archiving.clone());
+            let keeping = archive::run(replica.clone(), url, archiving.clone());
             background.push(tokio::spawn(keeping).abort_handle());
         }
         let leading = tokio::spawn(controller_loop::run(

@@ -157,7 +157,7 @@ fn a_cluster_as_of_a_moment() {
     let again = restore(&["--at", &at]);
     assert!(!again.status.success(), "{}", said_by(&again));
     assert!(
-        said_by(&again).contains("has an earlier restore"),
+        said_by(&again).contains("or an earlier restore"),
         "{}",
         said_by(&again)
     );
@@ -314,7 +314,7 @@ fn its_backup_lies_beside(cluster: &Cluster, url: &str, old: &Value, of_old: &Va
     let said = said_by(&output);
     let names_both = both.iter().all(|id| said.contains(id));
     assert!(!output.status.success() && names_both, "{said}");
-    assert!(said.contains("name one with --cluster"), "{said}");
+    assert!(said.contains("choose one with --cluster"), "{said}");
     let verify = ["backup", "verify", "--from", url, "--cluster", both[0]];
     assert_eq!(cluster.reckon_json(&verify)["digest"], of_old["digest"]);
 }
@@ -404,7 +404,7 @@ fn a_moment_from_before_a_gap() {
     };
     let output = restore(before + 1);
     let said = said_by(&output);
-    let can = format!("What can be restored: revisions 1 to {before} (");
+    let can = format!("Restorable ranges: revisions 1 to {before} (");
     assert!(!output.status.success() && said.contains(&can), "{said}");
     let output = restore(before);
     let said = said_by(&output);

@@ -43,7 +43,7 @@ fn the_last_disk_goes_on_and_grows_back_to_three() {
         )
     };
     let refused = said_by(&offline("--inspect"));
-    assert!(refused.contains("a server runs on"), "{refused}");
+    assert!(refused.contains("a server is running on"), "{refused}");
     cluster.kill_9(&[&last]);
     wait::until("the last server to end", 10, || {
         cluster.pid(&last).map_or(Ok(()), Err)

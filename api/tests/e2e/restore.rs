@@ -131,7 +131,10 @@ fn one_object_back_and_forth() {
     let choose = "--namespace=default";
     cluster.kubectl(&["config", "set-context", "--current", choose]);
     for (arguments, why) in [
-        (["configmap/owned", "--at", &red], "it is its controller's"),
+        (
+            ["configmap/owned", "--at", &red],
+            "the object is managed by a controller",
+        ),
         (
             ["--at", &red, "--dry-run"],
             "'-n default' to restore that namespace",

@@ -152,7 +152,7 @@ async fn is_not_known_yet(stage: &Stage, server: usize, id: &str) -> bool {
         }
         Answer::Refused(StatusCode::NOT_FOUND, status) => {
             let said = status["message"].as_str().unwrap();
-            let until = "Until 60 s after it was sent it may still be done";
+            let until = "may still apply it up to 60 s after it was sent";
             assert!(said.contains(until), "{said}");
             true
         }

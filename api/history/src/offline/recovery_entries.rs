@@ -63,7 +63,7 @@ pub(super) fn recovery_entries(
     let begins = writer.cause;
     for (node, session) in before.sessions() {
         // One that was lost matters where the node is still waited for.
-        if session.lost.is_none() || before.get(&Key::new("nodes", "", node.clone())).is_some() {
+        if session.lost.is_none() || before.get(&Key::node_object(node.clone())).is_some() {
             let (node, server) = (node.clone(), session.server.clone());
             writer.cause = begins;
             writer.take(Intent::Session, Act::OpenSession { node, server })?;

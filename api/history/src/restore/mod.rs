@@ -8,4 +8,8 @@ pub mod new_cluster;
 mod owners;
 mod plan;
 mod reallocate;
+mod report;
 mod resume;
+mod scope;
+mod sink;
+mod step;

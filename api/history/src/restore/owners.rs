@@ -1,56 +1,66 @@
-//! The owners of an object that is to be what it was: those of then, by the uids that they have now.
+//! Points a restored object's owner references at the uids that its owners have now.
 
 use eventstore::{Key, View};
 use kinds::catalog::Catalog;
 use kinds::kind::Kind;
 use serde_json::{Value, json};
+use types::json::{items, text};
 
-/// An owner of then: its kind, its key and the uid that it had.
-pub(crate) type Then<'a> = (&'a Kind, &'a Key, &'a str);
+/// An owner as a past version of its dependent names it.
+pub(super) struct Owner<'a> {
+    pub kind: &'a Kind,
+    pub key: Key,
+    pub uid: &'a str,
+}
 
-/// The references to owners that live now and may own; None while one that comes back is not there yet. What is of a kind that is not
-/// known owns nothing.
-pub(crate) fn references(
+/// The references of `past` to those owners that exist in `view` and pass `may_own`. Owners of unknown kinds are dropped.
+///
+/// The error is the key of a missing owner for which `is_restorable` holds: the object must wait for that owner's new uid.
+pub(super) fn references(
     catalog: &Catalog,
-    object: &Value,
-    now: &View,
-    may_own: impl Fn(Then) -> bool,
-    mut comes: impl FnMut(Then) -> bool,
-) -> Option<Vec<Value>> {
-    let metadata = &object["metadata"];
-    let then = metadata["ownerReferences"].as_array();
-    let mut owners = Vec::new();
-    for reference in then.into_iter().flatten() {
-        let text = |field: &str| reference[field].as_str().unwrap_or_default();
-        let Some(kind) = catalog.by_kind(text("apiVersion"), text("kind")) else {
+    past: &Value,
+    view: &View,
+    may_own: impl Fn(&Owner) -> bool,
+    is_restorable: impl Fn(&Owner) -> bool,
+) -> Result<Vec<Value>, Key> {
+    let metadata = &past["metadata"];
+    let mut references = Vec::new();
+    for reference in items(&metadata["ownerReferences"]) {
+        let field = |name: &str| text(&reference[name]);
+        let Some(kind) = catalog.by_kind(field("apiVersion"), field("kind")) else {
             continue;
         };
         let namespace = match kind.namespaced {
-            true => metadata["namespace"].as_str().unwrap_or_default(),
+            true => text(&metadata["namespace"]),
             false => "",
         };
-        let key = Key::new(kind.resource(), namespace, text("name"));
-        let owner = (kind, &key, text("uid"));
-        if !may_own(owner) {
+        let owner = Owner {
+            kind,
+            key: Key::new(kind.resource(), namespace, field("name")),
+            uid: field("uid"),
+        };
+        if !may_own(&owner) {
             continue;
         }
-        match now.get(&key).filter(|owner| owner.living()) {
-            Some(living) => {
+        match view.get(&owner.key).filter(|live| live.living()) {
+            Some(live) => {
                 let mut reference = reference.clone();
-                reference["uid"] = json!(living.uid());
-                owners.push(reference);
+                reference["uid"] = json!(live.uid());
+                references.push(reference);
             }
-            None if comes(owner) => return None,
-            // It is gone for good, and would take along what it owns.
+            None if is_restorable(&owner) => return Err(owner.key),
+            // A dangling reference would make the garbage collector delete the restored object.
             None => {}
         }
     }
-    Some(owners)
+    Ok(references)
 }
 
-/// Who has a controller is left to it.
-pub(crate) fn has_controller(object: &Value) -> bool {
-    object["metadata"]["ownerReferences"]
-        .as_array()
-        .is_some_and(|owners| owners.iter().any(|owner| owner["controller"] == true))
+pub(super) fn is_owned(object: &Value) -> bool {
+    !items(&object["metadata"]["ownerReferences"]).is_empty()
+}
+
+pub(super) fn has_controller(object: &Value) -> bool {
+    let owners = items(&object["metadata"]["ownerReferences"]);
+    owners.iter().any(|owner| owner["controller"] == true)
 }

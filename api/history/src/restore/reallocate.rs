@@ -1,62 +1,63 @@
-//! Addresses and ports that change hands in a restore: one service gives back what another is to have again.
+//! Claims (IP addresses, ports) that move from one object to another in a restore.
 //!
-//! Both go in one event, so that no two ever hold the same, and so that two may exchange theirs, which no order of events could do.
+//! The release and the new claim go into one event, so that no claim ever has two holders, and so that two objects can swap theirs.
 
-use super::plan::{Left, Plan, Step};
+use super::step::{Plan, Skipped, Step};
 use eventstore::{Change, Key, What};
+use kinds::write::claims::is_claim;
 use std::collections::BTreeSet;
 
-/// Of all that exchange something: an event has room for it beside others.
-const BYTES_MAX: usize = 2 << 20;
+/// The size of all steps that swap claims. They must fit into one event, beside other steps.
+const MAX_SWAP_BYTES: usize = 2 << 20;
 
-/// The claims that a step gives back.
-pub(super) fn given(step: &Step) -> impl Iterator<Item = &Key> {
+/// The claims that a step releases.
+fn released(step: &Step) -> impl Iterator<Item = &Key> {
     let removed = |change: &&Change| matches!(change.what, What::Remove);
     claims(step).filter(removed).map(|change| &change.key)
 }
 
-/// The claims that a step makes.
-pub(super) fn taken(step: &Step) -> impl Iterator<Item = &Key> {
+/// The claims that a step takes.
+fn taken(step: &Step) -> impl Iterator<Item = &Key> {
     let put = |change: &&Change| matches!(change.what, What::Put { .. });
     claims(step).filter(put).map(|change| &change.key)
 }
 
 fn claims(step: &Step) -> impl Iterator<Item = &Change> {
-    step.changes.iter().filter(|change| change.key.hidden())
+    step.changes.iter().filter(|change| is_claim(&change.key))
 }
 
-/// Marks the steps between which claims change hands. Where they are too many for one event, who takes waits until the others have given.
-pub(super) fn mark(plan: &mut Plan) {
-    let all_given: BTreeSet<&Key> = plan.steps.iter().flat_map(given).collect();
+/// Marks the steps between which claims move. If they are too large for one event, the takers wait for a later plan.
+pub(super) fn mark_swaps(plan: &mut Plan) {
+    let all_released: BTreeSet<&Key> = plan.steps.iter().flat_map(released).collect();
     let all_taken = plan.steps.iter().flat_map(taken);
-    let exchanged: BTreeSet<Key> = all_taken
-        .filter(|key| all_given.contains(key))
+    let swapped: BTreeSet<Key> = all_taken
+        .filter(|key| all_released.contains(key))
         .cloned()
         .collect();
-    if exchanged.is_empty() {
+    if swapped.is_empty() {
         return;
     }
     let mut bytes = 0;
     for step in &mut plan.steps {
-        let exchanges = claims(step).any(|change| exchanged.contains(&change.key));
-        step.exchanges = exchanges;
-        bytes += if step.exchanges { step.bytes() } else { 0 };
+        let swaps_claims = claims(step).any(|change| swapped.contains(&change.key));
+        step.swaps_claims = swaps_claims;
+        bytes += if step.swaps_claims { step.bytes() } else { 0 };
     }
-    if bytes <= BYTES_MAX {
+    if bytes <= MAX_SWAP_BYTES {
         return;
     }
-    let takes = |step: &mut Step| taken(step).any(|key| exchanged.contains(key));
-    let waiting = plan.steps.extract_if(.., takes).map(|step| Left {
+    let takes = |step: &mut Step| taken(step).any(|key| swapped.contains(key));
+    let waiting = plan.steps.extract_if(.., takes).map(|step| Skipped {
         key: step.key,
         why: "too many objects need to swap IP addresses or ports in one event; restore fewer objects at a time".to_owned(),
     });
     plan.waiting.extend(waiting);
     plan.steps
         .iter_mut()
-        .for_each(|step| step.exchanges = false);
+        .for_each(|step| step.swaps_claims = false);
 }
 
-/// The changes of one event, in which a claim that is given back and taken has one: it gets another owner.
+/// The changes of one event. A claim that is both released and taken gets a single change, to its new owner.
 pub(super) fn changes(steps: &[Step]) -> Vec<Change> {
     let all_taken: BTreeSet<&Key> = steps.iter().flat_map(taken).collect();
     let changes = steps.iter().flat_map(|step| &step.changes);

@@ -1,7 +1,7 @@
-//! A restore that broke off goes on, through whichever server is asked: what it has done is in the log, under its id.
+//! Resumes an interrupted restore on any server, by reading from the log what was already done under its id.
 
-use super::plan::Shown;
-use crate::audit::diff::{full_diff, without_noise};
+use super::report::Report;
+use super::step::Action;
 use apiserver::request::RequestContext;
 use apiserver::response::{past_error, propose_error};
 use eventstore::{Cause, Event, Intent, Key, Object, Outcome};
@@ -20,7 +20,7 @@ const TRIES_APART: u32 = 10_000;
 
 /// What a restore has done so far.
 #[derive(Default)]
-pub(super) struct Done {
+pub(super) struct Progress {
     pub restored: BTreeSet<Key>,
     pub revisions: Vec<u64>,
     last_try: Option<u32>,
@@ -31,12 +31,12 @@ pub(super) async fn begin(
     call: &RequestContext,
     id: Uuid,
     at: u64,
-    shown: &mut Shown,
-) -> Result<(Done, Request), StatusError> {
+    report: &mut Report,
+) -> Result<(Progress, Request), StatusError> {
     // An event of it may be on its way into the log yet.
     let decided = call.replica().decided(call.deadline).await;
     decided.map_err(propose_error)?;
-    let done = done(call.replica().store(), id, at, &[], shown)?;
+    let done = done(call.replica().store(), id, at, &[], report)?;
     let own = call.request();
     let last = done.last_try.unwrap_or_default() / TRIES_APART;
     let place = last + 1 + call.replica().ids().below(PLACES) as u32;
@@ -58,13 +58,13 @@ pub(super) fn done(
     id: Uuid,
     at: u64,
     known: &[u64],
-    shown: &mut Shown,
-) -> Result<Done, StatusError> {
+    report: &mut Report,
+) -> Result<Progress, StatusError> {
     let outcomes = store.outcomes_of(&[id].into(), 0);
     let outcomes = outcomes.map_err(|error| past_error(error.into()))?;
-    let mut done = Done {
+    let mut done = Progress {
         last_try: outcomes.keys().next_back().map(|tried| tried.attempt),
-        ..Done::default()
+        ..Progress::default()
     };
     let accepted = outcomes.into_values().filter_map(|outcome| match outcome {
         Outcome::Accepted { last, .. } => Some(last),
@@ -80,7 +80,7 @@ pub(super) fn done(
         })?;
         done.revisions.push(last);
         for (key, (before, after)) in objects(&event) {
-            show(key, before, after, shown);
+            show(key, before, after, report);
             done.restored.insert(key.clone());
         }
     }
@@ -100,21 +100,14 @@ fn objects(event: &Event) -> BTreeMap<&Key, (Version<'_>, Version<'_>)> {
     objects
 }
 
-fn show(key: &Key, before: Version, after: Version, shown: &mut Shown) {
+fn show(key: &Key, before: Version, after: Version, report: &mut Report) {
     let value = |version: Version| version.map_or(Value::Null, |object| object.to_value());
     let (old, new) = (value(before), value(after));
     let living = after.is_some_and(|object| object.living());
-    match (before.is_some(), living) {
-        (true, true) => shown.push(key, "updated", &full_diff(&old, &new)),
-        (true, false) => shown.push(
-            key,
-            "deleted",
-            &full_diff(&without_noise(&old), &without_noise(&Value::Null)),
-        ),
-        (false, _) => shown.push(
-            key,
-            "created",
-            &full_diff(&without_noise(&Value::Null), &without_noise(&new)),
-        ),
-    }
+    let action = match (before.is_some(), living) {
+        (true, true) => Action::Update,
+        (true, false) => Action::Delete,
+        (false, _) => Action::Create,
+    };
+    report.push(key, action, &action.diff(&old, &new));
 }

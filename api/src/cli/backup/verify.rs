@@ -3,8 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use history::archive::{Archive, Chain, Chains, Report, Verified, verify};
-use history::restore::new_cluster;
+use history::archive::{Archive, Chain, Chains, Report, Verified, select_cluster, verify};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -37,7 +36,7 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::open(&args.from)?;
-    let cluster = new_cluster::which(&archive, args.cluster).await?;
+    let cluster = select_cluster(&archive, args.cluster).await?;
     let chains = Chains::of(&archive, cluster).await?;
     let newest = chains.all.iter().map(Chain::last).max();
     let bar = progress(newest.unwrap_or_default());

@@ -217,7 +217,7 @@ fn without_credentials_it_says_what_to_set() {
     let said = said_by(&output);
     assert!(
         !output.status.success()
-            && said.contains("There are no credentials: set AWS_ACCESS_KEY_ID"),
+            && said.contains("No credentials were found: set AWS_ACCESS_KEY_ID"),
         "{said}"
     );
 }

@@ -5,7 +5,7 @@
 
 mod first_start;
 mod past;
-pub(crate) mod plan;
+mod plan;
 mod writer;
 
 pub use first_start::{BeginError, begin};
@@ -243,7 +243,7 @@ fn apply_plans(writer: &mut Writer, then: &PastObjects) -> Result<(), ArchiveErr
         suffix: String::new(),
     };
     for _ in 0..MAX_PLANS {
-        let steps = plan::plan(then, &writer.store.view(), &context)
+        let steps = plan::plan(&Catalog::builtin(), then, &writer.store.view(), &context)
             .map_err(|error| refused(error.message.clone()))?;
         if steps.is_empty() {
             return Ok(());

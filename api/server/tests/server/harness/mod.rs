@@ -247,7 +247,7 @@ impl Server {
         &self.parts.hub
     }
 
-    pub(crate) fn archiving(&self) -> &history::archive::Shown {
+    pub(crate) fn archiving(&self) -> &history::archive::SharedStatus {
         &self.parts.archiving
     }
 

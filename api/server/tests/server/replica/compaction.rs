@@ -126,9 +126,14 @@ async fn a_hold_moves_only_where_it_is_told_to() {
     // From where on it is to hold; what is said, and from where on it holds then.
     for (at, code, says, holds) in [
         (Some(3), 201, "", 3),
-        (None, 409, "audit holds from 3 on; move it with --at", 3),
+        (
+            None,
+            409,
+            "hold audit already exists at revision 3; move it with --at",
+            3,
+        ),
         (Some(newest), 201, "", newest),
-        (None, 409, "audit holds from", newest),
+        (None, 409, "hold audit already exists at revision", newest),
     ] {
         let asked = json!({"name": "audit", "at": at.map(|at: u64| at.to_string())});
         let (found, answer) = server.json("POST", "/reckon/v1/holds", asked).await;

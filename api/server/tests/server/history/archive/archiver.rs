@@ -54,7 +54,11 @@ fn leader(servers: &[Server]) -> Option<usize> {
         .position(|server| server.replica().node().status().leads())
 }
 
-async fn until(server: &Server, seen: &SharedStatus, holds: impl Fn(&ArchiveStatus) -> bool) -> ArchiveStatus {
+async fn until(
+    server: &Server,
+    seen: &SharedStatus,
+    holds: impl Fn(&ArchiveStatus) -> bool,
+) -> ArchiveStatus {
     for _ in 0..1_000 {
         if let Some(stands) = status(server.replica(), seen).filter(&holds) {
             return stands;
@@ -196,7 +200,8 @@ async fn a_leader_without_an_archive_is_noticed() {
 
 /// The archive's end, once all up to a revision is there.
 async fn archived(server: &Server, revision: u64) -> ArchiveStatus {
-    let holds = |stands: &ArchiveStatus| stands.revision >= Some(revision) && stands.error.is_none();
+    let holds =
+        |stands: &ArchiveStatus| stands.revision >= Some(revision) && stands.error.is_none();
     until(server, server.archiving(), holds).await
 }
 

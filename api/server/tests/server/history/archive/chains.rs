@@ -121,7 +121,7 @@ impl Scene {
     }
 
     pub async fn restored(&self, at: Option<&str>) -> Result<(Restored, Store), String> {
-        let place = tempfile::tempdir_in(self.folder.path()).unwrap().run();
+        let place = tempfile::tempdir_in(self.folder.path()).unwrap().keep();
         restored(&self.archive, &place.join("new"), at, GAP).await
     }
 

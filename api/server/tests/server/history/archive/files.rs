@@ -60,7 +60,13 @@ async fn what_another_name_belongs_to() {
     }
     // It is named where its moment is asked for, and no other is refused.
     scene
-        .refuses(None, &["but its header says", "Choose an earlier revision or time with --at"])
+        .refuses(
+            None,
+            &[
+                "but its header says",
+                "Choose an earlier revision or time with --at",
+            ],
+        )
         .await;
     scene
         .refuses(Some(&at(last[2].revision)), &["does not have revision"])
@@ -165,7 +171,9 @@ async fn what_is_behind_a_missing_or_damaged_file() {
             .await;
         // Only what is read tells that of a file whose head is right.
         if scene.chains().await.all[0].last() < head.first {
-            scene.refuses(None, &["Choose an earlier revision or time with --at"]).await;
+            scene
+                .refuses(None, &["Choose an earlier revision or time with --at"])
+                .await;
             scene
                 .refuses(Some(&behind), &["does not have revision"])
                 .await;

@@ -70,7 +70,12 @@ impl fmt::Display for Stopping {
 
 #[async_trait]
 impl ObjectStore for Stopping {
-    async fn put_opts(&self, at: &Path, file: PutPayload, how: PutOptions) -> StoredFile<PutResult> {
+    async fn put_opts(
+        &self,
+        at: &Path,
+        file: PutPayload,
+        how: PutOptions,
+    ) -> StoredFile<PutResult> {
         Self::change(&self.changes)?;
         self.of.put_opts(at, file, how).await
     }
@@ -409,8 +414,12 @@ async fn the_end_is_found_without_listing_all() {
         .unwrap();
     assert!(first.files > 1_200);
     listed.store(0, Ordering::Relaxed);
-    let left = async |newest| find_end(&scene.archive, first.cluster, newest).await.unwrap();
-    let found = find_end(first.revision).await;
+    let left = async |newest| {
+        find_end(&scene.archive, first.cluster, newest)
+            .await
+            .unwrap()
+    };
+    let found = left(first.revision).await;
     let again = write(&scene.archive, &one_each, found.as_ref(), |_| {}).await;
     let again = again.unwrap();
     assert_eq!((again.revision, again.files), (first.revision, 0));

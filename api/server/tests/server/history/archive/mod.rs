@@ -213,7 +213,10 @@ async fn a_moment_is_a_revision_or_a_time() {
             Some(first.2.plus_ms(-1).milli()),
             Err("the archive has nothing from before"),
         ),
-        (Some(last.2.plus_ms(60_000).milli()), Err("the archive ends at")),
+        (
+            Some(last.2.plus_ms(60_000).milli()),
+            Err("the archive ends at"),
+        ),
         (
             Some("noon".to_owned()),
             Err("neither a revision nor a time"),

@@ -151,8 +151,7 @@ async fn too_wide_a_gap_is_refused_before_anything_is_made() {
     let archive = archived(folder.path(), LEVEL).await;
     let place = folder.path().join("new");
     let error = restored(&archive, &place, None, MOST_GAP + 1).await.err();
-    let expected =
-        "a gap of 1099511627777 revisions is too large; the maximum is 1099511627776";
+    let expected = "a gap of 1099511627777 revisions is too large; the maximum is 1099511627776";
     assert_eq!(error.as_deref(), Some(expected));
     assert!(!place.exists());
     restored(&archive, &place, None, MOST_GAP).await.unwrap();

@@ -1,8 +1,10 @@
 //! Restores on one server without sockets, its reconcilers running.
 
 mod batches;
+mod hooks;
 mod reallocate;
 mod skipped;
+mod write_path;
 
 use crate::harness::{Server, server};
 use eventstore::{Act, Actor, Cause, Intent};
@@ -356,8 +358,7 @@ async fn a_pod_that_had_ended_is_not_run_again() {
     // Whoever asks for it by its name is told.
     let asked = json!({"at": at, "namespace": "default", "resource": "pods", "name": "done"});
     let done = restore(&server, asked).await;
-    let left =
-        json!([{"key": "pods/default/done", "why": "the object had completed, and would run again if re-created"}]);
+    let left = json!([{"key": "pods/default/done", "why": "the object had completed, and would run again if re-created"}]);
     assert_eq!((&done["items"], &done["left"]), (&json!([]), &left));
 }
 
@@ -703,8 +704,5 @@ async fn revisions_that_were_passed_over_are_gone() {
         ))
         .await;
     let happened = events["items"][0]["happened"].as_str().unwrap().to_owned();
-    assert!(
-        happened.contains("; 1000 revisions skipped"),
-        "{happened}"
-    );
+    assert!(happened.contains("; 1000 revisions skipped"), "{happened}");
 }

@@ -103,7 +103,8 @@ async fn what_belonged_to_a_pod_that_had_ended_does_not_come_back() {
     // Whoever asks for it by its name is told.
     let asked = json!({"at": at.to_string(), "namespace": "default", "resource": "configmaps", "name": "of-done"});
     let done = restore(&server, asked).await;
-    let why = "configmaps/default/of-done: all of its owners are gone, and none of them is restored";
+    let why =
+        "configmaps/default/of-done: all of its owners are gone, and none of them is restored";
     assert_eq!((items(&done), left(&done)), (vec![], vec![why.to_owned()]));
 }
 

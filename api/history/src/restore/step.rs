@@ -1,0 +1,76 @@
+//! The result of planning a restore: one step for each object that changes, and a reason for each that cannot be restored.
+
+use crate::audit::diff::{full_diff, without_noise};
+use eventstore::{Change, Expectation, Key, encode};
+use kinds::restore::RestoreOrder;
+use serde_json::Value;
+
+#[derive(Default)]
+pub(super) struct Plan {
+    pub steps: Vec<Step>,
+    pub skipped: Vec<Skipped>,
+    /// Objects that wait for an owner, or for a claim that another object holds. They count as skipped once no steps remain.
+    pub waiting: Vec<Skipped>,
+}
+
+/// The write of one object, as the write path admitted it.
+pub(super) struct Step {
+    pub key: Key,
+    pub action: Action,
+    pub order: RestoreOrder,
+    pub diff: Vec<Value>,
+    pub expectations: Vec<Expectation>,
+    pub changes: Vec<Change>,
+    /// The step releases a claim that another step takes, or the reverse. All such steps go into one event.
+    pub swaps_claims: bool,
+}
+
+impl Step {
+    pub fn bytes(&self) -> usize {
+        encode(&self.changes).len()
+    }
+
+    /// Steps are applied in this order. Deletions come last, so that an interrupted restore has removed as little as possible.
+    pub fn rank(&self) -> u8 {
+        match (self.action, self.order) {
+            _ if self.swaps_claims => 1,
+            (Action::Delete, _) => 3,
+            (_, RestoreOrder::First) => 0,
+            (_, RestoreOrder::Normal) => 2,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Create,
+    Update,
+    Delete,
+}
+
+impl Action {
+    /// The value of `change` in the response.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Create => "created",
+            Self::Update => "updated",
+            Self::Delete => "deleted",
+        }
+    }
+
+    /// The `diff` in the response. An object that is created or deleted is listed by its top-level fields.
+    pub fn diff(self, old: &Value, new: &Value) -> Vec<Value> {
+        let nothing = without_noise(&Value::Null);
+        match self {
+            Self::Create => full_diff(&nothing, &without_noise(new)),
+            Self::Update => full_diff(old, new),
+            Self::Delete => full_diff(&without_noise(old), &nothing),
+        }
+    }
+}
+
+/// An object that is not restored, and the reason for the operator.
+pub(super) struct Skipped {
+    pub key: Key,
+    pub why: String,
+}
