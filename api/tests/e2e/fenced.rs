@@ -1,7 +1,7 @@
 //! A server whose history is another than the majority's: it finds out, says so, serves nobody, and is put right.
 //!
 //! Its state is made wrong where it lies, on the disk, as if an apply had passed over some entries: all of it is whole by its checksums. What
-//! goes wrong while a server runs, the leader too, is in the simulation (`directed/diverged.rs`).
+//! goes wrong while a server runs, the leader too, is in the simulation (`scenarios/diverged.rs`).
 
 use std::path::Path;
 use std::sync::Arc;

@@ -77,7 +77,7 @@ struct Connection {
 }
 
 impl TonicNetwork {
-    /// Connections for small messages are tasks of this strand.
+    /// Connections for small messages are tasks of this task group.
     pub fn new(tls: PeerTls, strand: Strand) -> Self {
         let tls = ClientTlsConfig::new()
             .ca_certificate(Certificate::from_pem(tls.ca))

@@ -19,11 +19,11 @@ use tokio::task::coop;
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 tokio::task_local! {
-    /// The strand whose task this is. Weak: a strand ends when nobody else has it any more and its tasks are done.
+    /// The task group whose task this is. Weak: a task group ends when nobody else has it any more and its tasks are done.
     static CURRENT: mpsc::WeakUnboundedSender<Task>;
 }
 
-/// Where tasks are put that run as one. Clones are the same strand.
+/// Where tasks are put that run as one. Clones are the same task group.
 #[derive(Clone)]
 pub struct Strand(mpsc::UnboundedSender<Task>);
 
@@ -60,13 +60,13 @@ impl Strand {
         joined
     }
 
-    /// What `future` begins by [`spawn`] is of this strand.
+    /// What `future` begins by [`spawn`] is of this task group.
     pub fn enter<F: Future>(&self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self.0.downgrade(), future)
     }
 }
 
-/// Begins a task of the strand that the caller is of; where it is of none, a task of tokio's.
+/// Begins a task of the task group that the caller is of; where it is of none, a task of tokio's.
 pub fn spawn<F>(future: F) -> Joined<F::Output>
 where
     F: Future + Send + 'static,
@@ -281,7 +281,7 @@ mod tests {
         let sees = seen.clone();
         let task = strand.spawn(async move {
             let number: u32 = receiver.await.unwrap();
-            // Nobody has the strand any more, so this is a task of tokio's.
+            // Nobody has the task group any more, so this is a task of tokio's.
             spawn(async move {
                 let strand = CURRENT.try_with(|_| ()).is_ok();
                 *sees.lock().unwrap() = Some(strand);

@@ -43,3 +43,17 @@ pub fn how_to_rebuild(server: impl Display) -> String {
          it with an empty directory as that command describes"
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_keep_the_phrases_that_the_released_build_matches() {
+        assert!(removed(2).contains("was removed from the cluster"));
+        assert!(is_removal("server 2 was removed from the cluster"));
+        assert!(is_of_another_cluster("this is cluster a, not b"));
+        assert_eq!(ANOTHER_CLUSTER, "this is cluster ");
+        assert!(!is_removal(&another_disk(2)));
+    }
+}

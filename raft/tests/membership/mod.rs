@@ -135,7 +135,7 @@ async fn what_would_stop_the_cluster_is_refused() {
     // Two are left. The last but one may go, the last may not.
     node.remove_member(others[1]).await.unwrap();
     let last = node.remove_member(leader).await.unwrap_err();
-    assert!(last.to_string().contains("the only server"), "{last}");
+    assert!(last.to_string().contains("the only voter"), "{last}");
     cluster.append(payload(1)).await;
 }
 

@@ -404,9 +404,15 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
             .filter_map(|node| node.damages().1.first())
             .collect();
         let first = firsts.first().expect("it was sent as it was");
-        let named = damaged
-            .iter()
-            .any(|path| first.contains(path.to_str().unwrap()));
+        // RocksDB does not name a corrupt blob file, so the error names the snapshot.
+        let named = damaged.iter().any(|path| {
+            let path = if kind == ".blob" {
+                path.parent().unwrap()
+            } else {
+                path
+            };
+            first.contains(path.to_str().unwrap())
+        });
         assert!(named, "{first}");
     }
 }
