@@ -5,6 +5,7 @@
 
 pub mod catalogs;
 pub mod conversion;
+pub(crate) mod errors;
 pub mod filters;
 pub mod handlers;
 mod metrics;

@@ -10,6 +10,7 @@ use crate::handlers::{
 };
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
+use crate::registry::Registry;
 use crate::registry::read_at::Moment;
 use crate::request::headers::text;
 use crate::request::limits::{deadline, read_body};
@@ -25,7 +26,7 @@ use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{ALL_VERBS, Subresource};
 use prometheus_client::collector::Collector;
-use replica::{AUDIT_ID, Replica};
+use replica::AUDIT_ID;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -48,23 +49,9 @@ pub struct Extensions {
 }
 
 impl Api {
-    pub fn new(
-        replica: Replica,
-        catalogs: Catalogs,
-        settings: Settings,
-        extensions: Extensions,
-    ) -> Self {
-        let plugins = kinds::admission::Chain::builtin(settings.default_not_ready_toleration_s);
-        let registry = crate::registry::Registry::new(
-            replica.clone(),
-            catalogs.clone(),
-            plugins,
-            &settings.service_cidr,
-        );
+    pub fn new(registry: Registry, settings: Settings, extensions: Extensions) -> Self {
         let state = Arc::new(ApiState {
             registry,
-            replica,
-            catalogs,
             settings,
             node_streams: extensions.node_streams,
             readiness: extensions.readiness,
@@ -72,6 +59,10 @@ impl Api {
         });
         let routes = extensions.routes;
         Self(Arc::new(Inner { state, routes }))
+    }
+
+    pub fn registry(&self) -> &Registry {
+        self.0.state.registry()
     }
 
     pub fn catalogs(&self) -> &Catalogs {
@@ -102,15 +93,15 @@ impl Api {
         let user = authentication::authenticate(&caller, &parts.headers);
         let actor = actor(user.as_ref().ok(), &parts.headers, &caller);
         let mut audit_id = text(&parts.headers, AUDIT_ID);
-        let opened = state.replica.request_called(&audit_id, actor);
+        let opened = state.replica().request_called(&audit_id, actor);
         if audit_id.is_empty() {
             audit_id = opened.audit_id.to_string();
         }
-        let catalog = state.catalogs.current();
+        let catalog = state.catalogs().current();
         let answer = async {
             let user = user?;
             authorization::authorize(&user, &Attributes::of(&info))?;
-            if let Some(why) = state.replica.fenced()
+            if let Some(why) = state.replica().fenced()
                 && !info.is_about_the_server()
             {
                 return Err(errors::fenced(&why));

@@ -1,4 +1,4 @@
-//! What all requests of one server share: its replica, its catalogs, its settings, and the parts that the server hands in.
+//! What all requests of one server share: its registry, its settings, and the parts that the server hands in.
 
 use crate::catalogs::Catalogs;
 use crate::metrics::Metrics;
@@ -12,10 +12,6 @@ use std::sync::Arc;
 pub struct Settings {
     /// `host:port` that clients are told.
     pub advertise: String,
-    /// What a pod tolerates by default of not-ready and unreachable nodes.
-    pub default_not_ready_toleration_s: i64,
-    /// Where services get their addresses: `10.96.0.0/16`.
-    pub service_cidr: String,
 }
 
 /// A further check of `/readyz` and `/healthz`.
@@ -27,8 +23,6 @@ pub struct ReadinessCheck {
 }
 
 pub struct ApiState {
-    pub replica: Replica,
-    pub(crate) catalogs: Catalogs,
     pub(crate) registry: Registry,
     pub(crate) settings: Settings,
     pub(crate) node_streams: Arc<dyn NodeStreams>,
@@ -38,11 +32,11 @@ pub struct ApiState {
 
 impl ApiState {
     pub fn replica(&self) -> &Replica {
-        &self.replica
+        self.registry.replica()
     }
 
     pub fn catalogs(&self) -> &Catalogs {
-        &self.catalogs
+        self.registry.catalogs()
     }
 
     pub fn registry(&self) -> &Registry {

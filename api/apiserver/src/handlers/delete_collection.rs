@@ -1,6 +1,7 @@
 //! Deletecollection: each object that is selected is deleted by a proposal of its own, some at a time.
 
-use super::delete::{self, DeleteOptions};
+use super::delete;
+use super::delete_options::DeleteRequest;
 use super::read;
 use crate::registry::read_at::Moment;
 use crate::request::negotiate::Form;
@@ -19,7 +20,7 @@ const AT_ONCE: usize = 32;
 pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
     let include = call.include()?;
-    let options = DeleteOptions::read(call)?;
+    let options = DeleteRequest::read(call)?;
     let selection = Selection::read(&call.query, target)?;
     let moment = Moment::now(read::view(call, None).await?);
     let objects = read::select(&moment, target, &selection).await?;
@@ -33,7 +34,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         let own = call.with(request.part(number));
         let options = options.clone();
         async move {
-            match delete::delete(&own, &one, &options, &|| Intent::DeleteCollection).await {
+            match delete::delete(&own, &one, &options, Intent::DeleteCollection).await {
                 Ok(deleted) => Ok(Some(deleted.object.to_value())),
                 // Somebody else was quicker: it is what was asked for.
                 Err(error) if error.code == 404 => Ok(None),

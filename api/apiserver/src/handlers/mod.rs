@@ -1,10 +1,13 @@
 //! One file for each verb or subresource.
 
-pub(crate) mod apply;
+mod apply;
+mod body;
+mod commit;
 pub(crate) mod connect;
 pub(crate) mod create;
-pub mod delete;
+pub(crate) mod delete;
 pub(crate) mod delete_collection;
+mod delete_options;
 pub(crate) mod discovery;
 pub(crate) mod log;
 pub(crate) mod patch;

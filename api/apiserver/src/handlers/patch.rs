@@ -1,9 +1,7 @@
-//! Patch: json, merge and strategic patches of what is there; server-side apply, which also makes what is not.
+//! `PATCH` with a JSON, merge or strategic merge patch. Server-side apply is in `apply`.
 
-use super::apply;
-use super::update::{self, Made, Part};
-use crate::registry::managed::Manager;
-use crate::registry::write;
+use super::update::{self, Part, Updated};
+use super::{apply, body, commit};
 use crate::request::negotiate::patch_type;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
@@ -23,64 +21,38 @@ pub(crate) async fn change(
     target: &Target,
     part: Part,
 ) -> Result<Reply, StatusError> {
-    let accept = call.accept()?;
-    let include = call.include()?;
+    commit::check_reply(call)?;
     let options = WriteOptions::read(call, "PatchOptions")?;
     let how = patch_type(&call.content_type())?;
-    let manager = Manager {
-        name: &options.manager,
-        subresource: part.subresource(),
-    };
-    let schema = target.kind.schema();
     if how == PatchType::Apply {
         return apply::apply(call, target, part, &options).await;
     }
-    let intent = if part == Part::Status {
-        Intent::Status
-    } else {
-        Intent::Patch {
+    let intent = match part {
+        Part::Status => Intent::Status,
+        _ => Intent::Patch {
             kind: word(how).into(),
-        }
-    };
-    let (shown, warnings) = update::change(
-        call,
-        target,
-        part,
-        &options,
-        |old, _| {
-            let (mut new, warnings) =
-                patch::patch(schema, how, old, &call.body, options.validation)?;
-            check_place(target, &new)?;
-            write::default(&target.kind, &mut new);
-            Ok(Made {
-                new,
-                intent: intent.clone(),
-                warnings,
-            })
         },
-        Some(manager),
-    )
-    .await?;
-    Ok(
-        Reply::object(accept, &target.kind, 200, &shown, include, call.now_ms())
-            .with_warnings(warnings),
-    )
+    };
+    let modify = |old: &Value, _: &str| {
+        let (new, warnings) = patch::patch(
+            target.kind.schema(),
+            how,
+            old,
+            &call.body,
+            options.validation,
+        )?;
+        body::check_place(target, &new)?;
+        Ok(Updated {
+            new,
+            intent: intent.clone(),
+            warnings,
+        })
+    };
+    let outcome = update::change(call, target, part, &options, &modify).await?;
+    outcome.reply(call, target, 200)
 }
 
-/// A patch may not make it another object.
-pub(crate) fn check_place(target: &Target, new: &Value) -> Result<(), StatusError> {
-    write::check_name(target, new)?;
-    let namespace = new["metadata"]["namespace"].as_str().unwrap_or_default();
-    if target.kind.namespaced && !namespace.is_empty() && namespace != target.namespace {
-        return Err(StatusError::bad_request(format!(
-            "the namespace of the object ({namespace}) does not match the namespace on the request ({})",
-            target.namespace
-        )));
-    }
-    Ok(())
-}
-
-/// In an intent.
+/// The patch type as history records it.
 fn word(how: PatchType) -> &'static str {
     match how {
         PatchType::Json => "json",

@@ -1,11 +1,11 @@
 //! What is written or read of an object apart from the rest: status, scale, binding, eviction, finalize, log, token.
 
-use super::delete::{self, DeleteOptions};
-use super::update::{self, Made, Part};
+use super::body;
+use super::delete;
+use super::delete_options::DeleteRequest;
+use super::update::{self, Part, Updated};
 use super::{log, patch, read};
-use crate::registry::managed::Manager;
 use crate::registry::read_at::Moment;
-use crate::registry::write;
 use crate::request::negotiate::patch_type;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
@@ -64,66 +64,58 @@ async fn rescale(call: &RequestContext, target: &Target) -> Result<Reply, Status
             "UpdateOptions"
         },
     )?;
-    let manager = Manager {
-        name: &options.manager,
-        subresource: "scale",
-    };
     let schema = schema("autoscaling", "v1", "Scale")?;
     let sent = if patched {
         None
     } else {
-        Some(write::decode_body(call, schema, options.validation)?)
+        Some(body::decode_body(call, schema, options.validation)?)
     };
     if let Some((sent, _)) = &sent {
-        write::check_name(target, sent)?;
+        body::check_name(target, sent)?;
     }
-    let (shown, warnings) = update::change(
-        call,
-        target,
-        Part::Whole,
-        &options,
-        |old, _| {
-            let from = old["spec"]["replicas"].as_i64().unwrap_or_default();
-            let (asked, warnings) = match &sent {
-                Some((sent, warnings)) => (sent.clone(), warnings.clone()),
-                None => {
-                    let (mut asked, warnings) = kinds::patch::patch(
-                        schema,
-                        patch_type(&call.content_type())?,
-                        &scale::of(old),
-                        &call.body,
-                        options.validation,
-                    )?;
-                    if let Some(object) = asked.as_object_mut() {
-                        object.shift_remove("status");
-                    }
-                    (asked, warnings)
+    let outcome = update::change(call, target, Part::Scale, &options, &|old, _| {
+        let from = old["spec"]["replicas"].as_i64().unwrap_or_default();
+        let (asked, warnings) = match &sent {
+            Some((sent, warnings)) => (sent.clone(), warnings.clone()),
+            None => {
+                let (mut asked, warnings) = kinds::patch::patch(
+                    schema,
+                    patch_type(&call.content_type())?,
+                    &scale::of(old),
+                    &call.body,
+                    options.validation,
+                )?;
+                if let Some(object) = asked.as_object_mut() {
+                    object.shift_remove("status");
                 }
-            };
-            let errors = scale::validate(&asked);
-            if !errors.is_empty() {
-                return Err(StatusError::invalid(
-                    "autoscaling",
-                    "Scale",
-                    &target.name,
-                    &errors,
-                ));
+                (asked, warnings)
             }
-            let mut new = old.clone();
-            scale::apply(&asked, &mut new);
-            new["metadata"]["resourceVersion"] = asked["metadata"]["resourceVersion"].clone();
-            new["metadata"]["uid"] = asked["metadata"]["uid"].clone();
-            let to = new["spec"]["replicas"].as_i64().unwrap_or_default();
-            Ok(Made {
-                new,
-                intent: Intent::Scale { from, to },
-                warnings,
-            })
-        },
-        Some(manager),
-    )
+        };
+        let errors = scale::validate(&asked);
+        if !errors.is_empty() {
+            return Err(StatusError::invalid(
+                "autoscaling",
+                "Scale",
+                &target.name,
+                &errors,
+            ));
+        }
+        let mut new = old.clone();
+        scale::apply(&asked, &mut new);
+        new["metadata"]["resourceVersion"] = asked["metadata"]["resourceVersion"].clone();
+        new["metadata"]["uid"] = asked["metadata"]["uid"].clone();
+        let to = new["spec"]["replicas"].as_i64().unwrap_or_default();
+        Ok(Updated {
+            new,
+            intent: Intent::Scale { from, to },
+            warnings,
+        })
+    })
     .await?;
-    Ok(Reply::value(accept, 200, &scale::of(&shown.to_value())).with_warnings(warnings))
+    Ok(
+        Reply::value(accept, 200, &scale::of(&outcome.object.to_value()))
+            .with_warnings(outcome.warnings),
+    )
 }
 
 /// POST of a Binding: the pod's node, once.
@@ -131,66 +123,62 @@ pub(crate) async fn bind(call: &RequestContext, target: &Target) -> Result<Reply
     let accept = call.accept()?;
     let options = WriteOptions::read(call, "CreateOptions")?;
     let (mut binding, warnings) =
-        write::decode_body(call, schema("", "v1", "Binding")?, options.validation)?;
-    write::put_in_namespace(target, &mut binding)?;
-    write::check_name(target, &binding)?;
+        body::decode_body(call, schema("", "v1", "Binding")?, options.validation)?;
+    body::put_in_namespace(target, &mut binding)?;
+    body::check_name(target, &binding)?;
     let reason = format!("bound by {}", call.user.name);
-    let manager = Manager {
-        name: &options.manager,
-        subresource: "binding",
-    };
-    update::change(
-        call,
-        target,
-        Part::AsMade,
-        &options,
-        |old, now| {
-            let node = binding["target"]["name"].as_str().unwrap_or_default();
-            let mut new = binding::bind(old, &binding, now)?;
-            new["metadata"]["resourceVersion"] = binding["metadata"]["resourceVersion"].clone();
-            new["metadata"]["uid"] = match binding["metadata"]["uid"].as_str().unwrap_or_default() {
-                "" => old["metadata"]["uid"].clone(),
-                uid => json!(uid),
-            };
-            Ok(Made {
-                new,
-                intent: Intent::Bind {
-                    node: node.into(),
-                    reason: reason.as_str().into(),
-                },
-                warnings: Vec::new(),
-            })
-        },
-        Some(manager),
-    )
+    let outcome = update::change(call, target, Part::Binding, &options, &|old, now| {
+        let node = binding["target"]["name"].as_str().unwrap_or_default();
+        let mut new = binding::bind(old, &binding, now)?;
+        new["metadata"]["resourceVersion"] = binding["metadata"]["resourceVersion"].clone();
+        new["metadata"]["uid"] = match binding["metadata"]["uid"].as_str().unwrap_or_default() {
+            "" => old["metadata"]["uid"].clone(),
+            uid => json!(uid),
+        };
+        Ok(Updated {
+            new,
+            intent: Intent::Bind {
+                node: node.into(),
+                reason: reason.as_str().into(),
+            },
+            warnings: Vec::new(),
+        })
+    })
     .await?;
-    Ok(Reply::value(accept, 201, &update::created_status()).with_warnings(warnings))
+    Ok(Reply::value(accept, 201, &update::created_status())
+        .with_warnings(outcome.after_warnings(warnings).warnings))
 }
 
 /// POST of an Eviction. There are no disruption budgets yet that could forbid it.
 async fn evict(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
     let options = WriteOptions::read(call, "CreateOptions")?;
-    let (eviction, warnings) = write::decode_body(
+    let (eviction, warnings) = body::decode_body(
         call,
         schema("policy", "v1", "Eviction")?,
         options.validation,
     )?;
     let asked = binding::eviction_options(&target.name, &eviction)?;
-    let mut asked = DeleteOptions::from_value(&asked)?;
+    let mut asked = DeleteRequest::from_value(&asked)?;
     asked.dry_run |= options.dry_run;
     let reason = format!("evicted by {}", call.user.name);
-    delete::delete(call, target, &asked, &|| Intent::Evict {
-        reason: reason.as_str().into(),
-    })
+    let outcome = delete::delete(
+        call,
+        target,
+        &asked,
+        Intent::Evict {
+            reason: reason.as_str().into(),
+        },
+    )
     .await?;
-    Ok(Reply::value(accept, 201, &update::created_status()).with_warnings(warnings))
+    Ok(Reply::value(accept, 201, &update::created_status())
+        .with_warnings(outcome.after_warnings(warnings).warnings))
 }
 
 /// POST of a TokenRequest. Checked as Kubernetes checks it; but nothing signs tokens yet, and it says so.
 async fn token(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let options = WriteOptions::read(call, "CreateOptions")?;
-    let (request, _) = write::decode_body(
+    let (request, _) = body::decode_body(
         call,
         schema("authentication.k8s.io", "v1", "TokenRequest")?,
         options.validation,

@@ -1,8 +1,7 @@
 //! Kinds that are questions: answered from what the server knows, and never stored.
 
-use super::subresources;
+use super::{body, subresources};
 use crate::filters::authorization::{self, Attributes};
-use crate::registry::write;
 use crate::request::options::WriteOptions;
 use crate::request::request_info::ResourcePath;
 use crate::request::{RequestContext, Target, User};
@@ -28,7 +27,7 @@ pub(crate) async fn serve(
     let schema = SchemaSet::builtin()
         .of_kind(kind.group, kind.version, kind.kind)
         .ok_or_else(|| StatusError::internal(&format!("there is no schema of {}", kind.kind)))?;
-    let (mut object, warnings) = write::decode_body(call, schema, options.validation)?;
+    let (mut object, warnings) = body::decode_body(call, schema, options.validation)?;
     let status = match kind.kind {
         "Binding" => return bind(call, path, &object).await,
         "SelfSubjectReview" => {

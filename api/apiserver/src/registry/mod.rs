@@ -1,16 +1,14 @@
-//! Storage as the handlers see it: admission, allocation and proposing for writes, and reads at a revision.
+//! Storage as its users see it: the one write path, and reads at a revision.
+//!
+//! Clients, controllers, agents, restore and bootstrap all write through [`Registry`]. It has no HTTP types and knows no kind.
 
-pub mod admission;
 mod admit;
-pub(crate) mod binds;
 mod handle;
-pub(crate) mod managed;
-pub mod namespaces;
 pub mod read_at;
-pub mod service_ips;
 mod webhook;
-pub mod write;
+mod write;
 
 pub use admit::Webhooks;
 pub use handle::Registry;
 pub use webhook::{Phase, Verdict, Webhook};
+pub use write::{Committed, Plan, Planner, WriteError, Writer};

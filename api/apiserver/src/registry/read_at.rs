@@ -1,6 +1,6 @@
 //! A moment that a read shows: the present view, or a revision of the past. The two answer alike.
 
-use crate::response::{past_error, unavailable};
+use crate::errors::{past as past_error, unavailable};
 use eventstore::{Key, Object, Text, Time, View};
 use eventstore_disk::Store;
 use kinds::error::StatusError;

@@ -1,190 +1,226 @@
-//! The one loop that every change goes through: read, plan, propose, and again when the log says that something moved.
+//! Proposes one writer's change: plan from a view, admit, propose, and start over when an expectation has failed.
 //!
-//! A plan is made from a view and names the revisions it read as expectations. A rejection means that this server's own fold is
-//! already past it (the answer came from there), so reading afresh is reading the view again. What ends without a proposal (not found,
-//! already exists, nothing to change) has nothing that the log could check: it is confirmed once by a linearizable view first, or a server that
-//! lags would answer for a moment that is over.
+//! The log checks only what is proposed. So a client's write that ends without a proposal (not found, already exists, nothing to
+//! change) is first confirmed against a linearizable view; otherwise a lagging server would answer from the past.
 
-use crate::request::negotiate::{Encoding, body_encoding, is_protobuf};
-use crate::request::{RequestContext, Target};
-use crate::response::{ResponseObject, errors};
-use eventstore::{Body, Event, Expectation, Expected, Key, Rejection, View};
+use super::{Registry, Webhooks};
+use crate::errors;
+use eventstore::{Event, Intent, Key, Object, Rejection, View};
+use futures::future::BoxFuture;
+use kinds::admission::{Attributes, Verb};
 use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::schema::decode::{self, FieldValidation};
-use kinds::schema::{Schema, defaults};
-use replica::{ATTEMPTS_MAX, Draft, ProposeError};
-use serde_json::{Value, json};
+use kinds::write::{Origin, Overlay, Prepared, Refusal, Stage, Transaction, Write, Written};
+use replica::{ATTEMPTS_MAX, Draft, ProposeError, Request};
+use serde_json::Value;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
-/// What is to be done, found from one view.
-pub(crate) enum Plan<T> {
-    /// Nothing to propose: a dry run, or no change.
-    Done(T),
-    Propose(Draft, T),
+/// How long a create waits for an object that a controller is about to make, such as a new namespace's ServiceAccount.
+const EARLY_WAIT: Duration = Duration::from_secs(5);
+const EARLY_POLL: Duration = Duration::from_millis(50);
+
+/// Who writes, and until when.
+pub struct Writer<'a> {
+    pub origin: Origin,
+    /// The actor and the proposal's id. Each attempt advances it.
+    pub request: &'a mut Request,
+    pub deadline: Instant,
+    pub dry_run: bool,
 }
 
-/// Makes plans until one is accepted, nothing is left to do, or time is up. Gives the event, if there is one, and what the plan carries.
-pub(crate) async fn settle<T>(
-    call: &RequestContext,
-    mut plan: impl FnMut(&View) -> Result<Plan<T>, StatusError>,
-) -> Result<(Option<Arc<Event>>, T), StatusError> {
-    let replica = call.replica();
-    let mut view = replica.view();
-    let mut confirmed = false;
-    // Each but the first is there because somebody else's proposal was accepted before.
-    for _ in 0..ATTEMPTS_MAX {
-        let (draft, carried) = match plan(&view) {
-            Ok(Plan::Propose(draft, carried)) => (draft, carried),
-            ended => {
-                if !confirmed && depends_on_state(&ended) {
-                    confirmed = true;
-                    let fresh = replica
-                        .linearizable(call.deadline)
-                        .await
-                        .map_err(|error| errors::unavailable(&error))?;
-                    if fresh.revision != view.revision {
-                        view = fresh;
-                        continue;
-                    }
-                }
-                return match ended? {
-                    Plan::Done(carried) => Ok((None, carried)),
-                    Plan::Propose(..) => unreachable!("a plan to propose was taken above"),
-                };
-            }
-        };
-        let mut request = call.request();
-        let proposed = replica.propose(&mut request, draft, call.deadline).await;
-        call.put_request(request);
-        match proposed {
-            Ok(event) => return Ok((Some(event), carried)),
-            Err(ProposeError::Rejected(Rejection::Expectation { .. })) => view = replica.view(),
-            Err(error) => return Err(errors::propose(error)),
+/// The writes of one proposal.
+pub struct Plan {
+    pub intent: Intent,
+    /// Empty if there is nothing to do.
+    pub writes: Vec<Write>,
+    /// The revision to record as the cause, in place of the request's own.
+    pub cause: Option<u64>,
+}
+
+impl Plan {
+    pub fn new(intent: Intent, writes: Vec<Write>) -> Self {
+        Self {
+            intent,
+            writes,
+            cause: None,
         }
     }
-    Err(StatusError::too_many_requests(
-        "the object changes faster than this request could be applied, please try again",
-        1,
-    ))
 }
 
-/// What a body alone decides needs no confirmation.
-fn depends_on_state<T>(ended: &Result<Plan<T>, StatusError>) -> bool {
-    !matches!(ended, Err(error) if matches!(error.code, 400 | 406 | 413 | 415))
+/// Makes a plan from a view. It is called again for each attempt.
+pub type Planner<'a> = dyn FnMut(&View) -> Result<Plan, StatusError> + Send + 'a;
+
+pub struct Committed {
+    /// None for a dry run, and when nothing changed.
+    pub event: Option<Arc<Event>>,
+    /// One for each write of the plan.
+    pub written: Vec<Written>,
 }
 
-/// The version of a key that an event left.
-pub(crate) fn after(event: &Event, key: &Key) -> Option<ResponseObject> {
-    event
-        .objects
-        .iter()
-        .rev()
-        .find(|folded| folded.key == *key)?
-        .after
-        .clone()
-        .map(ResponseObject::Stored)
-}
-
-/// A request's body as an object of the kind, in canonical form, and the warnings.
-pub(crate) fn decode_body(
-    call: &RequestContext,
-    schema: &Schema,
-    validation: FieldValidation,
-) -> Result<(Value, Vec<String>), StatusError> {
-    let content_type = call.content_type();
-    if is_protobuf(&content_type) {
-        return decode::decode(schema, decode::Body::Protobuf(&call.body), validation);
-    }
-    let body = match body_encoding(&content_type)? {
-        Encoding::Json => decode::Body::Json(&call.body),
-        Encoding::Yaml => decode::Body::Yaml(&call.body),
-    };
-    decode::decode(schema, body, validation)
-}
-
-/// What Kubernetes fills in on every decode.
-pub(crate) fn default(kind: &Kind, object: &mut Value) {
-    defaults::default(kind.schema(), object);
-    kind.strategy.default(object);
-}
-
-/// The body's namespace is the path's, or becomes it.
-pub(crate) fn put_in_namespace(target: &Target, object: &mut Value) -> Result<(), StatusError> {
-    let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else {
-        return Ok(());
-    };
-    if !target.kind.namespaced {
-        metadata.shift_remove("namespace");
-        return Ok(());
-    }
-    let own = metadata
-        .get("namespace")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    if !own.is_empty() && own != target.namespace {
-        return Err(StatusError::bad_request(
-            "the namespace of the provided object does not match the namespace sent on the request",
-        ));
-    }
-    metadata.insert("namespace".into(), json!(target.namespace));
-    Ok(())
-}
-
-/// The body's name is the path's.
-pub(crate) fn check_name(target: &Target, object: &Value) -> Result<(), StatusError> {
-    match object["metadata"]["name"].as_str().unwrap_or_default() {
-        "" => Err(StatusError::bad_request(format!(
-            "the name of the object ({} based on URL) was undeterminable: name must be provided",
-            target.name
-        ))),
-        name if name != target.name => Err(StatusError::bad_request(format!(
-            "the name of the object ({name}) does not match the name on the URL ({})",
-            target.name
-        ))),
-        _ => Ok(()),
+impl Committed {
+    /// The version of `key` that the event left, with its stamps.
+    pub fn stored(&self, key: &Key) -> Option<&Arc<Object>> {
+        let mut objects = self.event.as_ref()?.objects.iter();
+        objects.rfind(|folded| folded.key == *key)?.after.as_ref()
     }
 }
 
-/// The depth of a request body is the depth of a stored object.
-const _: () = assert!(kinds::schema::json::MAX_DEPTH == eventstore::json::MAX_DEPTH);
+#[derive(Debug, thiserror::Error)]
+pub enum WriteError {
+    #[error("{}", .0.message)]
+    Refused(StatusError),
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+}
 
-/// Refuses an object that could not be read back. An object that an earlier release stored with the same fault may still be
-/// changed, so that its finalizers can be removed.
-pub(crate) fn check_storable(
-    kind: &Kind,
-    old: Option<&Value>,
-    new: &Value,
-) -> Result<(), StatusError> {
-    let Err(fault) = eventstore::json::check(new) else {
-        return Ok(());
-    };
-    if old.is_some_and(|old| eventstore::json::check(old) == Err(fault)) {
-        return Ok(());
+impl From<WriteError> for StatusError {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Refused(status) => status,
+            WriteError::Propose(error) => errors::propose(error),
+        }
     }
-    let name = new["metadata"]["name"].as_str().unwrap_or_default();
-    Err(StatusError::bad_request(format!(
-        "{} {name:?} cannot be stored: {fault}",
-        kind.kind
-    )))
 }
 
-/// The object as it goes into the log.
-pub fn cut(object: &Value) -> Result<Body, StatusError> {
-    Body::cut(object).map_err(|error| StatusError::internal(&error.to_string()))
+/// What one attempt would propose.
+struct Attempt {
+    draft: Option<Draft>,
+    written: Vec<Written>,
 }
 
-pub fn expect(key: Key, is: Expected) -> Expectation {
-    Expectation { key, is }
-}
-
-/// What a dry run shows of an object that would be made: stamped, but without a revision.
-pub(crate) fn as_if_made(call: &RequestContext, mut object: Value) -> ResponseObject {
-    let (uid, now) = (call.replica().ids().uuid(), call.replica().now());
-    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.shift_remove("resourceVersion");
-        metadata.insert("uid".into(), json!(uid));
-        metadata.insert("creationTimestamp".into(), json!(now.to_string()));
+impl Registry {
+    /// Plans and proposes until a proposal is accepted, nothing is left to do, or the deadline passes.
+    pub fn write<'a>(
+        &'a self,
+        writer: Writer<'a>,
+        planner: &'a mut Planner<'a>,
+    ) -> BoxFuture<'a, Result<Committed, WriteError>> {
+        Box::pin(self.retry_on_conflict(writer, planner))
     }
-    ResponseObject::Made(object)
+
+    async fn retry_on_conflict(
+        &self,
+        mut writer: Writer<'_>,
+        planner: &mut Planner<'_>,
+    ) -> Result<Committed, WriteError> {
+        let replica = self.replica();
+        let mut view = replica.view();
+        let mut is_confirmed = writer.origin != Origin::Client;
+        for _ in 0..ATTEMPTS_MAX {
+            let result = match self.attempt(&mut writer, &view, planner).await {
+                // A rejection is reported by this server's own fold, so the view is past it already.
+                Ok(Attempt {
+                    draft: Some(draft),
+                    written,
+                }) => match replica
+                    .propose(writer.request, draft, writer.deadline)
+                    .await
+                {
+                    Ok(event) => {
+                        return Ok(Committed {
+                            event: Some(event),
+                            written,
+                        });
+                    }
+                    Err(ProposeError::Rejected(Rejection::Expectation { .. })) => {
+                        view = replica.view();
+                        continue;
+                    }
+                    Err(error) => return Err(error.into()),
+                },
+                Ok(Attempt {
+                    draft: None,
+                    written,
+                }) => Ok(Committed {
+                    event: None,
+                    written,
+                }),
+                Err(refusal) => Err(refusal),
+            };
+            if !is_confirmed && result.as_ref().err().is_none_or(depends_on_state) {
+                is_confirmed = true;
+                let fresh = replica.linearizable(writer.deadline).await;
+                let fresh =
+                    fresh.map_err(|error| WriteError::Refused(errors::unavailable(&error)))?;
+                if fresh.revision != view.revision {
+                    view = fresh;
+                    continue;
+                }
+            }
+            return result.map_err(|refusal| WriteError::Refused(refusal.status));
+        }
+        Err(WriteError::Refused(StatusError::too_many_requests(
+            "the object changes faster than this request could be applied, please try again",
+            1,
+        )))
+    }
+
+    async fn attempt(
+        &self,
+        writer: &mut Writer<'_>,
+        view: &View,
+        planner: &mut Planner<'_>,
+    ) -> Result<Attempt, Refusal> {
+        let plan = planner(view).map_err(|error| Stage::Precondition.refuses(error))?;
+        if let Some(revision) = plan.cause {
+            writer.request.cause.revision = revision;
+        }
+        let mut env = self.environment(writer.origin, &writer.request.actor);
+        env.dry_run = writer.dry_run;
+        let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
+        let webhooks = Webhooks::Call {
+            deadline: writer.deadline,
+        };
+        let mut written = Vec::with_capacity(plan.writes.len());
+        for write in plan.writes {
+            written.extend(self.admit(&mut transaction, write, webhooks).await?);
+        }
+        let Prepared {
+            expectations,
+            changes,
+            ..
+        } = transaction.finish();
+        let proposes = !changes.is_empty() && !writer.dry_run;
+        let draft = proposes.then(|| Draft::objects(plan.intent, expectations, changes));
+        Ok(Attempt { draft, written })
+    }
+
+    /// Waits briefly while a plugin says that a create has come too early.
+    pub(crate) async fn wait_if_early(
+        &self,
+        writer: &Writer<'_>,
+        kind: &Kind,
+        key: &Key,
+        object: &Value,
+    ) {
+        let env = self.environment(writer.origin, &writer.request.actor);
+        let request = Attributes {
+            kind,
+            key,
+            verb: Verb::Create,
+            subresource: "",
+            old: None,
+            origin: env.origin,
+            actor: &env.actor,
+            dry_run: writer.dry_run,
+            random: &env.random,
+        };
+        let is_early = || {
+            let cluster = Overlay::new(self.replica().view());
+            env.plugins
+                .matching(&request)
+                .any(|plugin| plugin.is_early(&request, object, &cluster))
+        };
+        let until = writer.deadline.min(Instant::now() + EARLY_WAIT);
+        while is_early() && Instant::now() < until {
+            sleep(EARLY_POLL).await;
+        }
+    }
+}
+
+/// A refusal that the request's body alone, or a webhook, has decided needs no confirmation.
+fn depends_on_state(refusal: &Refusal) -> bool {
+    refusal.stage != Stage::Webhook && !matches!(refusal.status.code, 400 | 406 | 413 | 415)
 }

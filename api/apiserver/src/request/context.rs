@@ -11,7 +11,7 @@ use eventstore::Key;
 use http::{HeaderMap, header};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
-use kinds::kind::{Context, Kind};
+use kinds::kind::Kind;
 use kinds::table::IncludeObject;
 use replica::{Replica, Request};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -57,10 +57,6 @@ impl Target {
 
     pub fn not_found(&self) -> StatusError {
         StatusError::not_found(&self.kind.group, &self.kind.plural, &self.name)
-    }
-
-    pub fn conflict(&self) -> StatusError {
-        StatusError::modified(&self.kind.group, &self.kind.plural, &self.name)
     }
 }
 
@@ -123,14 +119,5 @@ impl RequestContext {
 
     pub fn now_ms(&self) -> i64 {
         self.replica().now().ms()
-    }
-
-    /// What hooks may know. A new suffix each time: a name that was taken is not tried twice.
-    pub fn context(&self) -> Context {
-        Context {
-            now: self.replica().now().to_string(),
-            user: self.user.name.clone(),
-            suffix: self.replica().ids().suffix(),
-        }
     }
 }

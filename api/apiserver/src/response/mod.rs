@@ -3,7 +3,7 @@
 //! An object as it is stored is served as its own bytes, without a look inside; only tables, partial metadata and YAML parse it.
 //! A long list is made piece by piece while it is sent.
 
-pub(crate) mod errors;
+pub(crate) use crate::errors;
 pub(crate) mod pretty;
 
 pub use errors::{past as past_error, propose as propose_error, unavailable};

@@ -1,0 +1,74 @@
+//! Decodes a request's body, and checks that it names the object that the path names.
+
+use crate::request::negotiate::{Encoding, body_encoding, is_protobuf};
+use crate::request::{RequestContext, Target};
+use kinds::error::StatusError;
+use kinds::schema::Schema;
+use kinds::schema::decode::{self, FieldValidation};
+use serde_json::{Value, json};
+
+/// The body as an object of this schema, in canonical form, and warnings about it.
+pub(super) fn decode_body(
+    call: &RequestContext,
+    schema: &Schema,
+    validation: FieldValidation,
+) -> Result<(Value, Vec<String>), StatusError> {
+    let content_type = call.content_type();
+    if is_protobuf(&content_type) {
+        return decode::decode(schema, decode::Body::Protobuf(&call.body), validation);
+    }
+    let body = match body_encoding(&content_type)? {
+        Encoding::Json => decode::Body::Json(&call.body),
+        Encoding::Yaml => decode::Body::Yaml(&call.body),
+    };
+    decode::decode(schema, body, validation)
+}
+
+/// Sets the path's namespace in the object, unless the object names another.
+pub(super) fn put_in_namespace(target: &Target, object: &mut Value) -> Result<(), StatusError> {
+    let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else {
+        return Ok(());
+    };
+    if !target.kind.namespaced {
+        metadata.shift_remove("namespace");
+        return Ok(());
+    }
+    let own = metadata
+        .get("namespace")
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    if !own.is_empty() && own != target.namespace {
+        return Err(StatusError::bad_request(
+            "the namespace of the provided object does not match the namespace sent on the request",
+        ));
+    }
+    metadata.insert("namespace".into(), json!(target.namespace));
+    Ok(())
+}
+
+pub(super) fn check_name(target: &Target, object: &Value) -> Result<(), StatusError> {
+    match object["metadata"]["name"].as_str().unwrap_or_default() {
+        "" => Err(StatusError::bad_request(format!(
+            "the name of the object ({} based on URL) was undeterminable: name must be provided",
+            target.name
+        ))),
+        name if name != target.name => Err(StatusError::bad_request(format!(
+            "the name of the object ({name}) does not match the name on the URL ({})",
+            target.name
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// A patch may not change the name or the namespace.
+pub(super) fn check_place(target: &Target, new: &Value) -> Result<(), StatusError> {
+    check_name(target, new)?;
+    let namespace = new["metadata"]["namespace"].as_str().unwrap_or_default();
+    if target.kind.namespaced && !namespace.is_empty() && namespace != target.namespace {
+        return Err(StatusError::bad_request(format!(
+            "the namespace of the object ({namespace}) does not match the namespace on the request ({})",
+            target.namespace
+        )));
+    }
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! Sends a client's write through the registry, and makes the object that the response shows.
+
+use crate::conversion;
+use crate::registry::{Committed, Planner, Writer};
+use crate::request::options::WriteOptions;
+use crate::request::{RequestContext, Target};
+use crate::response::{Reply, ResponseObject};
+use eventstore::{Deletion, Intent};
+use kinds::error::StatusError;
+use kinds::write::{Effect, Origin, Written};
+use replica::Request;
+use serde_json::{Value, json};
+
+/// What a client's write has left.
+pub(super) struct Outcome {
+    /// In the request's version.
+    pub object: ResponseObject,
+    pub is_removed: bool,
+    pub warnings: Vec<String>,
+}
+
+impl Outcome {
+    /// The object in the form that the client accepts.
+    pub fn reply(
+        self,
+        call: &RequestContext,
+        target: &Target,
+        code: u16,
+    ) -> Result<Reply, StatusError> {
+        let reply = Reply::object(
+            call.accept()?,
+            &target.kind,
+            code,
+            &self.object,
+            call.include()?,
+            call.now_ms(),
+        );
+        Ok(reply.with_warnings(self.warnings))
+    }
+
+    /// Puts the warnings about the request's body before those of admission.
+    pub fn after_warnings(mut self, first: Vec<String>) -> Self {
+        self.warnings.splice(..0, first);
+        self
+    }
+}
+
+/// Refuses a request whose response could not be rendered, before anything is written.
+pub(super) fn check_reply(call: &RequestContext) -> Result<(), StatusError> {
+    call.accept()?;
+    call.include().map(drop)
+}
+
+/// The manager that will own the changed fields. An apply has recorded its ownership while merging.
+pub(super) fn field_manager(options: &WriteOptions, intent: &Intent) -> Option<String> {
+    (!matches!(intent, Intent::Apply { .. })).then(|| options.manager.clone())
+}
+
+pub(super) fn writer<'a>(
+    call: &RequestContext,
+    request: &'a mut Request,
+    dry_run: bool,
+) -> Writer<'a> {
+    Writer {
+        origin: Origin::Client,
+        request,
+        deadline: call.deadline,
+        dry_run,
+    }
+}
+
+/// `planner` must plan exactly one write, of the target.
+pub(super) async fn commit(
+    call: &RequestContext,
+    target: &Target,
+    dry_run: bool,
+    planner: &mut Planner<'_>,
+) -> Result<Outcome, StatusError> {
+    let mut request = call.request();
+    let result = call
+        .registry()
+        .write(writer(call, &mut request, dry_run), planner)
+        .await;
+    call.put_request(request);
+    let mut committed = result?;
+    let mut written = committed
+        .written
+        .pop()
+        .expect("a client's plan has one write");
+    let stored = match written.effect {
+        Effect::Unchanged => written.previous.clone(),
+        _ => committed.stored(&written.key).cloned(),
+    };
+    Ok(Outcome {
+        is_removed: matches!(written.effect, Effect::Removed { .. }),
+        warnings: std::mem::take(&mut written.warnings),
+        object: match stored {
+            Some(object) => {
+                ResponseObject::Stored(conversion::one_to_served(&target.kind, object).await?)
+            }
+            None => ResponseObject::Made(unstored(call, &committed, written)),
+        },
+    })
+}
+
+/// An object that the store does not have, after a dry run or a removal, with the stamps that apply would give it.
+fn unstored(call: &RequestContext, committed: &Committed, written: Written) -> Value {
+    let (mut object, now) = (written.object, call.replica().now());
+    let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else {
+        return object;
+    };
+    if written.previous.is_none() {
+        metadata.insert("uid".into(), json!(call.replica().ids().uuid()));
+        metadata.insert("creationTimestamp".into(), json!(now.to_string()));
+    }
+    let grace_s = match written.effect {
+        Effect::Marked { grace_s } => Some(grace_s),
+        Effect::Removed { marked } => marked.then_some(0),
+        Effect::Unchanged | Effect::Stored => None,
+    };
+    if let Some(grace_s) = grace_s {
+        let deleted_at = now.plus_ms(grace_s.max(0) * 1000);
+        metadata.insert("deletionTimestamp".into(), json!(deleted_at.to_string()));
+        if grace_s != Deletion::WITHOUT_GRACE {
+            metadata.insert("deletionGracePeriodSeconds".into(), json!(grace_s));
+        }
+    }
+    // A deletion answers with the revision of the removal. An update that removes the last finalizer keeps the one that it read.
+    let mut changes = committed.event.iter().flat_map(|event| &event.objects);
+    if let Some(removal) = changes.rfind(|change| change.key == written.key)
+        && matches!(call.info.verb, "delete" | "deletecollection")
+    {
+        metadata.insert(
+            "resourceVersion".into(),
+            json!(removal.revision.to_string()),
+        );
+    }
+    object
+}
