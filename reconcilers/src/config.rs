@@ -1,4 +1,4 @@
-//! What the reconcilers are told from outside, and which reconcilers there are.
+//! The reconcilers' configuration, and the list of all reconcilers.
 
 use crate::controllers::deployment::Deployments;
 use crate::controllers::endpoint_slice::EndpointSlices;
@@ -9,7 +9,7 @@ use crate::controllers::namespace::Namespaces;
 use crate::controllers::node_health::NodeHealth;
 use crate::controllers::node_ipam::NodeIpam;
 use crate::controllers::pod_gc::PodGc;
-use crate::controllers::replica_set::{Admission, ReplicaSets};
+use crate::controllers::replica_set::ReplicaSets;
 use crate::controllers::service_account::ServiceAccounts;
 use crate::controllers::taint_eviction::TaintEviction;
 use crate::runtime::{Reconciler, Reconcilers};
@@ -22,10 +22,6 @@ pub struct Config {
     /// How long a node that came through an agent may stay without a session before it counts as lost. The shell proposes
     /// `session lost` after it; reconcilers act on that event, and give lost nodes the same time again after a cluster-wide outage.
     pub node_grace_ms: i64,
-    /// What a pod made by a controller tolerates `node.kubernetes.io/not-ready:NoExecute` for, in seconds, unless its template says otherwise.
-    pub default_not_ready_toleration_s: i64,
-    /// The same for `node.kubernetes.io/unreachable:NoExecute`.
-    pub default_unreachable_toleration_s: i64,
     /// The certificate authority of the API servers, PEM: `kube-root-ca.crt` of every namespace. Empty: none is published.
     pub root_ca_pem: String,
     /// How long an Event object is kept after it was last seen.
@@ -46,8 +42,6 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             node_grace_ms: 40_000,
-            default_not_ready_toleration_s: 300,
-            default_unreachable_toleration_s: 300,
             root_ca_pem: String::new(),
             event_ttl_ms: 60 * 60 * 1000,
             cluster_cidr: None,
@@ -61,10 +55,6 @@ impl Default for Config {
 
 /// Every reconciler, in the order that `WorkQueue` numbers them by.
 pub fn all(config: &Config) -> Reconcilers {
-    let admission = Admission {
-        not_ready_toleration_s: config.default_not_ready_toleration_s,
-        unreachable_toleration_s: config.default_unreachable_toleration_s,
-    };
     let mut all: Vec<Box<dyn Reconciler>> = vec![
         Box::new(NodeHealth),
         Box::new(NodeIpam {
@@ -75,7 +65,7 @@ pub fn all(config: &Config) -> Reconcilers {
             node_grace_ms: config.node_grace_ms,
         }),
         Box::new(Deployments),
-        Box::new(ReplicaSets { admission }),
+        Box::new(ReplicaSets),
         Box::new(Scheduler::default()),
         Box::new(EndpointSlices),
         Box::new(Namespaces),

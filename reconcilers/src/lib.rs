@@ -12,40 +12,13 @@ mod world;
 
 pub use config::{Config, all};
 pub use controllers::garbage_collector::ServedKind;
-pub use runtime::change::{self, MAX_GRACE_S};
+pub use runtime::change;
 pub use runtime::{
-    Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, RoundOutcome, RoundState,
-    Triggers, Waiting, WorkQueue, run_round,
+    Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, Refusal, RoundOutcome,
+    RoundState, Triggers, Verb, Waiting, WorkQueue, confirm, report_refusal, run_round,
 };
 pub use world::{
     CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Owner, Pod,
     PodPhase, PodTerm, PortUse, PreferredTerm, Resources, Spread, Taint, Toleration, Topology,
     TypedView, World, WorldChange, resource,
 };
-
-// Former names that api/server still uses.
-pub use runtime::WorkQueue as Due;
-pub use runtime::change::MAX_GRACE_S as MOST_GRACE_S;
-
-impl World {
-    pub fn thing(&self, key: &eventstore::Key) -> Option<&std::sync::Arc<CachedObject>> {
-        self.get(key)
-    }
-}
-
-impl WorkQueue {
-    pub fn everything(&mut self, reconcilers: &Reconcilers, world: &World) {
-        self.enqueue_all(reconcilers, world);
-    }
-
-    pub fn again(
-        &mut self,
-        reconcilers: &Reconcilers,
-        name: &str,
-        key: &eventstore::Key,
-        woken_by: u64,
-        at: eventstore::Time,
-    ) {
-        self.requeue(reconcilers, name, key, woken_by, at);
-    }
-}

@@ -7,11 +7,14 @@
 mod testbed;
 
 use eventstore::{Intent, Key, Text, Time};
-use reconcilers::change::{put, unchanged};
+use kinds::kind;
+use kinds::schema::SchemaSet;
+use reconcilers::change::{unchanged, update_status};
 use reconcilers::{
     Decision, Draft, Index, Reconciler, Reconcilers, RoundState, Triggers, World, resource,
 };
 use serde_json::{Value, json};
+use std::sync::Arc;
 use testbed::Bed;
 
 const BUNDLES: &str = "example.com/bundles";
@@ -67,13 +70,18 @@ impl Reconciler for Bundles {
         Decision::propose(Draft {
             intent: Intent::Status,
             expectations: vec![unchanged(bundle)],
-            changes: vec![put(key, &object)],
+            writes: vec![update_status(bundle, object)],
         })
     }
 }
 
 fn bed() -> Bed {
     let mut bed = Bed::new();
+    let schemas =
+        SchemaSet::from_openapi("example.com", "v1", "Bundle", &json!({ "type": "object" }));
+    let versions = vec![kind::Version::new("v1", schemas.unwrap())];
+    let bundles = kind::Resource::new("example.com", "Bundle", "bundles", versions);
+    bed.admission.catalog = Arc::new(bed.admission.catalog.with_resource(bundles).unwrap());
     bed.take_over(Reconcilers::new(vec![Box::new(Bundles)]));
     bed
 }

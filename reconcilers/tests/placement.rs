@@ -118,6 +118,7 @@ fn gives_way_to_a_bind_that_came_between() {
         .drafts
         .into_iter()
         .filter_map(|decided| bed.accept(decided.reconciler, 0, decided.draft).err())
+        .map(|why| format!("{why:?}"))
         .collect();
     assert_eq!(refused.len(), 1, "{refused:?}");
     assert!(refused[0].contains("~binds/n1"), "{refused:?}");

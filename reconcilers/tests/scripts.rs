@@ -6,6 +6,7 @@
 //! | `cidrs CLUSTER SERVICE` | a leader with these ranges takes over |
 //! | `session NAME open\|lost` | an agent's session |
 //! | `deployment NAME replicas image`, `replicaset NAME replicas`, `pod NAME cpu`, `service NAME`, `namespace NAME` | one of these |
+//! | `expect refusals` | from here on, a write that admission refuses is printed instead of failing the test |
 //! | `load-balancer off` | a leader without the built-in load balancer takes over |
 //! | `put KEY JSON`, `patch KEY JSON` | a new object with these fields; a merge patch |
 //! | `own KEY OWNER [JSON]` | adds a blocking reference to an existing owner, with these fields replaced |
@@ -83,6 +84,8 @@ fn scripts() {
 /// The script with its output as it is now, and the reconcilers that proposed something in it.
 fn play(script: &str) -> (String, BTreeSet<&'static str>) {
     let mut bed = Bed::new();
+    // Scripts keep their objects in `default`, so it stands for an ordinary namespace.
+    bed.admission.default_is_deletable = true;
     bed.settle();
     bed.told.clear();
     let mut out = String::new();
@@ -174,6 +177,7 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
         ["join", ref names @ ..] => names.iter().for_each(|name| join(bed, name)),
         ["lose", ref names @ ..] => names.iter().for_each(|name| bed.lose_session(name)),
         ["load-balancer", "off"] => bed.configure(|config| config.load_balancer = false),
+        ["expect", "refusals"] => bed.expects_refusals = true,
         ["delete", at] => bed.delete(&key(bed, at), None),
         ["delete", at, finalizer] => bed.delete(&key(bed, at), Some(finalizer)),
         ["ready"] => ready(bed, usize::MAX),

@@ -93,7 +93,7 @@ fn a_panic_is_told_by_one_event() {
         );
         assert_eq!((outcome.waiting.len(), outcome.drafts.len()), expected);
         for decided in outcome.drafts {
-            bed.objects(decided.draft.changes);
+            bed.accept(decided.reconciler, 0, decided.draft).unwrap();
         }
     }
     let [event] = &bed.list("events")[..] else {

@@ -4,7 +4,7 @@
 
 use super::selector_index;
 use crate::runtime::Draft;
-use crate::runtime::change::{controller_reference, expect, put, unchanged};
+use crate::runtime::change::{controller_reference, expect, unchanged, update};
 use crate::world::{CachedObject, Delta, Index, TypedView, World};
 use eventstore::{Expected, Intent, Key, Text};
 use serde::Deserialize;
@@ -153,7 +153,7 @@ fn adopt(controller: &CachedObject, cached: &CachedObject) -> Draft {
             what: format!("adopt {}", cached.object.key.name).into(),
         },
         expectations: vec![unchanged(cached), lives, same],
-        changes: vec![put(&cached.object.key, &object)],
+        writes: vec![update(cached, object)],
     }
 }
 
@@ -171,6 +171,6 @@ fn release(controller: &CachedObject, cached: &CachedObject) -> Draft {
             what: format!("release {}", cached.object.key.name).into(),
         },
         expectations: vec![unchanged(cached)],
-        changes: vec![put(&cached.object.key, &object)],
+        writes: vec![update(cached, object)],
     }
 }

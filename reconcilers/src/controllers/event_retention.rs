@@ -1,6 +1,6 @@
 //! Removes Event objects some time after they were last seen. Kubernetes does this with etcd leases.
 
-use crate::runtime::change::{remove, unchanged};
+use crate::runtime::change::{delete, unchanged};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{World, resource};
 use eventstore::{Intent, Key, Time};
@@ -48,7 +48,7 @@ impl Reconciler for EventRetention {
         Decision::propose(Draft {
             intent,
             expectations: vec![unchanged(cached)],
-            changes: vec![remove(key)],
+            writes: vec![delete(cached)],
         })
     }
 }

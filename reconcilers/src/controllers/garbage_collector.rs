@@ -1,22 +1,16 @@
-//! Garbage collection by owner references: what no living owner holds goes, and an owner that is deleted in the foreground waits for its
-//! dependents, or leaves them behind as orphans, as its finalizers say.
+//! The garbage collector: deletes objects whose owners are gone, and carries out foreground and orphaning deletions.
 //!
-//! An owner is known by its uid, so that one made again under the same name owns nothing of the one before.
-//! An owner counts as gone only if that can be proven; a reference that cannot be resolved keeps its dependent.
-//! Source: Kubernetes' documentation, "Garbage Collection"; pkg/controller/garbagecollector.
+//! Owners are identified by uid, so a recreated owner does not inherit dependents. An owner counts as gone only if that can be proven;
+//! a reference that cannot be resolved keeps its dependent. Follows Kubernetes' pkg/controller/garbagecollector.
 
-use crate::runtime::change::{bump_generation, delete, put, put_deleted, remove, unchanged};
+use crate::runtime::change::{Write, delete, delete_with, unchanged, update};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Owner, World, resource};
-use eventstore::{Change, Intent, Key, Time};
-use serde_json::{Value, json};
+use eventstore::{Intent, Key, Time};
 use std::sync::Arc;
-use types::json::ensure_map;
+use types::deletion::{DeleteOptions, FOREGROUND, ORPHAN, Propagation};
 
 pub const NAME: &str = "generic-garbage-collector";
-
-const FOREGROUND: &str = "foregroundDeletion";
-const ORPHAN: &str = "orphan";
 
 /// How many dependents one decision of an owner changes; more follow in the next.
 const MAX_ORPHANS: usize = 500;
@@ -167,29 +161,28 @@ fn hold_or_collect(world: &World, kinds: &[ServedKind], cached: &Arc<CachedObjec
     let owner = lacking.first().map_or_else(String::new, |owner| {
         format!("{}/{}", owner.kind, owner.name)
     });
-    let change = if states.contains(&State::Holds) {
+    let write = if states.contains(&State::Holds) {
         // Another owner holds it: only the references to those that are gone, or wait for it, go.
-        Some(without_owners(cached, &lacking))
+        without_owners(cached, &lacking)
     } else if states.contains(&State::Waits)
         && world.dependents(cached.object.uid()).next().is_some()
         && !cached.is_namespace()
     {
         // It is waited for, and has dependents of its own: they go first, too. A namespace waits for what lies in it anyway.
-        Some(delete_in_foreground(cached))
+        delete_in_foreground(cached)
     } else {
         delete(cached)
     };
-    let changes: Vec<Change> = change.into_iter().collect();
     Decision::propose(Draft {
         intent: Intent::Collect {
             owner: owner.into(),
         },
         expectations: vec![unchanged(cached)],
-        changes,
+        writes: vec![write],
     })
 }
 
-fn without_owners(cached: &CachedObject, lacking: &[&Owner]) -> Change {
+fn without_owners(cached: &CachedObject, lacking: &[&Owner]) -> Write {
     let mut object = cached.object.to_value();
     let uids: Vec<String> = lacking
         .iter()
@@ -202,22 +195,15 @@ fn without_owners(cached: &CachedObject, lacking: &[&Owner]) -> Change {
                 .is_none_or(|uid| !uids.iter().any(|lacking| lacking == uid))
         });
     }
-    put(&cached.object.key, &object)
+    update(cached, object)
 }
 
-fn delete_in_foreground(cached: &CachedObject) -> Change {
-    let mut object = cached.object.to_value();
-    if !cached.meta.has_finalizer(FOREGROUND) {
-        let metadata = ensure_map(&mut object["metadata"]);
-        match metadata.get_mut("finalizers").and_then(Value::as_array_mut) {
-            Some(finalizers) => finalizers.push(json!(FOREGROUND)),
-            None => {
-                metadata.insert("finalizers".into(), json!([FOREGROUND]));
-            }
-        }
-    }
-    bump_generation(&mut object);
-    put_deleted(&cached.object.key, &object, 0)
+fn delete_in_foreground(cached: &CachedObject) -> Write {
+    let options = DeleteOptions {
+        propagation: Some(Propagation::Foreground),
+        ..DeleteOptions::default()
+    };
+    delete_with(cached, options)
 }
 
 /// Takes the owner's references out of its dependents, then its own finalizer.
@@ -236,7 +222,7 @@ fn orphan(world: &World, owner: &Arc<CachedObject>) -> Decision {
                 what: format!("orphan {}", dependent.object.key.name).into(),
             },
             expectations: vec![unchanged(dependent)],
-            changes: vec![without_owners(dependent, &held)],
+            writes: vec![without_owners(dependent, &held)],
         });
     }
     if drafts.is_empty() {
@@ -268,34 +254,28 @@ fn wait_for_dependents(world: &World, owner: &Arc<CachedObject>) -> Decision {
 
 /// The owner without a finalizer; when that was the last thing to hold it, it goes.
 fn without_finalizer(owner: &CachedObject, finalizer: &str) -> Draft {
-    let key = &owner.object.key;
     let grace_left = owner
         .object
         .stamps
         .deletion
         .is_some_and(|deletion| deletion.grace_s > 0);
-    let (intent, change) = if owner.finalizers().all(|other| other == finalizer) && !grace_left {
-        (
-            Intent::Remove {
-                reason: format!("the finalizer {finalizer} is done").into(),
-            },
-            remove(key),
-        )
-    } else {
-        let mut object = owner.object.to_value();
-        if let Some(finalizers) = object["metadata"]["finalizers"].as_array_mut() {
-            finalizers.retain(|other| other != finalizer);
+    let is_last = owner.finalizers().all(|other| other == finalizer) && !grace_left;
+    let intent = if is_last {
+        Intent::Remove {
+            reason: format!("the finalizer {finalizer} is done").into(),
         }
-        (
-            Intent::Reconcile {
-                what: format!("take off the finalizer {finalizer}").into(),
-            },
-            put(key, &object),
-        )
+    } else {
+        Intent::Reconcile {
+            what: format!("take off the finalizer {finalizer}").into(),
+        }
     };
+    let mut object = owner.object.to_value();
+    if let Some(finalizers) = object["metadata"]["finalizers"].as_array_mut() {
+        finalizers.retain(|other| other != finalizer);
+    }
     Draft {
         intent,
         expectations: vec![unchanged(owner)],
-        changes: vec![change],
+        writes: vec![update(owner, object)],
     }
 }

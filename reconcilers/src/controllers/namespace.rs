@@ -3,7 +3,7 @@
 //! No object can be added meanwhile, because every creation expects its namespace to be active. The namespace's conditions report what
 //! remains. Follows Kubernetes' pkg/controller/namespace.
 
-use crate::runtime::change::{delete, put, remove, unchanged};
+use crate::runtime::change::{delete, finalize, unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, World, resource};
 use eventstore::{Intent, Key, Time};
@@ -63,16 +63,13 @@ impl Reconciler for Namespaces {
             .filter(|cached| cached.object.living())
             .take(MAX_DELETIONS)
         {
-            let Some(change) = delete(cached) else {
-                continue;
-            };
             let intent = Intent::Collect {
                 owner: key.to_string().into(),
             };
             drafts.push(Draft {
                 intent,
                 expectations: vec![unchanged(cached)],
-                changes: vec![change],
+                writes: vec![delete(cached)],
             });
         }
         // Its conditions tell of what does not go at once; while something still has to be deleted they would only flicker.
@@ -91,7 +88,6 @@ impl Reconciler for Namespaces {
 
 /// Nothing is left: our finalizer goes, and with the last finalizer the namespace.
 fn finish(cached: &Arc<CachedObject>, namespace: &Namespace) -> Decision {
-    let key = &cached.object.key;
     let others: Vec<String> = cached
         .finalizers()
         .map(String::from)
@@ -104,7 +100,7 @@ fn finish(cached: &Arc<CachedObject>, namespace: &Namespace) -> Decision {
         return Decision::propose(Draft {
             intent,
             expectations: vec![unchanged(cached)],
-            changes: vec![remove(key)],
+            writes: vec![finalize(cached, without_finalizer(cached))],
         });
     }
     let waiting = Waiting::Finalizers { finalizers: others };
@@ -116,19 +112,25 @@ fn finish(cached: &Arc<CachedObject>, namespace: &Namespace) -> Decision {
     if !in_spec.any(|finalizer| finalizer == FINALIZER) {
         return Decision::wait(waiting);
     }
-    let mut object = cached.object.to_value();
-    if let Some(finalizers) = object["spec"]["finalizers"].as_array_mut() {
-        finalizers.retain(|finalizer| finalizer != FINALIZER);
-    }
     let intent = Intent::Reconcile {
         what: "take off the finalizer kubernetes".into(),
     };
     Decision::propose(Draft {
         intent,
         expectations: vec![unchanged(cached)],
-        changes: vec![put(key, &object)],
+        writes: vec![finalize(cached, without_finalizer(cached))],
     })
     .waiting(waiting)
+}
+
+fn without_finalizer(namespace: &CachedObject) -> Value {
+    let mut object = namespace.object.to_value();
+    for path in ["/spec/finalizers", "/metadata/finalizers"] {
+        if let Some(Value::Array(finalizers)) = object.pointer_mut(path) {
+            finalizers.retain(|finalizer| finalizer != FINALIZER);
+        }
+    }
+    object
 }
 
 fn describe(
@@ -208,11 +210,11 @@ fn describe(
         object["status"]["phase"] = json!("Terminating");
         changed = true;
     }
-    let change = put(&cached.object.key, &object);
+    let write = update_status(cached, object);
     changed.then(|| Draft {
         intent: Intent::Status,
         expectations: vec![unchanged(cached)],
-        changes: vec![change],
+        writes: vec![write],
     })
 }
 

@@ -1,12 +1,10 @@
-//! Node health: what a node's condition Ready means for its taints and its pods.
+//! Node health: derives a node's `node.kubernetes.io/` taints, and its pods' readiness, from its conditions and its agent's session.
 //!
-//! A node that came through an agent lives by its session: when that is lost, the node's conditions become Unknown and its pods unready,
-//! which only the agent's own report undoes. A node that came through the API (no session ever) is what its status says; its eviction by a
-//! stale Lease is not decided here yet. Taints follow the conditions; `taint_eviction` follows the taints.
-//! During an outage (`NodeReadiness::outage`) no node has a NoExecute taint for its health, so nothing is evicted.
-//! One writer: of a node's conditions only where the session is lost, of its taints those named `node.kubernetes.io/…` in `follows`.
+//! When a session is lost, the node's conditions become Unknown and its pods not ready, until the agent reports again. A node that never had
+//! a session is judged by its status alone. During an outage (`NodeReadiness::outage`) no health taint has the effect NoExecute, so
+//! `taint_eviction` evicts nothing.
 
-use crate::runtime::change::{put, unchanged};
+use crate::runtime::change::{unchanged, update, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::world::{CachedObject, Delta, Node, Taint, TypedView, World, resource};
@@ -267,7 +265,13 @@ fn write(
         .filter(|taint| !has.contains(taint))
         .map(|taint| format!("-{taint}"));
     let said: Vec<String> = added.chain(removed).collect();
-    let mut changes = vec![put(&cached.object.key, object)];
+    let mut writes = Vec::new();
+    if object["spec"] != before["spec"] {
+        writes.push(update(cached, object.clone()));
+    }
+    if object["status"] != before["status"] {
+        writes.push(update_status(cached, object.clone()));
+    }
     let (was_ready, is_ready) = (unready(before).is_none(), unready(object).is_none());
     if was_ready && !is_ready {
         let message = format!(
@@ -280,7 +284,7 @@ fn write(
             reason: "NodeNotReady",
             message,
         };
-        changes.extend(record_event(world, cached, &event, now));
+        writes.extend(record_event(world, cached, &event, now));
     }
     let lost_no_execute = said
         .iter()
@@ -292,7 +296,7 @@ fn write(
             reason: "EvictionsPaused",
             message: "Too many nodes are not ready. Pods are not evicted until enough nodes are back or the lost Nodes are deleted.".to_owned(),
         };
-        changes.extend(record_event(world, cached, &event, now));
+        writes.extend(record_event(world, cached, &event, now));
     }
     let reason = if said.is_empty() {
         "the session is lost".to_owned()
@@ -304,7 +308,7 @@ fn write(
             reason: reason.into(),
         },
         expectations: vec![unchanged(cached)],
-        changes,
+        writes,
     }
 }
 
@@ -324,18 +328,18 @@ fn mark_pods(world: &World, node: &Key, mut decision: Decision, now: Time) -> De
             &more,
             now,
         );
-        let mut changes = vec![put(&cached.object.key, &object)];
+        let mut writes = vec![update_status(cached, object)];
         let event = EventSpec {
             component: NAME,
             severity: Severity::Warning,
             reason: "NodeNotReady",
             message: "Node is not ready".to_owned(),
         };
-        changes.extend(record_event(world, cached, &event, now));
+        writes.extend(record_event(world, cached, &event, now));
         decision.drafts.push(Draft {
             intent: Intent::Status,
             expectations: vec![unchanged(cached)],
-            changes,
+            writes,
         });
     }
     decision

@@ -1,16 +1,16 @@
-//! Pods that nobody will ever confirm gone: on a node that is no more, being deleted without having a node, or finished and past
-//! their deletion time.
+//! The pod garbage collector: force-deletes pods whose termination no agent will confirm.
 //!
-//! A bound pod is else removed by its agent's report that its containers are gone, also one on a lost node: it may still run there.
-//! Source: Kubernetes' pod garbage collector (pkg/controller/podgc).
+//! These are pods on a deleted node, terminating pods without a node, and finished pods past their deletion time. A pod on a lost node is
+//! left alone, because it may still be running. Follows Kubernetes' pkg/controller/podgc.
 
-use crate::runtime::change::{put, put_deleted, remove, unchanged};
+use crate::runtime::change::{delete_with, unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Pod, PodPhase, World, resource};
 use eventstore::{Intent, Key, LEVEL_LATE_GRACE, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use types::conditions::{self, Condition};
+use types::deletion::DeleteOptions;
 
 pub const NAME: &str = "pod-garbage-collector";
 
@@ -93,13 +93,13 @@ fn finished_deadline(cached: &CachedObject, pod: &Pod) -> Option<Time> {
 }
 
 fn go(world: &World, cached: &Arc<CachedObject>, pod: &Pod, why: &str, now: Time) -> Decision {
-    let key = &cached.object.key;
+    let force_delete = delete_with(cached, DeleteOptions::immediately());
     let intent = Intent::Remove { reason: why.into() };
     if cached.meta.finalizers.is_empty() {
         return Decision::propose(Draft {
             intent,
             expectations: vec![unchanged(cached)],
-            changes: vec![remove(key)],
+            writes: vec![force_delete],
         });
     }
     // Somebody's finalizers hold it: it is marked as failed and deleted, and goes when they are done.
@@ -124,10 +124,13 @@ fn go(world: &World, cached: &Arc<CachedObject>, pod: &Pod, why: &str, now: Time
         deletion.grace_s == 0
             || (world.level < LEVEL_LATE_GRACE && deletion.at <= now.plus_ms(1_000))
     });
-    let change = match grace_settled {
-        true => put(key, &object),
-        false => put_deleted(key, &object, 0),
-    };
+    let mut writes = Vec::new();
+    if object != cached.object.to_value() {
+        writes.push(update_status(cached, object));
+    }
+    if !grace_settled {
+        writes.push(force_delete);
+    }
     let waiting = Waiting::Finalizers {
         finalizers: cached
             .meta
@@ -136,13 +139,13 @@ fn go(world: &World, cached: &Arc<CachedObject>, pod: &Pod, why: &str, now: Time
             .map(ToString::to_string)
             .collect(),
     };
-    if grace_settled && object == cached.object.to_value() {
+    if writes.is_empty() {
         return Decision::wait(waiting);
     }
     Decision::propose(Draft {
         intent,
         expectations: vec![unchanged(cached)],
-        changes: vec![change],
+        writes,
     })
     .waiting(waiting)
 }

@@ -1,7 +1,8 @@
-//! What every namespace has: the ServiceAccount `default`, and the ConfigMap `kube-root-ca.crt` with the API's certificate authority.
-//! Both come back when they are deleted, and the second is put right when it is changed.
+//! Gives every namespace the ServiceAccount `default` and the ConfigMap `kube-root-ca.crt` with the API's certificate authority.
+//!
+//! Both are recreated when they are deleted, and the ConfigMap's data is restored when it is changed.
 
-use crate::runtime::change::{absent, active_namespace, put, unchanged};
+use crate::runtime::change::{absent, active_namespace, create, unchanged, update};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::world::{Delta, World, resource};
 use eventstore::{Intent, Key, Time};
@@ -51,7 +52,7 @@ fn account(world: &World, namespace: &Key) -> Option<Draft> {
     world.get(&key).is_none().then(|| Draft {
         intent: Intent::Create,
         expectations: vec![absent(&key), active_namespace(&namespace.name)],
-        changes: vec![put(&key, &object)],
+        writes: vec![create(&key, object)],
     })
 }
 
@@ -77,7 +78,7 @@ impl ServiceAccounts {
                 Some(Draft {
                     intent: Intent::Create,
                     expectations,
-                    changes: vec![put(&key, &object)],
+                    writes: vec![create(&key, object)],
                 })
             }
             Some(cached) => {
@@ -89,7 +90,7 @@ impl ServiceAccounts {
                 Some(Draft {
                     intent: Intent::Update,
                     expectations: vec![unchanged(cached)],
-                    changes: vec![put(&key, &object)],
+                    writes: vec![update(cached, object)],
                 })
             }
         }

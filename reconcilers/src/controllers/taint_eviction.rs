@@ -1,10 +1,10 @@
-//! NoExecute taints: a pod that does not tolerate one is deleted at once, one that tolerates it for some seconds after these.
+//! Taint-based eviction: deletes a pod that does not tolerate a NoExecute taint of its node, or whose `tolerationSeconds` have passed.
 //!
-//! The time counts from the taint's `timeAdded`, which `node_health` fills in, or from the pod's binding if that is later; nothing is
-//! remembered here, so a new leader finds the same deadline. Source: Kubernetes' documentation, "Taint based Evictions".
+//! The time counts from the taint's `timeAdded`, or from the pod's binding if that is later, so a new leader computes the same deadline.
+//! Follows Kubernetes' documentation, "Taint based Evictions".
 
 use crate::controllers::node_health::{NO_EXECUTE, NO_SCHEDULE, is_health_taint};
-use crate::runtime::change::{delete_with, unchanged};
+use crate::runtime::change::{delete, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::scheduler::first_toleration;
@@ -166,7 +166,7 @@ fn evict(world: &World, cached: &Arc<CachedObject>, node: &CachedObject, now: Ti
         more["observedGeneration"] = json!(cached.meta.generation);
     }
     conditions::set(&mut object["status"], &condition, &more, now);
-    let mut changes: Vec<_> = delete_with(cached, object).into_iter().collect();
+    let mut writes = vec![update_status(cached, object), delete(cached)];
     let key = &cached.object.key;
     let told = format!("Marking for deletion Pod {}/{}", key.namespace, key.name);
     let event = EventSpec {
@@ -175,12 +175,12 @@ fn evict(world: &World, cached: &Arc<CachedObject>, node: &CachedObject, now: Ti
         reason: "TaintManagerEviction",
         message: told,
     };
-    changes.extend(record_event(world, cached, &event, now));
+    writes.extend(record_event(world, cached, &event, now));
     Decision::propose(Draft {
         intent: Intent::Evict {
             reason: message.into(),
         },
         expectations: vec![unchanged(cached), unchanged(node)],
-        changes,
+        writes,
     })
 }

@@ -1,85 +1,55 @@
-//! How a decision is written: changes and expectations from what was read.
+//! Builders for a draft's writes and expectations. The controller loop passes every write through admission and validation.
 //!
-//! An object is written by taking the current version's JSON and changing only one's own fields, expecting the revision that was read.
-//! `metadata.managedFields` are the server's business and stay as they are.
+//! To change an object, edit its stored JSON and expect the revision that was read. The write path sets generations and applies the rules of
+//! deletion. Two writes of one object in a draft become one revision.
 
-use crate::world::{CachedObject, TypedView, resource};
-use eventstore::{Body, Change, Deletion, Expectation, Expected, Key, What};
+use crate::world::{CachedObject, resource};
+use eventstore::{Expectation, Expected, Key};
 use serde_json::{Value, json};
+use types::deletion::{DeleteOptions, FOREGROUND, ORPHAN, Propagation};
+use types::write::Operation;
 
-/// No deletion is further ahead: 68 years. Beyond the year 9999 its time would have a digit more, and clients written in Go could read
-/// neither the object nor any list that it is in.
-pub const MAX_GRACE_S: i64 = i32::MAX as i64;
+/// One operation on one object.
+pub type Write = (Key, Operation);
 
-/// The object's new version.
-pub fn put(key: &Key, object: &Value) -> Change {
-    Change {
-        key: key.clone(),
-        what: What::Put {
-            body: cut(object),
-            delete_grace_s: None,
-        },
-    }
+/// The new object gets its defaults.
+pub fn create(key: &Key, object: Value) -> Write {
+    (key.clone(), Operation::Create(object))
 }
 
-/// The object's new version, and it is being deleted from now on. No grace is above `MAX_GRACE_S`.
-pub fn put_deleted(key: &Key, object: &Value, grace_s: i64) -> Change {
-    Change {
-        key: key.clone(),
-        what: What::Put {
-            body: cut(object),
-            delete_grace_s: Some(grace_s.min(MAX_GRACE_S)),
-        },
-    }
+/// Changes everything but the status. Removing the last finalizer of a terminating object removes the object.
+pub fn update(cached: &CachedObject, object: Value) -> Write {
+    (cached.object.key.clone(), Operation::Update(object))
 }
 
-pub fn remove(key: &Key) -> Change {
-    Change {
-        key: key.clone(),
-        what: What::Remove,
-    }
+/// Changes the status and the metadata.
+pub fn update_status(cached: &CachedObject, object: Value) -> Write {
+    (cached.object.key.clone(), Operation::Status(object))
 }
 
-fn cut(object: &Value) -> Body {
-    Body::cut(object)
-        .expect("what is written was read from the world, where it has a name, or was named here")
+/// Changes a Namespace's `spec.finalizers`.
+pub fn finalize(namespace: &CachedObject, object: Value) -> Write {
+    (namespace.object.key.clone(), Operation::Finalize(object))
 }
 
-/// What a client's DELETE does to an object: it goes at once, or, when finalizers or a pod's grace hold it, it is being deleted.
-/// None: it is being deleted already.
-pub fn delete(cached: &CachedObject) -> Option<Change> {
-    delete_with(cached, cached.object.to_value())
+/// `object` is the pod with its `spec.nodeName` and its condition PodScheduled.
+pub fn bind(pod: &CachedObject, object: Value) -> Write {
+    (pod.object.key.clone(), Operation::Bind(object))
 }
 
-/// The same, with `object` as its last version: what the deletion says of itself in the status.
-pub fn delete_with(cached: &CachedObject, mut object: Value) -> Option<Change> {
-    if !cached.object.living() {
-        return None;
-    }
-    let grace_s = match &cached.view {
-        TypedView::Pod(pod) if pod.node.is_some() && !pod.finished() => pod.grace_s,
-        _ if cached.is_namespace() => Deletion::WITHOUT_GRACE,
-        _ => 0,
+/// Deletes with the object's own grace period. Its dependents are collected in the background, whatever its kind's default is, unless
+/// it already has a finalizer of the garbage collector.
+pub fn delete(cached: &CachedObject) -> Write {
+    let has_policy = cached.meta.has_finalizer(ORPHAN) || cached.meta.has_finalizer(FOREGROUND);
+    let options = DeleteOptions {
+        propagation: (!has_policy).then_some(Propagation::Background),
+        ..DeleteOptions::default()
     };
-    if cached.is_namespace() {
-        object["status"]["phase"] = json!("Terminating");
-    }
-    if grace_s <= 0 && cached.finalizers().next().is_none() {
-        return Some(remove(&cached.object.key));
-    }
-    bump_generation(&mut object);
-    Some(put_deleted(&cached.object.key, &object, grace_s))
+    delete_with(cached, options)
 }
 
-/// One more generation: what was asked for has changed. Kinds that have none keep none.
-pub fn bump_generation(object: &mut Value) {
-    if let Some(generation) = object["metadata"]
-        .get("generation")
-        .and_then(Value::as_i64)
-        .filter(|generation| *generation > 0)
-    {
-        object["metadata"]["generation"] = json!(generation + 1);
-    }
+pub fn delete_with(cached: &CachedObject, options: DeleteOptions) -> Write {
+    (cached.object.key.clone(), Operation::Delete(options))
 }
 
 pub fn expect(key: Key, is: Expected) -> Expectation {
@@ -116,30 +86,4 @@ pub fn controller_reference(owner: &CachedObject) -> Value {
         "apiVersion": api_version, "kind": kind, "name": &*owner.object.key.name, "uid": owner.object.uid().to_string(),
         "controller": true, "blockOwnerDeletion": true,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_deletion_has_a_time_that_clients_can_read() {
-        let key = Key::new("pods", "default", "one");
-        let pod = json!({"metadata": {"name": "one", "namespace": "default"}});
-        // The grace that is asked for, and what the log is told.
-        for (asked, given) in [
-            (Deletion::WITHOUT_GRACE, Deletion::WITHOUT_GRACE),
-            (0, 0),
-            (30, 30),
-            (MAX_GRACE_S + 1, MAX_GRACE_S),
-            (i64::MAX, MAX_GRACE_S),
-        ] {
-            let change = put_deleted(&key, &pod, asked);
-            let put = What::Put {
-                body: cut(&pod),
-                delete_grace_s: Some(given),
-            };
-            assert_eq!(change.what, put, "{asked}");
-        }
-    }
 }

@@ -2,21 +2,22 @@
 //!
 //! An Event is part of the proposal that it describes. It has no expectation, so it can never make that proposal fail.
 
-use crate::runtime::change::put;
+use crate::runtime::change::Write;
 use crate::world::{CachedObject, TypedView, World, resource};
-use eventstore::{Change, Digest, Key, Time};
+use eventstore::{Digest, Key, Time};
 use types::events::{self, EventSpec, InvolvedObject};
+use types::write::Operation;
 
 /// A decision with more actions than this records one Event for all of them.
 pub const MAX_SINGLE_EVENTS: usize = 10;
 
-/// The change that creates the Event or counts it up. `None` if its namespace is being deleted.
+/// The write that creates the Event or counts it up. `None` if its namespace is being deleted.
 pub fn record_event(
     world: &World,
     about: &CachedObject,
     event: &EventSpec,
     now: Time,
-) -> Option<Change> {
+) -> Option<Write> {
     let (subject, uid) = (&about.object.key, about.object.uid());
     let involved = InvolvedObject {
         api_version: &about.meta.api_version,
@@ -46,7 +47,7 @@ pub fn record_event(
         Some(before) => events::repeated(before.object.to_value(), &now),
         None => event.build(&name, &involved, None, &now),
     };
-    Some(put(&key, &object))
+    Some((key, Operation::Record(object)))
 }
 
 /// Like `record_event`, but `None` while the same Event exists. For a lasting state, which every decision would report again.
@@ -55,6 +56,6 @@ pub fn record_event_once(
     about: &CachedObject,
     event: &EventSpec,
     now: Time,
-) -> Option<Change> {
-    record_event(world, about, event, now).filter(|change| world.get(&change.key).is_none())
+) -> Option<Write> {
+    record_event(world, about, event, now).filter(|(key, _)| world.get(key).is_none())
 }

@@ -1,18 +1,21 @@
-//! What every controller runs on: the `Reconciler` trait, triggers, the work queue, the round, and the builders of changes.
+//! What every controller runs on: the `Reconciler` trait, triggers, the work queue, the round, and the builders of writes.
 //!
 //! Nothing here imports a controller.
 
 pub mod change;
 pub mod events;
 mod reconciler;
+mod refusal;
 mod registry;
 mod round;
 mod round_state;
 mod triggers;
 mod waiting;
+mod wake_cause;
 mod work_queue;
 
 pub use reconciler::{Decision, Draft, Reconciler};
+pub use refusal::{Refusal, Verb, confirm, report_refusal};
 pub use registry::Reconcilers;
 pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
 pub use round_state::RoundState;

@@ -3,9 +3,10 @@
 //! Reconcilers are level-triggered: `decide` reads the world and never the change that woke it, and deciding again on its own result
 //! proposes nothing. A reconciler keeps no state between rounds. Whatever it must remember is stored in an object.
 
-use super::{RoundState, Triggers, Waiting};
+use super::change::Write;
+use super::{Refusal, RoundState, Triggers, Waiting};
 use crate::world::{Index, World};
-use eventstore::{Change, Expectation, Intent, Key, Time};
+use eventstore::{Expectation, Intent, Key, Time};
 
 pub trait Reconciler: Send + Sync {
     /// The actor's name in the log: `deployment-controller`, `default-scheduler`.
@@ -37,25 +38,48 @@ pub trait Reconciler: Send + Sync {
 
     /// Must return a decision for any key, including one whose object is gone or cannot be decoded.
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision;
+
+    /// Whether a refused draft also drops the later drafts of its decision, because they assume that it was accepted.
+    fn stops_at_refusal(&self) -> bool {
+        false
+    }
+
+    /// The drafts that report a refused write of the decision for `key`. They must not wake the key each time, or it would never back off.
+    fn refused(&self, world: &World, key: &Key, refusal: &Refusal, now: Time) -> Vec<Draft> {
+        refusal.warning(self.name(), world, key, now)
+    }
+
+    /// Whether drafts that a webhook delayed may still be proposed. Their expectations are checked anyway. Implement this if a decision
+    /// also relies on `RoundState`, as an allocation does, and reserve there what the drafts take.
+    fn confirm(
+        &self,
+        _world: &World,
+        _key: &Key,
+        _drafts: &[Draft],
+        _round: &mut RoundState,
+        _now: Time,
+    ) -> bool {
+        true
+    }
 }
 
-/// What one reconciler has to say about one key.
+/// The result of reconciling one key.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Decision {
     /// What to propose, in order; each is atomic by itself, and the others stand if one is rejected.
     pub drafts: Vec<Draft>,
     /// Why it is not done yet, when nothing is left to propose.
     pub waiting: Option<Waiting>,
-    /// When to look again though nothing changes: a deadline, a grace, a back-off.
+    /// When to decide again even if nothing changes, such as at a deadline.
     pub requeue_at: Option<Time>,
 }
 
-/// A proposal without what the shell adds: actor (reconciler, term), cause (the revision that woke it, the round), id, salt, position.
+/// Writes that are admitted and proposed together. The controller loop adds the actor, the cause and the ids.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Draft {
     pub intent: Intent,
     pub expectations: Vec<Expectation>,
-    pub changes: Vec<Change>,
+    pub writes: Vec<Write>,
 }
 
 impl Decision {

@@ -3,20 +3,19 @@
 //! A round is bounded in keys, proposals and bytes; keys that do not fit keep their position. A panic is caught for its key, because it
 //! would otherwise crash each leader in turn. A round reads nothing but its arguments, so that it can be replayed.
 
+use super::refusal::truncated;
 use super::work_queue::WorkItem;
 use crate::runtime::events::record_event_once;
 use crate::runtime::{Decision, Draft, Reconciler, Reconcilers, RoundState, Waiting, WorkQueue};
 use crate::world::{World, resource};
-use eventstore::{Intent, Key, Time, What};
+use eventstore::{Intent, Key, Time};
+use serde_json::Value;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use types::events::{EventSpec, Severity};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
-pub const LOGIC: u32 = 3;
-
-/// Of an Event's message, as Kubernetes has it: a panic may print a whole object.
-const MESSAGE_BYTES_MAX: usize = 1_024;
+pub const LOGIC: u32 = 4;
 
 /// What one round may take. The first key past a limit is not decided.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +39,7 @@ impl Default for Limits {
 pub struct RoundOutcome {
     /// Each key decided, in order, whether or not anything came of it: what replay needs.
     pub decided: Vec<(&'static str, Key)>,
+    /// The drafts of one decision are consecutive.
     pub drafts: Vec<Decided>,
     /// What is being waited on, by key: replaces what an earlier round said of a key in `decided`. The shell forgets those whose object is
     /// gone from the world.
@@ -55,6 +55,8 @@ pub struct Decided {
     pub key: Key,
     /// The revision that woke it: the proposal's cause.
     pub woken_by: u64,
+    /// See `Reconciler::stops_at_refusal`.
+    pub stops_at_refusal: bool,
     pub draft: Draft,
 }
 
@@ -65,7 +67,7 @@ pub fn run_round(
     now: Time,
     limits: Limits,
 ) -> RoundOutcome {
-    queue.fire_timers(reconcilers, now);
+    queue.begin_round(reconcilers, now);
     let mut outcome = RoundOutcome::default();
     let mut state = RoundState::default();
     let mut bytes = 0;
@@ -81,11 +83,9 @@ pub fn run_round(
             continue;
         };
         let decision = decide(reconciler, world, &key, &mut state, now);
-        match decision.requeue_at {
-            // Never sooner than the next millisecond: a decision that asks for the past would spin the loop.
-            Some(at) => queue.set_timer((index, key.clone()), at.max(now.plus_ms(1)), woken_by),
-            None => queue.clear_timer(&(index, key.clone())),
-        }
+        // A decision that asks for a time in the past would spin the loop.
+        let requeue_at = decision.requeue_at.map(|at| at.max(now.plus_ms(1)));
+        queue.decided((index, key.clone()), requeue_at, woken_by);
         outcome.decided.push((reconciler.name(), key.clone()));
         if let Some(waiting) = decision.waiting {
             outcome
@@ -98,6 +98,7 @@ pub fn run_round(
                 reconciler: reconciler.name(),
                 key: key.clone(),
                 woken_by,
+                stops_at_refusal: reconciler.stops_at_refusal(),
                 draft,
             });
         }
@@ -168,13 +169,11 @@ fn warning(
     let about = world
         .get(key)
         .filter(|_| &*key.resource != resource::EVENTS)?;
-    let mut message = broken.to_string();
-    message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
     let event = EventSpec {
         component,
         severity: Severity::Warning,
         reason: "FailedReconcile",
-        message,
+        message: truncated(broken.to_string()),
     };
     let event = record_event_once(world, about, &event, now)?;
     Some(Draft {
@@ -182,16 +181,32 @@ fn warning(
             what: "tell of a decision that is set aside".into(),
         },
         expectations: Vec::new(),
-        changes: vec![event],
+        writes: vec![event],
     })
 }
 
+/// An estimate of the proposal's size in bytes.
 fn size(draft: &Draft) -> usize {
-    let bodies = draft.changes.iter().map(|change| match &change.what {
-        What::Put { body, .. } => body.len(),
-        What::Remove => 0,
-    });
-    bodies.sum::<usize>() + 200 * (draft.changes.len() + draft.expectations.len())
+    let objects = draft
+        .writes
+        .iter()
+        .filter_map(|(_, operation)| operation.object());
+    objects.map(json_size).sum::<usize>() + 200 * (draft.writes.len() + draft.expectations.len())
+}
+
+/// About the length of the serialised value.
+fn json_size(value: &Value) -> usize {
+    match value {
+        Value::Object(map) => {
+            2 + map
+                .iter()
+                .map(|(name, value)| name.len() + 4 + json_size(value))
+                .sum::<usize>()
+        }
+        Value::Array(list) => 2 + list.iter().map(|value| 1 + json_size(value)).sum::<usize>(),
+        Value::String(text) => 2 + text.len(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => 5,
+    }
 }
 
 #[cfg(test)]
@@ -225,7 +240,7 @@ mod tests {
                 "proposes" => Decision::propose(Draft {
                     intent: Intent::Create,
                     expectations: Vec::<Expectation>::new(),
-                    changes: Vec::new(),
+                    writes: Vec::new(),
                 }),
                 _ => Decision::nothing(),
             }
@@ -297,6 +312,12 @@ mod tests {
             assert_eq!(decided, *expected, "{limits:?}");
         }
         assert!(queue.is_empty());
+    }
+
+    #[test]
+    fn estimates_the_size_of_json() {
+        let value = serde_json::json!({ "data": { "text": "x".repeat(500) }, "ports": [{ "port": 8080, "name": null }, []] });
+        assert!(json_size(&value).abs_diff(value.to_string().len()) < 10);
     }
 
     #[test]

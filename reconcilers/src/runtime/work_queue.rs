@@ -4,10 +4,14 @@
 //! until it is decided, so a busy key cannot starve another. The queue is bounded by the world: one entry for each key of each reconciler.
 
 use super::Reconcilers;
-use crate::world::{CachedObject, Delta, World, WorldChange};
+use super::wake_cause::WakeCause;
+use crate::world::{World, WorldChange};
 use eventstore::{Event, Happened, Key, Time};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+
+/// The delay after a first refusal. It doubles with each further one, up to `MAX_BACK_OFF_MS`.
+const FIRST_BACK_OFF_MS: i64 = 250;
+const MAX_BACK_OFF_MS: i64 = 60_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct WorkQueue {
@@ -17,6 +21,19 @@ pub struct WorkQueue {
     /// (when the timer fires, the revision that woke the key before).
     timer_of: BTreeMap<QueueKey, (Time, u64)>,
     last_sequence: u64,
+    parked: BTreeMap<QueueKey, Parked>,
+    /// The last delay of each key that is backing off. Each has a timer, so it is decided again and leaves this map.
+    back_offs: BTreeMap<QueueKey, i64>,
+    /// The same for keys that were decided or unparked since the last round began. Unless they back off again, the next round forgets them.
+    expiring_back_offs: BTreeMap<QueueKey, i64>,
+}
+
+/// The state of a parked key, which is restored when it is unparked.
+#[derive(Clone, Debug)]
+struct Parked {
+    woken: Option<WakeCause>,
+    timer: Option<(Time, u64)>,
+    back_off_ms: Option<i64>,
 }
 
 /// (the reconciler's number, its key).
@@ -37,49 +54,6 @@ impl WorkItem {
     /// The revision that enqueued the key.
     pub(super) fn woken_by(&self) -> u64 {
         self.cause.revision
-    }
-}
-
-/// The change that is recorded as the cause of a key's decision.
-#[derive(Clone, Copy, Debug)]
-struct WakeCause {
-    revision: u64,
-    relevance: Relevance,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Relevance {
-    /// Another object changed, or a timer fired.
-    Indirect,
-    OwnObject,
-    /// The key's object was created or deleted, or got a new generation.
-    OwnSpec,
-}
-
-impl WakeCause {
-    fn indirect(revision: u64) -> Self {
-        Self {
-            revision,
-            relevance: Relevance::Indirect,
-        }
-    }
-
-    fn of(delta: &Delta, enqueued: &Key) -> Self {
-        let desired = |version: &Option<Arc<CachedObject>>| {
-            let version = version.as_ref();
-            version.map(|cached| (cached.meta.generation, cached.object.living()))
-        };
-        let relevance = if delta.key != *enqueued {
-            Relevance::Indirect
-        } else if desired(&delta.before) == desired(&delta.after) {
-            Relevance::OwnObject
-        } else {
-            Relevance::OwnSpec
-        };
-        Self {
-            revision: delta.revision,
-            relevance,
-        }
     }
 }
 
@@ -125,8 +99,69 @@ impl WorkQueue {
         woken_by: u64,
         at: Time,
     ) {
-        if let Some(number) = reconcilers.iter().position(|each| each.name() == name) {
-            self.set_timer((number, key.clone()), at, woken_by);
+        if let Some(queue_key) = queue_key(reconcilers, name, key) {
+            self.set_timer(queue_key, at, woken_by);
+        }
+    }
+
+    /// Retries a key whose decision was refused: after 250 ms, doubling with each consecutive call up to 60 s. An earlier timer stays,
+    /// and a change still enqueues the key at once.
+    ///
+    /// Call it before the round that follows the key's decision, or its `unpark`. Otherwise the delay starts from 250 ms again.
+    pub fn back_off(
+        &mut self,
+        reconcilers: &Reconcilers,
+        name: &str,
+        key: &Key,
+        woken_by: u64,
+        now: Time,
+    ) {
+        let Some(queue_key) = queue_key(reconcilers, name, key) else {
+            return;
+        };
+        let last_ms = self.take_back_off(&queue_key);
+        let delay_ms = last_ms.map_or(FIRST_BACK_OFF_MS, |last| MAX_BACK_OFF_MS.min(2 * last));
+        self.back_offs.insert(queue_key.clone(), delay_ms);
+        let retry = (now.plus_ms(delay_ms), woken_by);
+        let earlier = self.take_timer(&queue_key);
+        let (at, revision) = earlier.map_or(retry, |earlier| earlier.min(retry));
+        self.set_timer(queue_key, at, revision);
+    }
+
+    /// Holds a key back while its last decision waits for a webhook. It is not decided, and does not make the queue ready, until `unpark`.
+    pub fn park(&mut self, reconcilers: &Reconcilers, name: &str, key: &Key) {
+        let Some(queue_key) =
+            queue_key(reconcilers, name, key).filter(|key| !self.parked.contains_key(key))
+        else {
+            return;
+        };
+        let woken = self.queued.remove(&queue_key).map(|(position, cause)| {
+            self.order.remove(&position);
+            cause
+        });
+        let parked = Parked {
+            woken,
+            timer: self.take_timer(&queue_key),
+            back_off_ms: self.take_back_off(&queue_key),
+        };
+        self.parked.insert(queue_key, parked);
+    }
+
+    /// Enqueues the key if a change woke it while it was parked, and restores its timer, which may have expired meanwhile.
+    pub fn unpark(&mut self, reconcilers: &Reconcilers, name: &str, key: &Key) {
+        let entry =
+            queue_key(reconcilers, name, key).and_then(|key| self.parked.remove_entry(&key));
+        let Some((queue_key, parked)) = entry else {
+            return;
+        };
+        if let Some((at, revision)) = parked.timer {
+            self.set_timer(queue_key.clone(), at, revision);
+        }
+        if let Some(delay_ms) = parked.back_off_ms {
+            self.expiring_back_offs.insert(queue_key.clone(), delay_ms);
+        }
+        if let Some(cause) = parked.woken {
+            self.enqueue(reconcilers, queue_key, cause);
         }
     }
 
@@ -149,8 +184,13 @@ impl WorkQueue {
         self.order.is_empty()
     }
 
-    /// Enqueues the keys whose timers have expired.
-    pub(super) fn fire_timers(&mut self, reconcilers: &Reconcilers, now: Time) {
+    /// Forgets the back-off of keys that were not refused again, and enqueues the keys whose timers have expired.
+    pub(super) fn begin_round(&mut self, reconcilers: &Reconcilers, now: Time) {
+        self.expiring_back_offs.clear();
+        self.fire_timers(reconcilers, now);
+    }
+
+    fn fire_timers(&mut self, reconcilers: &Reconcilers, now: Time) {
         while let Some(timer) = self.timers.first().filter(|(at, _)| *at <= now).cloned() {
             self.timers.remove(&timer);
             let (_, queue_key) = timer;
@@ -205,24 +245,50 @@ impl WorkQueue {
         }
     }
 
-    pub(super) fn set_timer(&mut self, queue_key: QueueKey, at: Time, revision: u64) {
-        self.clear_timer(&queue_key);
+    /// Records that a key was decided. The decision's timer replaces the key's earlier one.
+    pub(super) fn decided(&mut self, queue_key: QueueKey, requeue_at: Option<Time>, woken_by: u64) {
+        if let Some(delay_ms) = self.back_offs.remove(&queue_key) {
+            self.expiring_back_offs.insert(queue_key.clone(), delay_ms);
+        }
+        match requeue_at {
+            Some(at) => self.set_timer(queue_key, at, woken_by),
+            None => drop(self.take_timer(&queue_key)),
+        }
+    }
+
+    fn set_timer(&mut self, queue_key: QueueKey, at: Time, revision: u64) {
+        if let Some(parked) = self.parked.get_mut(&queue_key) {
+            parked.timer = Some((at, revision));
+            return;
+        }
+        self.take_timer(&queue_key);
         self.timers.insert((at, queue_key.clone()));
         self.timer_of.insert(queue_key, (at, revision));
     }
 
-    pub(super) fn clear_timer(&mut self, queue_key: &QueueKey) {
-        if let Some((at, _)) = self.timer_of.remove(queue_key) {
-            self.timers.remove(&(at, queue_key.clone()));
+    fn take_timer(&mut self, queue_key: &QueueKey) -> Option<(Time, u64)> {
+        if let Some(parked) = self.parked.get_mut(queue_key) {
+            return parked.timer.take();
         }
+        let (at, revision) = self.timer_of.remove(queue_key)?;
+        self.timers.remove(&(at, queue_key.clone()));
+        Some((at, revision))
+    }
+
+    fn take_back_off(&mut self, queue_key: &QueueKey) -> Option<i64> {
+        self.back_offs
+            .remove(queue_key)
+            .or_else(|| self.expiring_back_offs.remove(queue_key))
+            .or_else(|| self.parked.get_mut(queue_key)?.back_off_ms.take())
     }
 
     fn enqueue(&mut self, reconcilers: &Reconcilers, queue_key: QueueKey, cause: WakeCause) {
+        if let Some(parked) = self.parked.get_mut(&queue_key) {
+            parked.woken.get_or_insert(cause).merge(cause);
+            return;
+        }
         if let Some((_, earlier)) = self.queued.get_mut(&queue_key) {
-            // Keep the first of the most relevant causes, so that a pod's later status report does not hide the user's change.
-            if cause.relevance > earlier.relevance {
-                *earlier = cause;
-            }
+            earlier.merge(cause);
             return;
         }
         let reconciler = reconcilers.get(queue_key.0);
@@ -232,4 +298,9 @@ impl WorkQueue {
         self.order.insert(position, queue_key.clone());
         self.queued.insert(queue_key, (position, cause));
     }
+}
+
+fn queue_key(reconcilers: &Reconcilers, name: &str, key: &Key) -> Option<QueueKey> {
+    let number = reconcilers.iter().position(|each| each.name() == name)?;
+    Some((number, key.clone()))
 }

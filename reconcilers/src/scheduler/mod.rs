@@ -14,7 +14,7 @@ mod plugin;
 mod plugins;
 mod profile;
 
-use crate::runtime::change::{absent, expect, put, unchanged};
+use crate::runtime::change::{self, absent, expect, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, Pod, TypedView, World, resource};
@@ -121,6 +121,20 @@ impl Reconciler for Scheduler {
     fn order(&self, world: &World, key: &Key) -> (i64, i64) {
         world.pod(key).map_or((0, 0), |(cached, pod)| {
             (-pod.priority, cached.object.stamps.created.ms())
+        })
+    }
+
+    fn confirm(
+        &self,
+        world: &World,
+        key: &Key,
+        drafts: &[Draft],
+        round: &mut RoundState,
+        _: Time,
+    ) -> bool {
+        drafts.iter().all(|draft| match &draft.intent {
+            Intent::Bind { node, .. } => self.try_reserve(world, round, key, node),
+            _ => true,
         })
     }
 
@@ -238,8 +252,8 @@ fn bind(world: &World, cached: &CachedObject, node: &NodeInfo, why: String, now:
         reason: "Scheduled",
         message,
     };
-    let mut changes = vec![put(key, &object)];
-    changes.extend(record_event(world, cached, &event, now));
+    let mut writes = vec![change::bind(cached, object)];
+    writes.extend(record_event(world, cached, &event, now));
     Draft {
         intent: Intent::Bind {
             node: node.name.clone(),
@@ -253,7 +267,7 @@ fn bind(world: &World, cached: &CachedObject, node: &NodeInfo, why: String, now:
             ),
             binds,
         ],
-        changes,
+        writes,
     }
 }
 
@@ -301,12 +315,12 @@ fn unschedulable(
         reason: "FailedScheduling",
         message,
     };
-    let mut changes = vec![put(&cached.object.key, &object)];
-    changes.extend(record_event(world, cached, &event, now));
+    let mut writes = vec![update_status(cached, object)];
+    writes.extend(record_event(world, cached, &event, now));
     Decision::propose(Draft {
         intent: Intent::Status,
         expectations: vec![unchanged(cached)],
-        changes,
+        writes,
     })
     .waiting(waiting)
 }

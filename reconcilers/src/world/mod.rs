@@ -32,6 +32,7 @@ use eventstore::{Event, Happened, Key, Object, Session, Text, View};
 use imbl::{OrdMap, OrdSet};
 use index::Indexes;
 use std::sync::Arc;
+use types::write::NODE_BINDS;
 use uuid::Uuid;
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,11 +55,6 @@ pub struct World {
     readiness: NodeReadiness,
     declared: Indexes,
 }
-
-/// The hidden resource with one key a node, written by every bind that is not the scheduler's: by the server, in the proposal that
-/// binds a pod through the API (a Binding, or a pod made with its nodeName). The scheduler expects it as its world has it, so that
-/// what it counted on a node is still all there is when its bind is applied.
-const BINDS: &str = "~binds";
 
 impl World {
     /// The world at a view, with the declared indexes that it maintains from then on.
@@ -310,7 +306,7 @@ impl World {
 
     /// The key that every bind by others writes, for a node.
     pub fn binds_key(node: &str) -> Key {
-        Key::new(BINDS, "", node)
+        Key::new(NODE_BINDS, "", node)
     }
 
     /// Its revision; None when nobody but the scheduler ever bound a pod there.
@@ -361,7 +357,7 @@ impl World {
     }
 
     fn set_hidden(&mut self, key: &Key, object: Option<&Arc<Object>>) {
-        if &*key.resource != BINDS {
+        if &*key.resource != NODE_BINDS {
             return;
         }
         match object {

@@ -5,13 +5,16 @@
 
 #![allow(dead_code)]
 
+mod admission;
+
+use admission::{Admission, NotAdmitted};
 use eventstore::{
     Act, Actor, Body, Cause, Change, Deletion, Entry, Event, Expectation, Intent, Key, Outcome,
     Position, Proposal, ProposalId, Salt, State, Time, What,
 };
 use reconcilers::{
-    Config, Decided, Draft, Limits, Reconcilers, RoundOutcome, RoundState, ServedKind, WorkQueue,
-    World, all, run_round,
+    Config, Decided, Draft, Limits, Reconcilers, Refusal, RoundOutcome, RoundState, ServedKind,
+    WorkQueue, World, all, report_refusal, run_round,
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +36,11 @@ pub struct Bed {
     pub check_level: bool,
     /// Called after each event: for what must hold at every moment.
     pub always: Option<fn(&State)>,
+    pub admission: Admission,
+    /// False: a refusal fails the test.
+    pub expects_refusals: bool,
+    /// The keys whose last decision was refused.
+    refused: BTreeSet<(&'static str, Key)>,
     index: u64,
     proposals: u128,
 }
@@ -79,6 +87,9 @@ impl Bed {
             levelled: BTreeSet::new(),
             check_level: true,
             always: None,
+            admission: Admission::new(),
+            expects_refusals: false,
+            refused: BTreeSet::new(),
             index: 0,
             proposals: 0,
         };
@@ -384,12 +395,14 @@ impl Bed {
                     name: name.into(),
                     term: TERM,
                 };
-                let Draft {
-                    intent,
-                    expectations,
-                    changes,
-                } = draft;
-                let act = Act::Objects(changes);
+                let intent = draft.intent.clone();
+                let admitted = match self.admission.admit(state.view(), &actor, self.now, draft) {
+                    Ok(admitted) => admitted,
+                    // `take` handles it.
+                    Err(NotAdmitted::Refused(_)) => return,
+                    Err(NotAdmitted::Conflict(why)) => panic!("{name} {key}: {why}"),
+                };
+                let (expectations, act) = (admitted.expectations, Act::Objects(admitted.changes));
                 let cause = Cause {
                     revision: 0,
                     round: 0,
@@ -427,6 +440,7 @@ impl Bed {
     fn take(&mut self, outcome: RoundOutcome) -> usize {
         for (name, key) in &outcome.decided {
             self.waiting.remove(&((*name).to_owned(), key.clone()));
+            self.refused.remove(&(*name, key.clone()));
         }
         for (name, key, waiting) in &outcome.waiting {
             assert!(
@@ -439,51 +453,72 @@ impl Bed {
         self.waiting
             .retain(|(_, key), _| self.world.get(key).is_some());
         let drafts = outcome.drafts.len();
-        for Decided {
-            reconciler,
-            key,
-            woken_by,
-            draft,
-        } in outcome.drafts
-        {
-            let said = format!("{reconciler} {key}: {}", describe(&draft.intent));
-            match self.accept(reconciler, woken_by, draft) {
+        let world = self.world.clone();
+        for decided in outcome.drafts {
+            let (name, key) = (decided.reconciler, decided.key.clone());
+            if decided.stops_at_refusal && self.refused.contains(&(name, key.clone())) {
+                continue;
+            }
+            let said = format!("{name} {key}: {}", describe(&decided.draft.intent));
+            match self.accept(name, decided.woken_by, decided.draft.clone()) {
                 Ok(()) => self.told.push(said),
-                Err(_) => {
-                    let soon = self.now.plus_ms(0);
+                Err(NotAdmitted::Conflict(_)) => {
                     self.queue
-                        .requeue(&self.reconcilers, reconciler, &key, woken_by, soon);
+                        .requeue(&self.reconcilers, name, &key, decided.woken_by, self.now)
+                }
+                Err(NotAdmitted::Refused(refusal)) => {
+                    let said = format!("{said}: refused: {}", refusal.message);
+                    assert!(self.expects_refusals, "{said}");
+                    self.told.push(said);
+                    if self.refused.insert((name, key)) {
+                        self.report(&world, &decided, &refusal);
+                    }
                 }
             }
         }
         drafts
     }
 
+    /// Proposes the reconciler's report of a decision's first refusal, and backs off.
+    fn report(&mut self, world: &World, decided: &Decided, refusal: &Refusal) {
+        let (name, key) = (decided.reconciler, &decided.key);
+        for draft in report_refusal(&self.reconcilers, name, world, key, refusal, self.now) {
+            let said = format!("{name} {key}: {}", describe(&draft.intent));
+            if self.accept(name, decided.woken_by, draft).is_ok() {
+                self.told.push(said);
+            }
+        }
+        self.queue
+            .back_off(&self.reconcilers, name, key, decided.woken_by, self.now);
+    }
+
+    /// Admits and applies a draft.
     pub fn accept(
         &mut self,
         reconciler: &'static str,
         woken_by: u64,
         draft: Draft,
-    ) -> Result<(), String> {
+    ) -> Result<(), NotAdmitted> {
         let actor = Actor::Reconciler {
             name: reconciler.into(),
             term: TERM,
         };
-        let Draft {
-            intent,
-            expectations,
-            changes,
-        } = draft;
+        let intent = draft.intent.clone();
+        let admitted = self
+            .admission
+            .admit(self.state.view(), &actor, self.now, draft)?;
+        let cause = Cause {
+            revision: woken_by,
+            round: 0,
+        };
         self.apply(
             actor,
-            Cause {
-                revision: woken_by,
-                round: 0,
-            },
+            cause,
             intent,
-            expectations,
-            Act::Objects(changes),
+            admitted.expectations,
+            Act::Objects(admitted.changes),
         )
+        .map_err(NotAdmitted::Conflict)
     }
 
     /// Rounds until there is nothing left to do at this moment; then a new leader, and a new world, must find the same.
@@ -518,6 +553,11 @@ impl Bed {
         let drafts: Vec<String> = outcome
             .drafts
             .iter()
+            .filter(|decided| {
+                !self
+                    .refused
+                    .contains(&(decided.reconciler, decided.key.clone()))
+            })
             .map(|decided| {
                 format!(
                     "{} {}: {:?}",

@@ -17,8 +17,8 @@ pub use plugin::{Attributes, Effects, Origin, Plugin, Random, Verb};
 
 use std::sync::Arc;
 
-/// The plugins, in the order in which each phase runs them.
-#[derive(Clone)]
+/// The plugins, in the order in which each phase runs them. The default has none.
+#[derive(Clone, Default)]
 pub struct Chain(Vec<Arc<dyn Plugin>>);
 
 impl Chain {

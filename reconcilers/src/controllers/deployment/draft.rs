@@ -1,10 +1,10 @@
 //! Turns a planned rollout step into one draft: the resized ReplicaSets, the pruned history, the Deployment itself and their Events.
 
 use super::{NAME, Rollout, status, version};
-use crate::runtime::change::{delete, put, unchanged};
+use crate::runtime::change::{absent, active_namespace, delete, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft};
-use eventstore::{Change, Expectation, Intent};
+use eventstore::{Expectation, Intent};
 use types::events::{EventSpec, Severity};
 
 impl Rollout<'_> {
@@ -12,15 +12,17 @@ impl Rollout<'_> {
         let requeue_at = status::look_again(&self);
         let waiting = self.waiting.clone().or_else(|| status::waits_for(&self));
         let mut expectations: Vec<Expectation> = Vec::new();
-        let mut changes: Vec<Change> = Vec::new();
+        let mut writes = Vec::new();
         let mut said: Vec<String> = Vec::new();
         for version in self.all() {
-            if let Some(change) = version::write(version, self.budget) {
-                expectations.push(version.cached.as_ref().map_or_else(
-                    || crate::runtime::change::absent(&version.key),
-                    |cached| unchanged(cached),
-                ));
-                changes.push(change);
+            if let Some(write) = version::write(version, self.budget) {
+                expectations.push(
+                    version
+                        .cached
+                        .as_ref()
+                        .map_or_else(|| absent(&version.key), |cached| unchanged(cached)),
+                );
+                writes.push(write);
             }
             if version.resized() && (version.size != 0 || version.cached.is_some()) {
                 let from = version.stored_size;
@@ -39,30 +41,29 @@ impl Rollout<'_> {
                     reason: "ScalingReplicaSet",
                     message,
                 };
-                changes.extend(record_event(self.world, self.cached, &event, self.now));
+                writes.extend(record_event(self.world, self.cached, &event, self.now));
             }
         }
         for doomed in &self.doomed {
             expectations.push(unchanged(doomed));
-            changes.extend(delete(doomed));
+            writes.push(delete(doomed));
             said.push(format!("forget {}", doomed.object.key.name));
         }
         if self.object != self.before {
-            changes.push(put(&self.cached.object.key, &self.object));
+            // The revision annotation is part of the status write, so that it does not count as a new generation.
+            writes.push(update_status(self.cached, self.object.clone()));
         }
         let mut decision = Decision {
             drafts: Vec::new(),
             waiting,
             requeue_at,
         };
-        if changes.is_empty() {
+        if writes.is_empty() {
             return decision;
         }
         expectations.push(unchanged(self.cached));
         if self.new.as_ref().is_some_and(|new| new.cached.is_none()) {
-            expectations.push(crate::runtime::change::active_namespace(
-                &self.cached.object.key.namespace,
-            ));
+            expectations.push(active_namespace(&self.cached.object.key.namespace));
         }
         if let Some(new) = self.new.as_ref().filter(|new| new.cached.is_none()) {
             said.insert(0, format!("roll out revision {}", new.revision));
@@ -77,7 +78,7 @@ impl Rollout<'_> {
         decision.drafts.push(Draft {
             intent,
             expectations,
-            changes,
+            writes,
         });
         decision
     }

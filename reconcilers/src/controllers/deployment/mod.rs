@@ -17,7 +17,7 @@ use eventstore::{Key, Time};
 use serde_json::{Value, json};
 use sizes::{Budget, Counts};
 use std::sync::Arc;
-use template::Fingerprint;
+use template::Template;
 use types::decode;
 use types::json::ensure_map;
 use types::k8s_openapi::api::apps::v1::DeploymentSpec;
@@ -93,7 +93,8 @@ pub(crate) struct Rollout<'a> {
     world: &'a World,
     cached: &'a Arc<CachedObject>,
     spec: &'a DeploymentSpec,
-    template: Fingerprint,
+    /// The value of the hash label for the current template.
+    template_hash: String,
     budget: Budget,
     now: Time,
     /// The Deployment as it was read.
@@ -145,14 +146,14 @@ impl<'a> Rollout<'a> {
         now: Time,
     ) -> Self {
         let before = cached.object.to_value();
-        let template = Fingerprint::of(&before["spec"]["template"]);
-        let (new, old) = version::split(world, cached, template, held, now);
+        let template = Template::of(world, cached, &before);
+        let (new, old) = version::split(world, &template, held, now);
         let budget = Budget::of(spec);
         Self {
             world,
             cached,
             spec,
-            template,
+            template_hash: template.hash,
             budget,
             now,
             new,

@@ -1,8 +1,7 @@
-//! The arithmetic of rollouts: how large each ReplicaSet is to be. Numbers in, numbers out.
+//! The arithmetic of rollouts and scaling: the next size of each ReplicaSet.
 //!
-//! Two rules hold through any rollout: never more pods than `replicas + max_surge`, and never fewer available ones than
-//! `replicas - max_unavailable` by what the rollout does itself. Source: Kubernetes 1.36, pkg/controller/deployment/rolling.go and
-//! util/deployment_util.go (NewRSNewReplicas, GetReplicaSetProportion), whose results these are; the way there is our own.
+//! A rollout never has more than `replicas + max_surge` pods, and never takes the available ones below `replicas - max_unavailable`.
+//! The results are those of Kubernetes 1.36, pkg/controller/deployment (NewRSNewReplicas, GetReplicaSetProportion).
 
 use types::k8s_openapi::api::apps::v1::DeploymentSpec;
 use types::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -204,17 +203,14 @@ fn share(sets: &mut [Sized], mut active: Vec<usize>, budget: Budget) {
     } else {
         0
     };
-    let change = allowed - all;
-    if change == 0 {
+    let write = allowed - all;
+    if write == 0 {
         return;
     }
     // Larger ones first; of equals, when growing the newest, when shrinking the oldest.
     active.sort_by_key(|index| {
         let set = &sets[*index];
-        (
-            -set.counts.size,
-            if change > 0 { -set.age } else { set.age },
-        )
+        (-set.counts.size, if write > 0 { -set.age } else { set.age })
     });
     let mut given = 0;
     for index in &active {
@@ -224,8 +220,8 @@ fn share(sets: &mut [Sized], mut active: Vec<usize>, budget: Budget) {
         } else {
             proportion(set, budget) - set.counts.size
         };
-        let left = change - given;
-        let part = if change > 0 {
+        let left = write - given;
+        let part = if write > 0 {
             fraction.clamp(0, left)
         } else {
             fraction.clamp(left, 0)
@@ -234,7 +230,7 @@ fn share(sets: &mut [Sized], mut active: Vec<usize>, budget: Budget) {
         given += part;
     }
     if let Some(first) = active.first() {
-        sets[*first].counts.size = (sets[*first].counts.size + change - given).max(0);
+        sets[*first].counts.size = (sets[*first].counts.size + write - given).max(0);
     }
 }
 

@@ -1,9 +1,10 @@
-//! A Deployment's status: what is counted from its ReplicaSets, and the conditions Available, Progressing and ReplicaFailure.
-//! Only this reconciler writes it. Reasons and messages are Kubernetes'. Source: pkg/controller/deployment/progress.go, util.
+//! A Deployment's status: the counts of its ReplicaSets, and the conditions Available, Progressing and ReplicaFailure.
+//!
+//! Only this controller writes it. Reasons and messages follow Kubernetes' pkg/controller/deployment/progress.go.
 
 use super::Rollout;
 use super::version::Version;
-use crate::runtime::change::{put, unchanged};
+use crate::runtime::change::{unchanged, update_status};
 use crate::runtime::{Decision, Draft, Waiting};
 use crate::world::{CachedObject, rfc3339};
 use eventstore::{Intent, Time};
@@ -23,11 +24,11 @@ pub fn observe_only(cached: &CachedObject) -> Decision {
     }
     ensure_map(&mut object["status"])
         .insert("observedGeneration".into(), json!(cached.meta.generation));
-    let change = put(&cached.object.key, &object);
+    let write = update_status(cached, object);
     Decision::propose(Draft {
         intent: Intent::Status,
         expectations: vec![unchanged(cached)],
-        changes: vec![change],
+        writes: vec![write],
     })
 }
 

@@ -1,10 +1,9 @@
 //! Pod template fingerprints: which ReplicaSet has a Deployment's template, and the hash that names a new one.
 
 use crate::world::{CachedObject, Index, World, resource};
-use eventstore::Text;
+use eventstore::{Key, Text};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// The label that keeps the ReplicaSets of one Deployment apart.
@@ -21,24 +20,73 @@ pub const BY_TEMPLATE: Index = Index {
     },
 };
 
+/// A Deployment's current pod template.
+pub struct Template<'a> {
+    json: &'a Value,
+    /// The value of the hash label for a ReplicaSet that is created from it.
+    pub hash: String,
+    /// The Deployment's ReplicaSets that have exactly this template.
+    equal: Vec<&'a Key>,
+}
+
+impl<'a> Template<'a> {
+    /// `object` is the JSON of `deployment`.
+    pub fn of(world: &'a World, deployment: &CachedObject, object: &'a Value) -> Self {
+        let json = &object["spec"]["template"];
+        let fingerprint = Fingerprint::of(json);
+        let equal = world.lookup(
+            &BY_TEMPLATE,
+            &fingerprint.index_key(deployment.object.uid()),
+        );
+        Self {
+            json,
+            hash: fingerprint.label(object["status"]["collisionCount"].as_i64()),
+            equal: equal.map(|set| &set.object.key).collect(),
+        }
+    }
+
+    /// Whether the ReplicaSet has this template. One that was created from it may also have defaults that the Deployment lacks, because
+    /// an earlier release stored the Deployment. Taking that for a hash collision would create ReplicaSets without end.
+    pub fn is_in(&self, set: &CachedObject) -> bool {
+        let has_hash = || {
+            set.meta
+                .labels
+                .get(HASH_LABEL)
+                .is_some_and(|hash| *hash == self.hash)
+        };
+        self.equal.contains(&&set.object.key)
+            || (has_hash() && contains(&set.object.to_value()["spec"]["template"], self.json, None))
+    }
+}
+
+/// Whether `whole` is `part` with fields added. A default may also replace a null, an empty string or a zero. `field` names the value.
+fn contains(whole: &Value, part: &Value, field: Option<&str>) -> bool {
+    match part {
+        _ if field == Some(HASH_LABEL) => true,
+        Value::Object(map) => map
+            .iter()
+            .all(|(name, part)| contains(&whole[name], part, Some(name))),
+        Value::Array(parts) => {
+            let wholes = types::json::items(whole);
+            wholes.len() == parts.len()
+                && wholes
+                    .iter()
+                    .zip(parts)
+                    .all(|(whole, part)| contains(whole, part, None))
+        }
+        _ => whole == part || part.is_null() || *part == "" || *part == 0,
+    }
+}
+
 /// SHA-256 of a template without its hash label: fields in the order of their names, nulls left out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Fingerprint([u8; 32]);
+struct Fingerprint([u8; 32]);
 
 impl Fingerprint {
-    pub fn of(template: &Value) -> Self {
+    fn of(template: &Value) -> Self {
         let mut hash = Sha256::new();
         write(&mut hash, template, &mut Vec::new());
         Self(hash.finalize().into())
-    }
-
-    /// The ReplicaSets of a Deployment that have this template.
-    pub fn replica_sets(
-        self,
-        world: &World,
-        owner: Uuid,
-    ) -> impl Iterator<Item = &Arc<CachedObject>> {
-        world.lookup(&BY_TEMPLATE, &self.index_key(owner))
     }
 
     fn index_key(self, owner: Uuid) -> Text {
@@ -46,7 +94,7 @@ impl Fingerprint {
     }
 
     /// The value of the hash label: a 32-bit number in letters that spell no words. `collisions` gives another for the same template.
-    pub fn label(self, collisions: Option<i64>) -> String {
+    fn label(self, collisions: Option<i64>) -> String {
         let mut hash = Sha256::new().chain_update(self.0);
         if let Some(collisions) = collisions {
             hash.update(collisions.to_be_bytes());

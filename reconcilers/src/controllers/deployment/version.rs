@@ -1,12 +1,12 @@
-//! The ReplicaSets of a Deployment: which is the template's, how it is made and numbered, and how a new size is written.
+//! A Deployment's ReplicaSets: finding or creating the one for the current template, numbering revisions, and writing new sizes.
 
-use super::template::{Fingerprint, HASH_LABEL};
+use super::template::{HASH_LABEL, Template};
 use super::written::Written;
 use super::{Rollout, annotate, status};
 use crate::controllers::deployment::sizes::{Budget, Counts, Sized};
-use crate::runtime::change::controller_reference;
+use crate::runtime::change::{Write, controller_reference};
 use crate::world::{CachedObject, TypedView, World, resource};
-use eventstore::{Change, Key, Time};
+use eventstore::{Key, Time};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -96,19 +96,13 @@ struct SpecCounters {
 /// The version of the template (the oldest, should there be several), and the others, oldest first.
 pub fn split(
     world: &World,
-    owner: &CachedObject,
-    template: Fingerprint,
+    template: &Template,
     held: &[Arc<CachedObject>],
     now: Time,
 ) -> (Option<Version>, Vec<Version>) {
-    let current = Vec::from_iter(
-        template
-            .replica_sets(world, owner.object.uid())
-            .map(|set| &set.object.key),
-    );
     let mut versions: Vec<Version> = held
         .iter()
-        .filter_map(|cached| read(world, cached, current.contains(&&cached.object.key), now))
+        .filter_map(|cached| read(world, cached, template.is_in(cached), now))
         .collect();
     versions.sort_by(|left, right| (left.made_at, &left.key).cmp(&(right.made_at, &right.key)));
     let new = versions
@@ -199,7 +193,7 @@ pub fn find_or_make(rollout: &mut Rollout) {
         .max()
         .unwrap_or(0);
     let collisions = rollout.before["status"]["collisionCount"].as_i64();
-    let hash = rollout.template.label(collisions);
+    let hash = rollout.template_hash.clone();
     let owner = &rollout.cached.object.key;
     let key = Key::new(
         resource::REPLICA_SETS,
@@ -293,8 +287,8 @@ fn describe(version: &mut Version, owner: &CachedObject, next: i64) {
     version.written.annotate(REVISION, &next.to_string());
 }
 
-/// The change that brings a version to its new size and annotations; None when it is so already.
-pub fn write(version: &Version, budget: Budget) -> Option<Change> {
+/// The write that brings a version to its new size and annotations; None when it is so already.
+pub fn write(version: &Version, budget: Budget) -> Option<Write> {
     let mut written = version.written.clone();
     // The numbers that a later proportional scaling goes by; an empty version that stays empty keeps its old ones.
     if version.resized() || version.size > 0 || version.current {
@@ -305,5 +299,5 @@ pub fn write(version: &Version, budget: Budget) -> Option<Change> {
     if version.resized() {
         written.change()["spec"]["replicas"] = json!(version.size);
     }
-    written.into_change(&version.key)
+    written.into_write(&version.key)
 }

@@ -1,10 +1,9 @@
-//! A ReplicaSet's object as it is to be. A rollout keeps up to ten old ones beside the new, and most decisions leave them all alone: what
-//! stays as it was read is not even parsed.
+//! The JSON of a ReplicaSet that a decision may edit. It is parsed only on the first edit, because most decisions leave old revisions alone.
 
 use super::annotate;
-use crate::runtime::change::{bump_generation, put};
+use crate::runtime::change::{Write, create, update};
 use crate::world::CachedObject;
-use eventstore::Change;
+use eventstore::Key;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -59,18 +58,12 @@ impl Written {
         })
     }
 
-    /// The change that writes it; None when it is as it was.
-    pub fn into_change(self, key: &eventstore::Key) -> Option<Change> {
-        let mut now = self.now?;
-        if let Some(cached) = self.before {
-            let before = cached.object.to_value();
-            if now == before {
-                return None;
-            }
-            if now["spec"] != before["spec"] {
-                bump_generation(&mut now);
-            }
+    /// None if it is unchanged.
+    pub fn into_write(self, key: &Key) -> Option<Write> {
+        let now = self.now?;
+        match self.before {
+            Some(cached) => (now != cached.object.to_value()).then(|| update(&cached, now)),
+            None => Some(create(key, now)),
         }
-        Some(put(key, &now))
     }
 }

@@ -8,7 +8,7 @@ mod layout;
 use super::selector_index;
 use crate::controllers::generated_name::suffix;
 use crate::runtime::change::{
-    absent, active_namespace, bump_generation, controller_reference, delete, put, unchanged,
+    absent, active_namespace, controller_reference, create, delete, unchanged, update,
 };
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, World, resource};
@@ -126,7 +126,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Dec
         .collect();
     let slices = lay_out(&existing, endpoints::groups(world, service, spec));
     let mut expectations: Vec<Expectation> = Vec::new();
-    let mut changes = Vec::new();
+    let mut writes = Vec::new();
     let kept: BTreeSet<&Key> = slices
         .iter()
         .filter_map(|slice| slice.cached.as_ref())
@@ -137,7 +137,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Dec
         .filter(|slice| !kept.contains(&slice.object.key))
     {
         expectations.push(unchanged(slice));
-        changes.extend(delete(slice));
+        writes.push(delete(slice));
     }
     let mut made = 0_u64;
     for slice in &slices {
@@ -147,20 +147,19 @@ fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Dec
                 let mut object = before.clone();
                 fill(&mut object, slice, service, spec);
                 if object != before {
-                    bump_generation(&mut object);
                     expectations.push(unchanged(cached));
-                    changes.push(put(&cached.object.key, &object));
+                    writes.push(update(cached, object));
                 }
             }
             None => {
                 let (key, mut object) = new_slice(world, service, &mut made);
                 fill(&mut object, slice, service, spec);
                 expectations.push(absent(&key));
-                changes.push(put(&key, &object));
+                writes.push(create(&key, object));
             }
         }
     }
-    if changes.is_empty() {
+    if writes.is_empty() {
         return Decision::nothing();
     }
     expectations.extend([
@@ -172,7 +171,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Dec
             what: "publish endpoints".into(),
         },
         expectations,
-        changes,
+        writes,
     })
 }
 

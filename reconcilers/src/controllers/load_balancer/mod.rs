@@ -7,7 +7,7 @@ mod ports;
 mod services;
 
 use crate::controllers::endpoint_slice::{api_service, protocol, service_of};
-use crate::runtime::change::{put, unchanged};
+use crate::runtime::change::{unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, World, resource};
@@ -183,11 +183,11 @@ fn write_status(
     if !moved && !condition_changed {
         return Decision::nothing();
     }
-    let mut changes = vec![put(&cached.object.key, &object)];
-    changes.extend(event);
+    let mut writes = vec![update_status(cached, object)];
+    writes.extend(event);
     Decision::propose(Draft {
         intent: Intent::Status,
         expectations: vec![unchanged(cached)],
-        changes,
+        writes,
     })
 }

@@ -2,6 +2,7 @@
 
 use crate::world::World;
 use ipnet::{IpNet, Ipv4Net};
+use std::collections::VecDeque;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 
@@ -10,7 +11,7 @@ const HOST_BITS: u8 = 32 - NODE_PREFIX;
 
 /// Runs of free blocks, in the order of allocation. A block is a /24, numbered by its first three bytes.
 #[derive(Debug)]
-pub struct FreeCidrs(std::iter::Flatten<std::vec::IntoIter<Range<u32>>>);
+pub struct FreeCidrs(VecDeque<Range<u32>>);
 
 impl FreeCidrs {
     pub fn read(world: &World, cluster: Ipv4Net, service: Option<Ipv4Net>) -> Self {
@@ -36,12 +37,28 @@ impl FreeCidrs {
         let resume_at = resume_at.clamp(all.start, all.end);
         let mut free = gaps(resume_at..all.end, &taken);
         free.extend(gaps(all.start..resume_at, &taken));
-        Self(free.into_iter().flatten())
+        Self(free.into())
     }
 
     pub fn allocate(&mut self) -> Option<Ipv4Net> {
-        let block = self.0.next()?;
+        let block = loop {
+            match self.0.front_mut()?.next() {
+                Some(block) => break block,
+                None => self.0.pop_front(),
+            };
+        };
         Ipv4Net::new(Ipv4Addr::from(block << HOST_BITS), NODE_PREFIX).ok()
+    }
+
+    /// Takes one particular range. False if it is not free.
+    pub fn reserve(&mut self, cidr: Ipv4Net) -> bool {
+        let block = blocks(cidr).start;
+        let Some(position) = self.0.iter().position(|run| run.contains(&block)) else {
+            return false;
+        };
+        let end = std::mem::replace(&mut self.0[position].end, block);
+        self.0.insert(position + 1, block + 1..end);
+        true
     }
 }
 

@@ -6,7 +6,7 @@
 mod free;
 mod overlap;
 
-use crate::runtime::change::{put, unchanged};
+use crate::runtime::change::{unchanged, update};
 use crate::runtime::events::record_event_once;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, World, resource};
@@ -16,6 +16,7 @@ use overlap::{CidrHolder, overlapping};
 use serde_json::json;
 use types::events::{EventSpec, Severity, subject_name};
 use types::json::ensure_map;
+use types::write::Operation;
 
 use free::FreeCidrs;
 
@@ -76,6 +77,24 @@ impl Reconciler for NodeIpam {
         (created.map_or(0, Time::ms), 0)
     }
 
+    /// Later rounds did not see a delayed allocation, so they may have given its range to another node.
+    fn confirm(
+        &self,
+        world: &World,
+        _: &Key,
+        drafts: &[Draft],
+        round: &mut RoundState,
+        _: Time,
+    ) -> bool {
+        drafts.iter().filter_map(assigned_cidr).all(|cidr| {
+            self.cluster_cidr.is_some_and(|cluster| {
+                let free =
+                    round.get_or_insert_with(|| FreeCidrs::read(world, cluster, self.service_cidr));
+                free.reserve(cidr)
+            })
+        })
+    }
+
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
         let Some((cached, node)) = world.node(&key.name) else {
             return Decision::nothing();
@@ -101,6 +120,14 @@ impl Reconciler for NodeIpam {
             }
         }
     }
+}
+
+/// The range that a draft of `assign` gives to its node.
+fn assigned_cidr(draft: &Draft) -> Option<Ipv4Net> {
+    let (_, Operation::Update(node)) = draft.writes.first()? else {
+        return None;
+    };
+    node["spec"]["podCIDR"].as_str()?.parse().ok()
 }
 
 /// Most changes of a Node are to its conditions, which do not matter here.
@@ -135,7 +162,7 @@ fn assign(cached: &CachedObject, cidr: Ipv4Net) -> Draft {
             what: format!("assign the pod CIDR {cidr}").into(),
         },
         expectations: vec![unchanged(cached)],
-        changes: vec![put(&cached.object.key, &object)],
+        writes: vec![update(cached, object)],
     }
 }
 
@@ -178,7 +205,7 @@ fn warn(
                 what: format!("report {reason}").into(),
             },
             expectations: Vec::new(),
-            changes: vec![event],
+            writes: vec![event],
         })
     })
 }

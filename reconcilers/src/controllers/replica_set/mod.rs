@@ -3,24 +3,23 @@
 //! It adopts matching orphans, releases pods that no longer match, and replaces finished ones. Each pod is created or deleted by a proposal
 //! of its own, which expects the ReplicaSet's revision, so an older decision never undoes a concurrent scale.
 
+mod failure;
 mod pod;
 mod rank;
 mod status;
 
 use crate::controllers::claim::Ownership;
 use crate::controllers::generated_name::suffix;
-use crate::runtime::change::{absent, active_namespace, delete, put, unchanged};
+use crate::runtime::change::{absent, active_namespace, create, delete, unchanged};
 use crate::runtime::events::{MAX_SINGLE_EVENTS, record_event};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Index, Pod, TypedView, World, resource};
+use crate::runtime::{Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Index, Pod, World, resource};
 use eventstore::{Intent, Key, Time};
 use std::sync::Arc;
 use types::decode;
 use types::events::{EventSpec, Severity};
 use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
 use types::selector::LabelSelector;
-
-pub use pod::Admission;
 
 /// How many pods one decision makes or deletes; what is left follows once these are folded.
 const BURST: usize = 500;
@@ -34,10 +33,7 @@ const PODS: Ownership = Ownership {
 };
 
 #[derive(Debug)]
-pub struct ReplicaSets {
-    /// What a pod that no client sent through the API gets all the same.
-    pub admission: Admission,
-}
+pub struct ReplicaSets;
 
 impl Reconciler for ReplicaSets {
     fn name(&self) -> &'static str {
@@ -59,9 +55,20 @@ impl Reconciler for ReplicaSets {
             return Decision::nothing();
         };
         match decode_spec(cached) {
-            Ok((spec, selector)) => self.decide_set(world, cached, &spec, &selector, now),
+            Ok((spec, selector)) => decide_set(world, cached, &spec, &selector, now),
             Err(why) => Decision::wait(Waiting::Unreadable { why }),
         }
+    }
+
+    /// The status, which is the last draft, counts the pods as created or deleted.
+    fn stops_at_refusal(&self) -> bool {
+        true
+    }
+
+    fn refused(&self, world: &World, key: &Key, refusal: &Refusal, now: Time) -> Vec<Draft> {
+        world
+            .get(key)
+            .map_or_else(Vec::new, |set| failure::report(world, set, refusal, now))
     }
 }
 
@@ -81,125 +88,112 @@ struct Held {
     pod: Pod,
 }
 
-impl ReplicaSets {
-    fn decide_set(
-        &self,
-        world: &World,
-        cached: &Arc<CachedObject>,
-        spec: &ReplicaSetSpec,
-        selector: &LabelSelector,
-        now: Time,
-    ) -> Decision {
-        let claim = PODS.claim(world, cached, selector);
-        if !claim.drafts.is_empty() {
-            // Whose pods these are has to be settled before they are counted.
-            return Decision {
-                drafts: claim.drafts,
-                ..Decision::default()
-            };
-        }
-        let held = claim.held.iter().filter_map(|cached| match &cached.view {
-            TypedView::Pod(pod) => Some(Held {
-                cached: cached.clone(),
-                pod: (**pod).clone(),
-            }),
-            _ => None,
-        });
-        let (active, others): (Vec<Held>, Vec<Held>) =
-            held.partition(|held| held.pod.active(&held.cached));
-        let replicas = i64::from(spec.replicas.unwrap_or(1));
-        let mut counted = status::count(spec, &active, &others, now);
-        let mut decision = Decision::nothing();
-        if cached.object.living() {
-            let missing = replicas - active.len() as i64;
-            if missing > 0 {
-                decision.drafts = self.create(world, cached, missing as usize, now);
-                counted.made(decision.drafts.len());
-            } else if missing < 0 {
-                let leaving: Vec<&Held> = rank::first_to_go(world, cached, &active)
-                    .into_iter()
-                    .take(missing.unsigned_abs().min(BURST as u64) as usize)
-                    .collect();
-                decision.drafts = scale_down(world, cached, &leaving, now);
-                counted.left(spec, &leaving, now);
-            }
-        }
-        // Counted as these drafts will have it, so that the status is written once; should one be rejected, the next decision says so.
-        decision.drafts.extend(status::write(cached, &counted));
-        if let Some(at) = counted.available_at {
-            decision = decision.requeue(at);
-        }
-        if counted.available < replicas {
-            decision = decision.waiting(Waiting::Pods {
-                wanted: replicas,
-                available: counted.available,
-            });
-        }
-        decision
-    }
+/// The active pods, and those that have finished or are terminating.
+fn partition(pods: &[Arc<CachedObject>]) -> (Vec<Held>, Vec<Held>) {
+    let held = pods.iter().filter_map(|cached| {
+        Some(Held {
+            cached: cached.clone(),
+            pod: cached.pod()?.clone(),
+        })
+    });
+    held.partition(|held| held.pod.active(&held.cached))
+}
 
-    fn create(
-        &self,
-        world: &World,
-        set: &Arc<CachedObject>,
-        missing: usize,
-        now: Time,
-    ) -> Vec<Draft> {
-        if !world.namespace_is_active(&set.object.key.namespace) {
-            return Vec::new();
-        }
-        let written = set.object.to_value();
-        let mut drafts = Vec::new();
-        let mut names = Vec::new();
-        for number in 0..missing.min(BURST) {
-            let key = free_name(world, set, number);
-            let pod = pod::from_template(
-                world,
-                set,
-                &written["spec"]["template"],
-                &key.name,
-                &self.admission,
-            );
-            names.push(key.name.to_string());
-            drafts.push(Draft {
-                intent: Intent::Reconcile {
-                    what: format!("create a pod of {}", set.object.key.name).into(),
-                },
-                expectations: vec![
-                    absent(&key),
-                    unchanged(set),
-                    active_namespace(&key.namespace),
-                ],
-                changes: vec![put(&key, &pod)],
-            });
-        }
-        record_pod_events(
-            world,
-            set,
-            "SuccessfulCreate",
-            "Created pod",
-            &names,
-            &mut drafts,
-            now,
-        );
-        drafts
+fn decide_set(
+    world: &World,
+    cached: &Arc<CachedObject>,
+    spec: &ReplicaSetSpec,
+    selector: &LabelSelector,
+    now: Time,
+) -> Decision {
+    let claim = PODS.claim(world, cached, selector);
+    if !claim.drafts.is_empty() {
+        // Whose pods these are has to be settled before they are counted.
+        return Decision {
+            drafts: claim.drafts,
+            ..Decision::default()
+        };
     }
+    let (active, others) = partition(&claim.held);
+    let replicas = i64::from(spec.replicas.unwrap_or(1));
+    let mut counted = status::count(spec, &active, &others, now);
+    let mut decision = Decision::nothing();
+    if cached.object.living() {
+        let missing = replicas - active.len() as i64;
+        if missing > 0 {
+            decision.drafts = create_pods(world, cached, missing as usize, now);
+            counted.made(decision.drafts.len());
+        } else if missing < 0 {
+            let leaving: Vec<&Held> = rank::first_to_go(world, cached, &active)
+                .into_iter()
+                .take(missing.unsigned_abs().min(BURST as u64) as usize)
+                .collect();
+            decision.drafts = scale_down(world, cached, &leaving, now);
+            counted.left(spec, &leaving, now);
+        }
+    }
+    // Counted as these drafts will have it, so that the status is written once; should one be rejected, the next decision says so.
+    decision
+        .drafts
+        .extend(status::write(cached, &counted, None, now));
+    if let Some(at) = counted.available_at {
+        decision = decision.requeue(at);
+    }
+    if counted.available < replicas {
+        decision = decision.waiting(Waiting::Pods {
+            wanted: replicas,
+            available: counted.available,
+        });
+    }
+    decision
+}
+
+fn create_pods(world: &World, set: &Arc<CachedObject>, missing: usize, now: Time) -> Vec<Draft> {
+    if !world.namespace_is_active(&set.object.key.namespace) {
+        return Vec::new();
+    }
+    let written = set.object.to_value();
+    let mut drafts = Vec::new();
+    let mut names = Vec::new();
+    for number in 0..missing.min(BURST) {
+        let key = free_name(world, set, number);
+        let pod = pod::from_template(set, &written["spec"]["template"], &key.name);
+        names.push(key.name.to_string());
+        drafts.push(Draft {
+            intent: Intent::Reconcile {
+                what: format!("create a pod of {}", set.object.key.name).into(),
+            },
+            expectations: vec![
+                absent(&key),
+                unchanged(set),
+                active_namespace(&key.namespace),
+            ],
+            writes: vec![create(&key, pod)],
+        });
+    }
+    record_pod_events(
+        world,
+        set,
+        "SuccessfulCreate",
+        "Created pod",
+        &names,
+        &mut drafts,
+        now,
+    );
+    drafts
 }
 
 fn scale_down(world: &World, set: &Arc<CachedObject>, leaving: &[&Held], now: Time) -> Vec<Draft> {
     let mut drafts = Vec::new();
     let mut names = Vec::new();
     for held in leaving {
-        let Some(change) = delete(&held.cached) else {
-            continue;
-        };
         names.push(held.cached.object.key.name.to_string());
         drafts.push(Draft {
             intent: Intent::Reconcile {
                 what: format!("delete a pod of {}", set.object.key.name).into(),
             },
             expectations: vec![unchanged(&held.cached), unchanged(set)],
-            changes: vec![change],
+            writes: vec![delete(&held.cached)],
         });
     }
     record_pod_events(
@@ -232,7 +226,7 @@ fn record_pod_events(
     };
     if names.len() <= MAX_SINGLE_EVENTS {
         for (name, draft) in names.iter().zip(drafts) {
-            draft.changes.extend(record_event(
+            draft.writes.extend(record_event(
                 world,
                 set,
                 &event(format!("{what}: {name}")),
@@ -246,7 +240,7 @@ fn record_pod_events(
             names.len() - MAX_SINGLE_EVENTS
         );
         draft
-            .changes
+            .writes
             .extend(record_event(world, set, &event(message), now));
     }
 }

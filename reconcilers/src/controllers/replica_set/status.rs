@@ -2,12 +2,16 @@
 
 use super::Held;
 use crate::runtime::Draft;
-use crate::runtime::change::{put, unchanged};
+use crate::runtime::change::{unchanged, update_status};
 use crate::world::CachedObject;
 use eventstore::{Intent, Time};
 use serde_json::{Map, Value, json};
+use types::conditions::{self, Condition};
+use types::deletion::pod_grace_s;
 use types::json::set_unless_zero;
 use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
+
+pub const FAILURE: &str = "ReplicaFailure";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counted {
@@ -64,15 +68,20 @@ impl Counted {
     pub(super) fn left(&mut self, spec: &ReplicaSetSpec, leaving: &[&Held], now: Time) {
         for held in leaving {
             self.add(spec, held, -1, now);
-            let stays = (held.pod.node.is_some() && held.pod.grace_s > 0)
+            let stays = pod_grace_s(held.pod.node.is_some(), held.pod.grace_s, None) > 0
                 || !held.cached.meta.finalizers.is_empty();
             self.terminating += i64::from(stays);
         }
     }
 }
 
-/// The draft that writes it, if it is another than what is written.
-pub(super) fn write(cached: &CachedObject, counted: &Counted) -> Option<Draft> {
+/// The draft that writes the status, if it differs from the stored one. Without a `failure`, the condition ReplicaFailure is removed.
+pub(super) fn write(
+    cached: &CachedObject,
+    counted: &Counted,
+    failure: Option<&Condition>,
+    now: Time,
+) -> Option<Draft> {
     let mut object = cached.object.to_value();
     let before = object["status"].clone();
     let mut status = Map::new();
@@ -82,9 +91,13 @@ pub(super) fn write(cached: &CachedObject, counted: &Counted) -> Option<Draft> {
     set_unless_zero(&mut status, "availableReplicas", counted.available);
     status.insert("terminatingReplicas".into(), json!(counted.terminating));
     set_unless_zero(&mut status, "observedGeneration", cached.meta.generation);
-    // Making a pod doesn't fail here, so a ReplicaFailure that somebody left is over; other conditions are somebody else's.
     let mut kept = json!({ "conditions": before["conditions"].clone() });
-    types::conditions::remove(&mut kept, "ReplicaFailure");
+    match failure {
+        // A stored failure stays as it is. Rewriting its message would wake this key after every refusal.
+        Some(_) if conditions::find(&kept, FAILURE).is_some() => false,
+        Some(failure) => conditions::set(&mut kept, failure, &Value::Null, now),
+        None => conditions::remove(&mut kept, FAILURE),
+    };
     if let Some(conditions) = kept
         .get("conditions")
         .filter(|conditions| conditions.as_array().is_some_and(|list| !list.is_empty()))
@@ -99,6 +112,6 @@ pub(super) fn write(cached: &CachedObject, counted: &Counted) -> Option<Draft> {
     Some(Draft {
         intent: Intent::Status,
         expectations: vec![unchanged(cached)],
-        changes: vec![put(&cached.object.key, &object)],
+        writes: vec![update_status(cached, object)],
     })
 }

@@ -1,0 +1,86 @@
+//! Admits a draft with the real write path, as the server's controller loop does.
+
+use eventstore::{Actor, Key, Time, View};
+use kinds::admission::{Chain, Random};
+use kinds::catalog::Catalog;
+use kinds::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction, Write};
+use reconcilers::{Draft, Refusal, Verb};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use types::write::Operation;
+
+pub struct Admission {
+    pub catalog: Arc<Catalog>,
+    pub plugins: Arc<Chain>,
+    /// Lets a controller delete the namespace `default`, which admission protects.
+    pub default_is_deletable: bool,
+    random: Random,
+}
+
+#[derive(Debug)]
+pub enum NotAdmitted {
+    /// The draft was decided over an outdated world.
+    Conflict(String),
+    Refused(Refusal),
+}
+
+impl Admission {
+    pub fn new() -> Self {
+        let counter = AtomicU64::new(0);
+        Self {
+            catalog: Catalog::builtin(),
+            plugins: Arc::new(Chain::builtin(300)),
+            default_is_deletable: false,
+            random: Random::new(move || counter.fetch_add(1, Ordering::Relaxed)),
+        }
+    }
+
+    pub fn admit(
+        &self,
+        view: &View,
+        actor: &Actor,
+        now: Time,
+        draft: Draft,
+    ) -> Result<Prepared, NotAdmitted> {
+        let deletes_default = matches!(&draft.writes[..], [(key, Operation::Delete(_))] if *key == Key::namespace_object("default"));
+        let plugins = match deletes_default && self.default_is_deletable {
+            true => Arc::default(),
+            false => self.plugins.clone(),
+        };
+        let env = Environment {
+            origin: Origin::Controller,
+            actor: actor.clone(),
+            dry_run: false,
+            now,
+            random: self.random.clone(),
+            plugins,
+            service_cidr: "10.96.0.0/16".into(),
+        };
+        let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
+        for expectation in draft.expectations {
+            if !transaction.cluster().satisfies(&expectation) {
+                return Err(NotAdmitted::Conflict(format!("{expectation:?}")));
+            }
+            transaction.expect(expectation);
+        }
+        for (key, operation) in draft.writes {
+            let kind = self.catalog.by_resource(&key.resource);
+            let kind = kind.unwrap_or_else(|| panic!("{key} is not in the catalog"));
+            let (verb, is_event) = (
+                Verb::of(&operation),
+                matches!(operation, Operation::Record(_)),
+            );
+            let Err(refusal) = transaction.write(Write::new(kind, key.clone(), operation)) else {
+                continue;
+            };
+            let message = refusal.to_string();
+            match refusal.stage {
+                Stage::Validation if is_event => panic!("invalid Event {key}: {message}"),
+                _ if is_event => {}
+                Stage::Precondition => return Err(NotAdmitted::Conflict(message)),
+                _ => return Err(NotAdmitted::Refused(Refusal { key, verb, message })),
+            }
+        }
+        Ok(transaction.finish())
+    }
+}
