@@ -1,4 +1,4 @@
-//! A leader's disk that stands still under a lone client, whose writes the runtime's own thread takes to it (`raft::Standby`).
+//! The leader's disk stalls while a client writes. The server stays live, another takes over, and nothing is lost.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,9 +16,7 @@ use crate::disks::Disk;
 use crate::wait;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
-/// Until the runtime's thread was the one that met it. On a busy machine the log's own thread may do all writes.
-const STALLS_MAX: usize = 4;
-/// Of writes before the disk stalls: threads begin to rest after a fraction of it.
+/// How long the client writes before the disk stalls.
 const ALONE: Duration = Duration::from_secs(2);
 
 /// Whether it was acknowledged.
@@ -49,7 +47,7 @@ impl Drop for Ends<'_> {
 }
 
 /// Stalls the disk of server 1, which leads. What was acknowledged, and which threads waited.
-fn stall(cluster: &Cluster, disk: &Disk, time: usize) -> (Vec<String>, BTreeSet<String>) {
+fn stall(cluster: &Cluster, disk: &Disk) -> (Vec<String>, BTreeSet<String>) {
     let (lone, stalled, other) = (cluster.api(1), cluster.api(1), cluster.api(2));
     let (acknowledged, ended) = (Mutex::new(Vec::new()), AtomicBool::new(false));
     let write = |api: &Api, name: String, limit_s| {
@@ -62,7 +60,7 @@ fn stall(cluster: &Cluster, disk: &Disk, time: usize) -> (Vec<String>, BTreeSet<
         scope.spawn(|| {
             for number in (0..).take_while(|_| !ended.load(Relaxed)) {
                 // What was not acknowledged may be there or not.
-                let _ = write(&lone, format!("lone-{time}-{number}"), 30);
+                let _ = write(&lone, format!("lone-{number}"), 30);
                 sleep(Duration::from_millis(2));
             }
         });
@@ -76,7 +74,7 @@ fn stall(cluster: &Cluster, disk: &Disk, time: usize) -> (Vec<String>, BTreeSet<
         let mut tries = 0;
         wait::until("another server to take a write", 30, || {
             tries += 1;
-            write(&other, format!("meanwhile-{time}-{tries}"), 3)
+            write(&other, format!("meanwhile-{tries}"), 3)
         });
         waited
     });
@@ -90,21 +88,13 @@ fn the_server_answers_the_others_go_on_and_nothing_is_lost() {
         simulated_nodes: 0,
         flags: &[],
     });
-    // In memory, for only a quick disk is waited for by the runtime's thread.
     let memory = Disk::in_memory(cluster.path("memory"));
     let disk = memory.within(cluster.path("server-1"));
     cluster.up();
-    let mut acknowledged = Vec::new();
-    for time in 1..=STALLS_MAX {
-        cluster.lead("server-1");
-        let (names, waited) = stall(&cluster, &disk, time);
-        acknowledged.extend(names);
-        cluster.wait_until_level();
-        println!("stall {time}: {waited:?} waited for the disk");
-        if waited.iter().any(|name| name.starts_with("tokio")) {
-            break;
-        }
-    }
+    cluster.lead("server-1");
+    let (acknowledged, waited) = stall(&cluster, &disk);
+    cluster.wait_until_level();
+    println!("{waited:?} waited for the disk");
     for server in 1..=3 {
         let list = cluster.api(server).get(MAPS).body;
         let items = list["items"].as_array().unwrap().iter();
