@@ -1,13 +1,9 @@
-//! Generates ids, salts and name suffixes. All randomness comes from the entropy seam, so that a seed repeats it.
+//! Generates ids and salts. All randomness comes from the entropy seam, so that a seed repeats it.
 
 use eventstore::Salt;
 use seams::Entropy;
 use std::sync::Arc;
 use uuid::Uuid;
-
-/// What Kubernetes makes generated names of: no vowels, so that no words come out.
-const SUFFIX_LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-const SUFFIX_LEN: usize = 5;
 
 #[derive(Clone)]
 pub struct IdGenerator(Arc<dyn Entropy>);
@@ -35,13 +31,6 @@ impl IdGenerator {
         let mut bytes = [0; 16];
         self.0.fill(&mut bytes);
         Salt(bytes)
-    }
-
-    /// Five characters for `generateName`.
-    pub fn suffix(&self) -> String {
-        (0..SUFFIX_LEN)
-            .map(|_| char::from(SUFFIX_LETTERS[self.below(SUFFIX_LETTERS.len() as u64) as usize]))
-            .collect()
     }
 
     /// A number below `end`; its bias is below 2^-32 for what is drawn here.

@@ -4,5 +4,3 @@
 pub const MEMBERS: &str = "~members";
 /// The values of the key-value service.
 pub const KEY_VALUES: &str = "~log";
-/// One key for each node, written by every bind that is not the scheduler's.
-pub const BINDS: &str = "~binds";

@@ -11,10 +11,12 @@ use crate::peers::Peers;
 use crate::tls::{self, TlsError};
 use crate::{Config, bootstrap};
 use apiserver::catalogs::Catalogs;
+use apiserver::registry::Registry;
 use apiserver::{Api, Extensions, Settings};
 use history::HistoryRoutes;
 use history::archive;
 use history::restore::new_cluster::{BeginError, begin};
+use kinds::admission::Chain;
 use raft::WhoseDisk;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
@@ -144,7 +146,7 @@ pub async fn run_on(
         identity.cert_pem,
     ));
     tokio::spawn(crate::api_endpoints::run(
-        parts.replica.clone(),
+        parts.api.registry().clone(),
         config.clone(),
     ));
     let peers = network.service();
@@ -217,12 +219,14 @@ impl Parts {
             tamper,
         };
         let replica = Replica::start(replica, seams).await?;
-        let catalogs = Catalogs::default();
-        let hub = Hub::start(
+        let plugins = Chain::builtin(config.default_not_ready_toleration_s);
+        let registry = Registry::new(
             replica.clone(),
-            catalogs.clone(),
-            Duration::from_secs(config.node_grace_s),
+            Catalogs::default(),
+            plugins,
+            &config.service_cidr,
         );
+        let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
         let archiving = archive::initial_status(config.archive.as_deref());
         Peers::listen(&replica, &hub, archiving.clone());
         // A server that is asked to remove itself learns from the list of members that it is done.
@@ -232,8 +236,6 @@ impl Parts {
         let broken = BrokenDecisions::default();
         let settings = Settings {
             advertise: config.advertise.clone(),
-            default_not_ready_toleration_s: config.default_not_ready_toleration_s,
-            service_cidr: config.service_cidr.clone(),
         };
         let members = MemberRoutes(members::Settings {
             authority: authority_of(config, &root_ca_pem)?,
@@ -250,10 +252,10 @@ impl Parts {
             readiness: vec![bootstrap::READINESS],
             collectors: vec![Box::new(collector)],
         };
-        let api = Api::new(replica.clone(), catalogs.clone(), settings, extensions);
+        let api = Api::new(registry.clone(), settings, extensions);
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
         let mut background = vec![
-            tokio::spawn(bootstrap::run(replica.clone(), config.clone())).abort_handle(),
+            tokio::spawn(bootstrap::run(registry.clone(), config.clone())).abort_handle(),
             tokio::spawn(reconcile::run(replica.clone())).abort_handle(),
             tokio::spawn(log_version::run(replica.clone())).abort_handle(),
             tokio::spawn(compaction::run(replica.clone(), config.retention)).abort_handle(),
@@ -266,12 +268,7 @@ impl Parts {
             let keeping = archive::run(replica.clone(), url, archiving.clone());
             background.push(tokio::spawn(keeping).abort_handle());
         }
-        let leading = tokio::spawn(controller_loop::run(
-            replica.clone(),
-            catalogs,
-            reconcilers,
-            broken.clone(),
-        ));
+        let leading = tokio::spawn(controller_loop::run(registry, reconcilers, broken.clone()));
         Ok(Self {
             replica,
             hub,

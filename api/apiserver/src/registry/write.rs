@@ -149,7 +149,7 @@ impl Registry {
                     continue;
                 }
             }
-            return result.map_err(|refusal| WriteError::Refused(refusal.status));
+            return result.map_err(|refusal| WriteError::Refused(*refusal.status));
         }
         Err(WriteError::Refused(StatusError::too_many_requests(
             "the object changes faster than this request could be applied, please try again",

@@ -87,7 +87,7 @@ pub enum Effect {
 #[error("{}", status.message)]
 pub struct Refusal {
     pub stage: Stage,
-    pub status: StatusError,
+    pub status: Box<StatusError>,
 }
 
 /// The part of the write path that refused.
@@ -106,7 +106,7 @@ impl Stage {
     pub fn refuses(self, status: StatusError) -> Refusal {
         Refusal {
             stage: self,
-            status,
+            status: Box::new(status),
         }
     }
 }

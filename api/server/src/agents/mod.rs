@@ -24,7 +24,7 @@ pub use streams::METHOD_LOGS;
 pub use streams::tunnel::METHOD_TUNNEL;
 
 use agent_protocol::proto::ServerMessage;
-use apiserver::catalogs::Catalogs;
+use apiserver::registry::Registry;
 use replica::Replica;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -48,8 +48,7 @@ impl WeakHub {
 }
 
 struct Inner {
-    replica: Replica,
-    catalogs: Catalogs,
+    registry: Registry,
     grace: Duration,
     sessions: Mutex<BTreeMap<String, Session>>,
     router: mpsc::Sender<route::Follow>,
@@ -73,11 +72,11 @@ struct Session {
 
 impl Hub {
     /// `grace`: how long a session may go unreported before it is lost.
-    pub fn start(replica: Replica, catalogs: Catalogs, grace: Duration) -> Self {
+    pub fn start(registry: Registry, grace: Duration) -> Self {
+        let replica = registry.replica().clone();
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
         let hub = Self(Arc::new(Inner {
-            replica: replica.clone(),
-            catalogs,
+            registry,
             grace,
             sessions: Mutex::default(),
             router,
@@ -109,11 +108,11 @@ impl Hub {
     }
 
     pub(crate) fn replica(&self) -> &Replica {
-        &self.0.replica
+        self.0.registry.replica()
     }
 
-    pub fn catalogs(&self) -> &Catalogs {
-        &self.0.catalogs
+    pub(crate) fn registry(&self) -> &Registry {
+        &self.0.registry
     }
 
     fn sessions(&self) -> MutexGuard<'_, BTreeMap<String, Session>> {

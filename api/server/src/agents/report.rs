@@ -13,15 +13,13 @@ mod validate;
 pub(super) use node::check_simulated;
 pub(super) use queue::worker;
 
-use eventstore::{
-    Actor, Body, BodyError, Cause, Change, Expectation, Expected, Intent, Key, Object, Rejection,
-    What,
-};
-use replica::{Draft, ProposeError, Replica};
-use serde_json::Value;
-use std::sync::Arc;
+use apiserver::registry::{self, Plan, Registry, WriteError};
+use eventstore::{Actor, Cause, Intent, Key, Object, Rejection, View};
+use kinds::write::Origin;
+use replica::{ProposeError, Replica};
 use std::time::Duration;
 use tokio::time::Instant;
+use types::write::Operation;
 
 /// One report's write, with its repetitions.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,129 +34,74 @@ pub(super) enum ReportError {
     Later(String),
 }
 
-impl From<ProposeError> for ReportError {
-    fn from(error: ProposeError) -> Self {
+impl From<WriteError> for ReportError {
+    fn from(error: WriteError) -> Self {
         match error {
-            ProposeError::Rejected(rejection @ Rejection::Fenced { .. }) => {
+            WriteError::Propose(ProposeError::Rejected(rejection @ Rejection::Fenced { .. })) => {
                 Self::Fenced(rejection.to_string())
             }
-            error @ ProposeError::TooLarge { .. } => Self::Invalid(error.to_string()),
+            WriteError::Propose(error @ ProposeError::TooLarge { .. }) => {
+                Self::Invalid(error.to_string())
+            }
+            WriteError::Refused(status) if status.code < 500 && status.code != 429 => {
+                Self::Invalid(status.message)
+            }
             other => Self::Later(other.to_string()),
         }
     }
 }
 
-impl From<BodyError> for ReportError {
-    fn from(error: BodyError) -> Self {
-        Self::Invalid(error.to_string())
-    }
-}
+/// What a report does to one object.
+type Operations = (Intent, Vec<Operation>);
+
+/// Makes the operations from the stored object, if there is one. It is called again after a conflict.
+type Decide<'a> = dyn Fn(Option<&Object>) -> Option<Operations> + Sync + 'a;
 
 /// Writes one agent's reports.
 #[derive(Clone)]
 pub(super) struct Writer {
+    registry: Registry,
     replica: Replica,
     node: String,
-    actor: Actor,
     epoch: u64,
 }
 
 impl Writer {
-    pub fn new(replica: Replica, node: &str, epoch: u64) -> Self {
+    pub fn new(registry: Registry, node: &str, epoch: u64) -> Self {
         Self {
-            replica,
+            replica: registry.replica().clone(),
+            registry,
             node: node.to_owned(),
-            actor: Actor::Agent {
-                node: node.into(),
-                epoch,
-            },
             epoch,
         }
     }
 
-    /// Reads, proposes, and reads afresh when the object has moved, until it is done or time is up.
-    async fn change<F>(&self, key: &Key, decide: F) -> Result<(), ReportError>
-    where
-        F: Fn(Option<&Arc<Object>>) -> Result<Option<(Intent, Change)>, ReportError>,
-    {
-        let deadline = Instant::now() + WRITE_TIMEOUT;
-        let mut request = self.replica.request(
-            self.actor.clone(),
-            Cause {
-                revision: self.epoch,
-                round: 0,
-            },
-        );
-        let mut view = self.replica.view();
-        loop {
+    /// The event's cause is the version that it replaces, or else the session.
+    async fn change(&self, key: &Key, decide: &Decide<'_>) -> Result<(), ReportError> {
+        let mut planner = |view: &View| {
             let current = view.get(key);
-            let Some((intent, change)) = decide(current)? else {
-                return Ok(());
-            };
-            let expected = current.map_or(Expected::Absent, |object| {
-                Expected::Revision(object.revision())
-            });
-            request.cause.revision = current.map_or(self.epoch, |object| object.revision());
-            let mut expectations = vec![Expectation {
-                key: key.clone(),
-                is: expected,
-            }];
-            if current.is_none() {
-                expectations.extend(eventstore::namespace_of(key).map(|key| Expectation {
-                    key,
-                    is: Expected::Living,
-                }));
-            }
-            let draft = Draft::objects(intent, expectations, vec![change]);
-            match self.replica.propose(&mut request, draft, deadline).await {
-                Ok(_) => return Ok(()),
-                Err(ProposeError::Rejected(Rejection::Expectation {
-                    key: moved,
-                    current,
-                    ..
-                })) if moved == *key => {
-                    let revision = current.unwrap_or(0);
-                    view = self
-                        .replica
-                        .not_older_than(revision, deadline)
-                        .await
-                        .map_err(|late| ReportError::Later(late.to_string()))?;
-                }
-                // Its namespace is gone or going: nothing is to be written there any more.
-                Err(ProposeError::Rejected(Rejection::Expectation { .. })) => return Ok(()),
-                Err(error) => return Err(error.into()),
-            }
-        }
+            let (intent, operations) =
+                decide(current.map(AsRef::as_ref)).unwrap_or((Intent::Status, Vec::new()));
+            let writes = operations
+                .into_iter()
+                .map(|operation| self.registry.resolve(key.clone(), operation));
+            Ok(Plan {
+                intent,
+                writes: writes.collect::<Result<_, _>>()?,
+                cause: Some(current.map_or(self.epoch, |object| object.revision())),
+            })
+        };
+        let actor = Actor::Agent {
+            node: self.node.as_str().into(),
+            epoch: self.epoch,
+        };
+        let writer = registry::Writer {
+            origin: Origin::Agent,
+            request: &mut self.replica.request(actor, Cause::default()),
+            deadline: Instant::now() + WRITE_TIMEOUT,
+            dry_run: false,
+        };
+        self.registry.write(writer, &mut planner).await?;
+        Ok(())
     }
-}
-
-fn create(key: &Key, value: &Value) -> Result<Option<(Intent, Change)>, ReportError> {
-    let what = What::Put {
-        body: Body::cut(value)?,
-        delete_grace_s: None,
-    };
-    let key = key.clone();
-    Ok(Some((Intent::Create, Change { key, what })))
-}
-
-/// A Put of what has changed; None when nothing has.
-fn put(
-    object: &Object,
-    value: &Value,
-    intent: Intent,
-) -> Result<Option<(Intent, Change)>, ReportError> {
-    let body = Body::cut(value)?;
-    if body == object.body() {
-        return Ok(None);
-    }
-    Ok(Some((
-        intent,
-        Change {
-            key: object.key.clone(),
-            what: What::Put {
-                body,
-                delete_grace_s: None,
-            },
-        },
-    )))
 }

@@ -168,7 +168,7 @@ impl Hub {
         let node = hello.node_name.as_str();
         let mut ended = end.subscribe();
         let replica = self.replica().clone();
-        let writer = report::Writer::new(replica.clone(), node, epoch);
+        let writer = report::Writer::new(self.registry().clone(), node, epoch);
         if let Err(error) = writer.register(hello).await {
             return match error {
                 report::ReportError::Fenced(reason) => SessionEnd::Fenced(reason),

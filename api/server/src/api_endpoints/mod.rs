@@ -8,7 +8,8 @@ mod slices;
 use crate::bootstrap;
 use crate::config::Config;
 use addresses::Resolver;
-use eventstore::Key;
+use apiserver::registry::{Plan, Registry};
+use eventstore::{Intent, Key, View};
 use raft::MemberStanding;
 use replica::Replica;
 use slices::Servers;
@@ -20,17 +21,22 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 const MOST_LAG: u64 = 20_000;
 
 /// Never returns.
-pub async fn run(replica: Replica, config: Config) {
+pub async fn run(registry: Registry, config: Config) {
     let mut resolver = Resolver::new(&config);
     loop {
         sleep(CHECK_EVERY).await;
-        let Some(servers) = servers(&replica, &mut resolver).await else {
+        let Some(servers) = servers(registry.replica(), &mut resolver).await else {
             continue;
         };
-        let Some(draft) = slices::draft(&replica.view(), &servers) else {
-            continue;
+        let mut planner = |view: &View| {
+            let writes = slices::writes(view, &servers).into_iter();
+            let writes = writes.map(|(key, operation)| registry.resolve(key, operation));
+            let intent = Intent::Reconcile {
+                what: "publish the API servers".into(),
+            };
+            Ok(Plan::new(intent, writes.collect::<Result<_, _>>()?))
         };
-        if let Err(error) = bootstrap::propose(&replica, draft).await {
+        if let Err(error) = bootstrap::write(&registry, &mut planner).await {
             tracing::debug!(%error, "failed to update the endpoints of default/kubernetes; retrying");
         }
     }

@@ -3,11 +3,12 @@
 //! All endpoints of a slice share its ports, so there is one slice per port. The lowest port with a live server has the name `kubernetes`,
 //! the others `kubernetes-PORT`. A port whose servers are down keeps an empty slice, which keeps load balancers off that port.
 
-use eventstore::{Body, Change, Expectation, Expected, Intent, Key, Object, View, What};
-use replica::Draft;
+use eventstore::{Key, Object, View};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use types::deletion::DeleteOptions;
+use types::write::Operation;
 
 pub(super) const NAMESPACE: &str = "default";
 const SERVICE: &str = "kubernetes";
@@ -19,10 +20,12 @@ const MANAGER: &str = "server.reckon.dev";
 /// The port of every member, with the addresses of those that are live.
 pub(super) type Servers = BTreeMap<u16, BTreeSet<Ipv4Addr>>;
 
-/// None: the stored slices are right.
-pub(super) fn draft(view: &View, servers: &Servers) -> Option<Draft> {
+/// Empty if the stored slices are right.
+pub(super) fn writes(view: &View, servers: &Servers) -> Vec<(Key, Operation)> {
     let live = servers.iter().find(|(_, live)| !live.is_empty());
-    let (main_port, _) = live.or(servers.first_key_value())?;
+    let Some((main_port, _)) = live.or(servers.first_key_value()) else {
+        return Vec::new();
+    };
     let mut wanted = BTreeMap::new();
     for (port, live) in servers {
         let name = match port == main_port {
@@ -31,39 +34,26 @@ pub(super) fn draft(view: &View, servers: &Servers) -> Option<Draft> {
         };
         wanted.insert(Key::new(RESOURCE, NAMESPACE, name), (*port, live));
     }
-    let mut changes = Vec::new();
+    let mut writes = Vec::new();
     for (key, (port, live)) in &wanted {
         let stored = view.get(key).map(|object| object.to_value());
-        if let Some(slice) = updated(key, stored, *port, live) {
-            let what = What::Put {
-                body: Body::cut(&slice).expect("a slice has a name"),
-                delete_grace_s: None,
-            };
-            changes.push(Change {
-                key: key.clone(),
-                what,
-            });
-        }
+        let operation = if stored.is_some() {
+            Operation::Update
+        } else {
+            Operation::Create
+        };
+        writes
+            .extend(updated(key, stored, *port, live).map(|slice| (key.clone(), operation(slice))));
     }
     for stale in view.list(RESOURCE, Some(NAMESPACE)) {
-        if !wanted.contains_key(&stale.key) && is_managed(stale) {
-            changes.push(Change {
-                key: stale.key.clone(),
-                what: What::Remove,
-            });
+        if !wanted.contains_key(&stale.key) && stale.living() && is_managed(stale) {
+            writes.push((
+                stale.key.clone(),
+                Operation::Delete(DeleteOptions::default()),
+            ));
         }
     }
-    let expectations = changes.iter().map(|change| Expectation {
-        key: change.key.clone(),
-        is: view.get(&change.key).map_or(Expected::Absent, |object| {
-            Expected::Revision(object.revision())
-        }),
-    });
-    let expectations = expectations.collect();
-    let intent = Intent::Reconcile {
-        what: "publish the API servers".into(),
-    };
-    (!changes.is_empty()).then(|| Draft::objects(intent, expectations, changes))
+    writes
 }
 
 fn is_managed(slice: &Object) -> bool {
@@ -93,12 +83,7 @@ fn updated(
         false => live.iter().map(endpoint).collect(),
     };
     slice["ports"] = json!([{"name": "https", "protocol": "TCP", "port": port}]);
-    if stored.as_ref() == Some(&slice) {
-        return None;
-    }
-    let generation = slice["metadata"]["generation"].as_i64().unwrap_or(0);
-    slice["metadata"]["generation"] = json!(generation + 1);
-    Some(slice)
+    (stored.as_ref() != Some(&slice)).then_some(slice)
 }
 
 #[cfg(test)]
@@ -107,7 +92,34 @@ mod tests {
     use eventstore::{
         Act, Actor, Cause, Entry, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
     };
+    use eventstore::{Body, Change, Intent, What};
+    use kinds::admission::{Chain, Random};
+    use kinds::catalog::Catalog;
+    use kinds::write::{Environment, Origin, Overlay, Transaction, Write};
+    use replica::Draft;
     use uuid::Uuid;
+
+    fn admitted(view: &View, writes: Vec<(Key, Operation)>) -> Draft {
+        let env = Environment {
+            origin: Origin::Server,
+            actor: Actor::Server {
+                name: "test".into(),
+            },
+            dry_run: false,
+            now: Time::default(),
+            random: Random::new(|| 0),
+            plugins: Chain::builtin(300).into(),
+            service_cidr: "10.96.0.0/16".into(),
+        };
+        let catalog = Catalog::builtin();
+        let kind = catalog.by_resource(RESOURCE).unwrap();
+        let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
+        for (key, operation) in writes {
+            transaction.write(Write::new(kind, key, operation)).unwrap();
+        }
+        let prepared = transaction.finish();
+        Draft::objects(Intent::Update, prepared.expectations, prepared.changes)
+    }
 
     fn apply(state: &mut State, draft: Draft) {
         let index = state.view().position.index + 1;
@@ -166,6 +178,17 @@ mod tests {
                 act,
             },
         );
+        let namespace = Change {
+            key: Key::namespace_object(NAMESPACE),
+            what: What::Put {
+                body: Body::cut(&json!({"metadata": {"name": NAMESPACE}})).unwrap(),
+                delete_grace_s: None,
+            },
+        };
+        apply(
+            &mut state,
+            Draft::objects(Intent::Create, Vec::new(), vec![namespace]),
+        );
         // Each port with the last bytes of its live addresses; the slices.
         type Row = (&'static [(u16, &'static [u8])], &'static [&'static str]);
         let rows: &[Row] = &[
@@ -194,10 +217,10 @@ mod tests {
                         .collect(),
                 )
             }));
-            let change = draft(state.view(), &servers).unwrap();
+            let change = admitted(state.view(), writes(state.view(), &servers));
             apply(&mut state, change);
             assert_eq!(listed(state.view()), *expected);
-            assert!(draft(state.view(), &servers).is_none(), "{ports:?}");
+            assert!(writes(state.view(), &servers).is_empty(), "{ports:?}");
         }
     }
 }

@@ -1,9 +1,10 @@
 //! The Events that an agent causes: about its own pods, and about labels that its node was refused.
 
-use super::{ReportError, Writer, create, put};
+use super::{ReportError, Writer};
 use agent_protocol::proto::PodEvent;
-use eventstore::{Digest, Intent, Key};
+use eventstore::{Digest, Intent, Key, Object};
 use types::events::{self, EventSpec, InvolvedObject, Severity};
+use types::write::Operation;
 
 const EVENTS: &str = "events";
 /// Kubernetes' limit for the note of an Event, and far more than a reason or a field path needs.
@@ -47,15 +48,31 @@ impl Writer {
             message: truncated(message).to_owned(),
         };
         let now = self.replica.now().to_string();
-        self.change(&key, |current| match current {
-            None => create(&key, &event.build(&name, involved, Some(&self.node), &now)),
-            Some(object) => put(
-                object,
-                &events::repeated(object.to_value(), &now),
-                Intent::Update,
-            ),
-        })
-        .await
+        let decide = |current: Option<&Object>| {
+            Some(match current {
+                None => (
+                    Intent::Create,
+                    vec![Operation::Create(event.build(
+                        &name,
+                        involved,
+                        Some(&self.node),
+                        &now,
+                    ))],
+                ),
+                Some(object) => (
+                    Intent::Update,
+                    vec![Operation::Update(events::repeated(object.to_value(), &now))],
+                ),
+            })
+        };
+        match self.change(&key, &decide).await {
+            // Most often its namespace is being deleted.
+            Err(ReportError::Invalid(error)) => {
+                tracing::debug!(%key, error, "failed to record an Event");
+                Ok(())
+            }
+            result => result,
+        }
     }
 }
 

@@ -1,11 +1,12 @@
 //! What an agent writes of its own Node: the object itself when there is none, some labels, and the status.
 
-use super::{ReportError, Writer, create, labels, put, validate};
+use super::{ReportError, Writer, labels, validate};
 use crate::agents::pods::{PODS, Placed};
 use agent_protocol::proto::{Hello, NodeStatus};
 use eventstore::{Expectation, Expected, Intent, Key, View};
 use serde_json::{Map, Value, json};
 use types::events::{InvolvedObject, Severity};
+use types::write::Operation;
 
 const NODES: &str = "nodes";
 /// Refused labels of one Hello that are reported.
@@ -59,15 +60,14 @@ impl Writer {
         if hello.simulated {
             allowed.insert(labels::SIMULATED.to_owned(), json!("true"));
         }
-        let key = self.node_key();
-        self.change(&key, |current| {
+        let spec = validate::node_spec(&said["spec"])?;
+        self.change(&self.node_key(), &|current| {
             let Some(object) = current else {
-                let spec = validate::node_spec(&said["spec"])?;
                 let node = json!({
                     "kind": "Node", "apiVersion": "v1", "metadata": {"name": self.node, "labels": allowed},
                     "spec": spec, "status": status.clone().unwrap_or_else(|| json!({})),
                 });
-                return create(&key, &node);
+                return Some((Intent::Create, vec![Operation::Create(node)]));
             };
             let mut node = object.to_value();
             let present = node["metadata"]["labels"].as_object().cloned();
@@ -81,7 +81,7 @@ impl Writer {
             if let Some(status) = &status {
                 node["status"] = status.clone();
             }
-            put(object, &node, Intent::Status)
+            Some((Intent::Status, vec![Operation::Status(node)]))
         })
         .await?;
         for (name, value, why) in refused.into_iter().take(REFUSALS_MAX) {
@@ -118,13 +118,10 @@ impl Writer {
 
     pub(super) async fn write_node_status(&self, report: &NodeStatus) -> Result<(), ReportError> {
         let status = validate::node_status(validate::parse("NodeStatus", &report.status)?)?;
-        self.change(&self.node_key(), |current| {
-            let Some(object) = current else {
-                return Ok(None);
-            };
-            let mut node = object.to_value();
+        self.change(&self.node_key(), &|current| {
+            let mut node = current?.to_value();
             node["status"] = status.clone();
-            put(object, &node, Intent::Status)
+            Some((Intent::Status, vec![Operation::Status(node)]))
         })
         .await
     }

@@ -1,12 +1,14 @@
 //! What an agent writes of the pods that are bound to its node: their status, and their removal once they have stopped.
 
-use super::{ReportError, Writer, put, validate};
+use super::{ReportError, Writer, validate};
 use crate::agents::outbound::message;
 use crate::agents::pods::{PODS, Placed};
 use agent_protocol::proto::{PodGone, PodRemoved, PodStatus, ServerMessage, server_message::Kind};
-use eventstore::{Change, Intent, Key, Object, What};
+use eventstore::{Intent, Key, Object};
 use serde_json::{Map, Value};
 use tokio::sync::mpsc;
+use types::deletion::{self, DeleteOptions};
+use types::write::Operation;
 
 impl Writer {
     fn is_own(&self, pod: &Object, uid: &str) -> bool {
@@ -38,87 +40,46 @@ impl Writer {
         }
         let status = validate::pod_status(&report.status)?;
         let key = Key::new(PODS, report.namespace.as_str(), report.name.as_str());
-        self.change(&key, |current| {
-            let Some(object) = current.filter(|object| self.is_own(object, &report.uid)) else {
-                return Ok(None);
-            };
-            let pod = with_status(&object.to_value(), &status)?;
-            put(object, &pod, Intent::Status)
+        self.change(&key, &|current| {
+            let object = current.filter(|object| self.is_own(object, &report.uid))?;
+            let pod = with_status(object.to_value(), &status);
+            Some((Intent::Status, vec![Operation::Status(pod)]))
         })
         .await
     }
 
-    /// All of the pod is gone from the node: the object goes, unless finalizers hold it.
+    /// A terminating pod has left the node, so its grace period ends. Only finalizers can still hold it.
     pub(super) async fn write_pod_gone(&self, report: &PodGone) -> Result<(), ReportError> {
         let key = Key::new(PODS, report.namespace.as_str(), report.name.as_str());
-        // An empty or invalid last status must not keep the pod from going.
+        let finish = async |status: Option<&Value>| {
+            let decide = |current: Option<&Object>| {
+                let object = current
+                    .filter(|object| self.is_own(object, &report.uid) && !object.living())?;
+                let (pod, delete) = (
+                    object.to_value(),
+                    Operation::Delete(DeleteOptions::immediately()),
+                );
+                if !deletion::has_finalizers(&pod, false) {
+                    let reason = format!("its containers are gone from {}", self.node).into();
+                    return Some((Intent::Remove { reason }, vec![delete]));
+                }
+                let last = status.map(|status| Operation::Status(with_status(pod, status)));
+                Some((Intent::Status, last.into_iter().chain([delete]).collect()))
+            };
+            self.change(&key, &decide).await
+        };
+        // An empty or invalid last status must not keep the pod.
         let status = validate::pod_status(&report.status).ok();
-        self.change(&key, |current| {
-            let Some(object) = current.filter(|object| self.is_own(object, &report.uid)) else {
-                return Ok(None);
-            };
-            let Some(deletion) = object.stamps.deletion else {
-                return Ok(None);
-            };
-            let mut pod = object.to_value();
-            let held = pod["metadata"]["finalizers"]
-                .as_array()
-                .is_some_and(|finalizers| !finalizers.is_empty());
-            if !held {
-                let intent = Intent::Remove {
-                    reason: format!("its containers are gone from {}", self.node).into(),
-                };
-                return Ok(Some((
-                    intent,
-                    Change {
-                        key: key.clone(),
-                        what: What::Remove,
-                    },
-                )));
-            }
-            if let Some(Ok(last)) = status.as_ref().map(|status| with_status(&pod, status)) {
-                pod = last;
-            }
-            // Grace 0: whoever takes the last finalizer away removes it.
-            match put(object, &pod, Intent::Status)? {
-                Some((
-                    intent,
-                    Change {
-                        key,
-                        what: What::Put { body, .. },
-                    },
-                )) => Ok(Some((
-                    intent,
-                    Change {
-                        key,
-                        what: What::Put {
-                            body,
-                            delete_grace_s: Some(0),
-                        },
-                    },
-                ))),
-                _ if deletion.grace_s == 0 => Ok(None),
-                _ => Ok(Some((
-                    Intent::Status,
-                    Change {
-                        key: key.clone(),
-                        what: What::Put {
-                            body: object.body(),
-                            delete_grace_s: Some(0),
-                        },
-                    },
-                ))),
-            }
-        })
-        .await
+        match finish(status.as_ref()).await {
+            Err(ReportError::Invalid(_)) if status.is_some() => finish(None).await,
+            result => result,
+        }
     }
 }
 
-fn with_status(old: &Value, status: &Value) -> Result<Value, ReportError> {
-    let mut new = old.clone();
-    new["status"] = merged_status(&old["status"], status);
-    validate::pod_update(old, &new)?;
-    Ok(new)
+fn with_status(mut pod: Value, status: &Value) -> Value {
+    pod["status"] = merged_status(&pod["status"], status);
+    pod
 }
 
 /// The agent's status, with what others write in it carried over: conditions it does not name, the QoS class, nominations.

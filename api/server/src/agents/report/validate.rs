@@ -65,11 +65,6 @@ pub(super) fn pod_status(text: &[u8]) -> Result<Value, ReportError> {
     Ok(status)
 }
 
-/// The rules for a pod's `status` subresource.
-pub(super) fn pod_update(old: &Value, new: &Value) -> Result<(), ReportError> {
-    refuse((pod::KIND.hooks.validate_status)(old, new))
-}
-
 /// An object of this kind with one field, in canonical form. Unknown fields are dropped, so the schema bounds its depth.
 fn decoded(kind: &KindRow, field: &str, value: Value) -> Result<Value, ReportError> {
     let object = Map::from_iter([(field.to_owned(), value)]);

@@ -80,7 +80,7 @@ async fn without_a_majority_a_server_lives_and_is_not_healthy() {
         (
             "/readyz/namespaces",
             500,
-            "internal server error: the cluster is new",
+            "internal server error: the system namespaces have not been created",
         ),
     ] {
         let (found, answer) = server.get(path).await;

@@ -4,6 +4,7 @@
 
 pub mod entry;
 pub mod small_disk;
+pub mod webhook;
 
 use apiserver::Api;
 use apiserver::request::{Caller, ClientCertificate};

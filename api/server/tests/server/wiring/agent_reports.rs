@@ -1,10 +1,13 @@
 //! What a session may write, and for which nodes a certificate may open one. The tests play the agents.
 
+use crate::harness::webhook::Mock;
 use crate::harness::{Server, deep_managed_fields, server};
 use agent_protocol::proto::{
     AgentMessage, Hello, NodeStatus, PodEvent, PodGone, PodStatus, ServerMessage,
     agent_message::Kind as Up, server_message::Kind as Down,
 };
+use apiserver::registry::{Phase, Verdict};
+use kinds::admission::{Attributes, Origin};
 use serde_json::{Value, json};
 use server::agents::{AgentIdentity, outbound};
 use std::time::Duration;
@@ -168,6 +171,32 @@ async fn an_agent_writes_only_its_own_pods() {
     server.json("DELETE", &path("own"), json!({})).await;
     agent.send_gone(&own);
     wait_for(&server, &path("own"), |answer| answer["code"] == 404).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agents_writes_are_admitted() {
+    let server = server().await;
+    let by_agent = |request: &Attributes| request.origin == Origin::Agent;
+    let mock = Mock::install(&server, Phase::Mutating, by_agent, |object| {
+        let mut object = object.clone();
+        object["metadata"]["annotations"] = json!({"admitted": "yes"});
+        Ok(Verdict {
+            object: Some(object),
+            ..Verdict::default()
+        })
+    });
+    let agent = Agent::open(&server, "a", false, json!({})).await.unwrap();
+    agent.send_status(
+        &create_pod(&server, "own", "a").await,
+        &json!({"phase": "Running"}),
+    );
+    for path in ["/api/v1/nodes/a", &format!("{PODS}/own")] {
+        wait_for(&server, path, |object| {
+            object["metadata"]["annotations"]["admitted"] == "yes"
+        })
+        .await;
+    }
+    mock.called(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,3 +6,4 @@ mod join_tokens;
 mod key_value;
 mod listener;
 mod metrics;
+mod write_path;

@@ -1,0 +1,151 @@
+//! The controller loop: fold new events ▸ decide the queued keys ▸ admit ▸ propose ▸ wait until applied ▸ repeat.
+//!
+//! Every server folds the world, so a new leader only has to start deciding. It does so once an entry of its term is applied. The loop
+//! decides nothing itself: `reconcilers` does, and `term` carries the decisions to the log.
+
+mod admission;
+mod broken;
+mod propose;
+mod term;
+
+pub use broken::BrokenDecisions;
+
+use apiserver::registry::Registry;
+use eventstore::Event;
+use eventstore_disk::Events;
+use reconcilers::{Config, Reconcilers, ServedKind, World};
+use std::sync::Arc;
+use std::time::Duration;
+use term::{Shared, Term};
+use tokio::time::sleep;
+
+/// Events folded at once.
+const EVENTS_MAX: usize = 1_024;
+/// How often leadership is checked when nothing happens.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Why the loop cannot continue on this server.
+#[derive(Debug, thiserror::Error)]
+pub enum LeaderError {
+    #[error("the controllers' thread failed: {0}")]
+    Worker(#[from] seams::WorkerError),
+    #[error("failed to follow the event log: {0}")]
+    Events(#[from] eventstore_disk::ReadError),
+}
+
+struct ControllerLoop {
+    shared: Shared,
+    world: World,
+    /// Set while this server leads.
+    term: Option<Term>,
+}
+
+/// The reconcilers' part of a server's configuration.
+pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> Config {
+    Config {
+        node_grace_ms: server.node_grace_s as i64 * 1000,
+        root_ca_pem,
+        cluster_cidr: server.cluster_cidr.parse().ok(),
+        service_cidr: server.service_cidr.parse().ok(),
+        load_balancer: server.load_balancer,
+        server_port: Some(server.listen.port()),
+        ..Config::default()
+    }
+}
+
+/// Runs until the task is aborted.
+pub async fn run(
+    registry: Registry,
+    mut config: Config,
+    broken: BrokenDecisions,
+) -> Result<(), LeaderError> {
+    let catalog = registry.catalogs().current();
+    config.kinds = Vec::from_iter(catalog.served().iter().map(|kind| ServedKind {
+        api_version: kind.api_version(),
+        kind: kind.kind.clone(),
+        namespaced: kind.namespaced,
+    }));
+    let replica = registry.replica().clone();
+    let view = replica.view();
+    let mut events = replica.store().all_events(view.revision)?;
+    let reconcilers: Arc<Reconcilers> = Arc::new(reconcilers::all(&config));
+    let mut this = ControllerLoop {
+        world: World::from_view(&view, reconcilers.indexes()),
+        term: None,
+        shared: Shared {
+            worker: replica.seams().runtime.worker("rounds")?,
+            registry,
+            reconcilers,
+            broken,
+        },
+    };
+    drop(view);
+    loop {
+        this.wait(&mut events).await?;
+        this.follow_leadership();
+        if let Some(term) = &mut this.term {
+            term.step(&this.shared, &this.world).await?;
+        }
+    }
+}
+
+impl ControllerLoop {
+    /// Waits until events arrive, which it folds, or a timer fires, or a webhook answers.
+    async fn wait(&mut self, events: &mut Events) -> Result<(), LeaderError> {
+        let replica = self.shared.registry.replica().clone();
+        let (term, revision) = (&mut self.term, self.world.revision);
+        let has_work = async {
+            match term {
+                Some(term) => term.wait_for_work(revision, replica.now()).await,
+                None => sleep(POLL_INTERVAL).await,
+            }
+        };
+        let batch = tokio::select! {
+            biased;
+            batch = events.next_batch(EVENTS_MAX) => batch,
+            () = has_work => return Ok(()),
+        };
+        match batch {
+            Ok(batch) => batch.iter().for_each(|event| self.fold(event)),
+            Err(error) => {
+                // A snapshot has replaced the history that was being read.
+                tracing::warn!(%error, "failed to follow the event log; rebuilding the controllers' cache");
+                let view = replica.view();
+                *events = replica.store().all_events(view.revision)?;
+                self.world = World::from_view(&view, self.shared.reconcilers.indexes());
+                self.term = None;
+                self.shared.broken.clear();
+            }
+        }
+        Ok(())
+    }
+
+    fn fold(&mut self, event: &Event) {
+        match &mut self.term {
+            Some(term) => term
+                .queue
+                .fold(&self.shared.reconcilers, &mut self.world, event),
+            None => drop(self.world.fold(event)),
+        }
+    }
+
+    /// A server decides while it leads and has applied an entry of its term.
+    fn follow_leadership(&mut self) {
+        let replica = self.shared.registry.replica();
+        let (status, view) = (replica.node().status(), replica.view());
+        let leads = status.leads() && status.failed.is_none() && replica.fenced().is_none();
+        let number =
+            (leads && view.position.term == status.term && view.level > 0).then_some(status.term);
+        if number == self.term.as_ref().map(|term| term.number) {
+            return;
+        }
+        self.shared.broken.clear();
+        self.term = number.map(|number| {
+            tracing::info!(term = number, "starting the controllers");
+            let mut term = Term::new(number, view.revision);
+            term.queue
+                .enqueue_all(&self.shared.reconcilers, &self.world);
+            term
+        });
+    }
+}

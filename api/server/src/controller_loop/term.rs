@@ -1,0 +1,257 @@
+//! The controller loop's work while this server leads: rounds, and the decisions that have come back from webhooks.
+//!
+//! Both are proposed from here, one batch at a time, so each batch is decided or confirmed over a world that holds the one before.
+
+use super::admission::{self, Admitted, Batch, Decision, Source};
+use super::propose::Proposer;
+use super::{BrokenDecisions, LeaderError, POLL_INTERVAL};
+use apiserver::registry::Registry;
+use eventstore::{Round, Time};
+use reconcilers::{Draft, LOGIC, Limits, Reconcilers, RoundState, WorkQueue, World, run_round};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// A key whose draft met a conflict, or could not be proposed, is decided again after this.
+const RETRY_MS: i64 = 50;
+/// Decisions that may wait for webhooks at once. Further ones back off.
+const MAX_PARKED: usize = 1_000;
+
+/// What outlives a term.
+pub(super) struct Shared {
+    pub registry: Registry,
+    pub reconcilers: Arc<Reconcilers>,
+    pub worker: Box<dyn seams::Worker>,
+    pub broken: BrokenDecisions,
+}
+
+/// A decision whose webhooks have answered, with the drafts as the reconciler made them.
+type Resumed = (Admitted, Vec<Draft>);
+
+/// Dropping it cancels the webhook calls in flight.
+pub(super) struct Term {
+    pub number: u64,
+    pub queue: WorkQueue,
+    /// Nothing is decided until the world holds this revision: all that was applied when the term began, and all of its own batches.
+    /// Over an older world the scheduler would not see the pods that it has placed.
+    min_revision: u64,
+    parked: JoinSet<Resumed>,
+    resumed: Vec<Resumed>,
+}
+
+impl Term {
+    pub fn new(number: u64, min_revision: u64) -> Self {
+        Self {
+            number,
+            queue: WorkQueue::default(),
+            min_revision,
+            parked: JoinSet::new(),
+            resumed: Vec::new(),
+        }
+    }
+
+    /// Returns when `step` may have something to do, and at least every `POLL_INTERVAL`. Cancel-safe.
+    pub async fn wait_for_work(&mut self, world_revision: u64, now: Time) {
+        let has_work = !self.resumed.is_empty() || self.queue.ready(now);
+        let pause = match self.queue.next_at() {
+            _ if has_work && world_revision >= self.min_revision => Duration::ZERO,
+            Some(at) if !has_work => {
+                Duration::from_millis(at.since_ms(now).max(1) as u64).min(POLL_INTERVAL)
+            }
+            _ => POLL_INTERVAL,
+        };
+        tokio::select! {
+            biased;
+            Some(Ok(resumed)) = self.parked.join_next() => self.resumed.push(resumed),
+            () = sleep(pause) => {}
+        }
+    }
+
+    /// Proposes at most one batch.
+    pub async fn step(&mut self, shared: &Shared, world: &World) -> Result<(), LeaderError> {
+        // Admission catches panics, so a task ends only with its result.
+        let answered = std::iter::from_fn(|| self.parked.try_join_next());
+        self.resumed.extend(answered.flatten());
+        let now = shared.registry.replica().now();
+        if world.revision < self.min_revision {
+            Ok(())
+        } else if !self.resumed.is_empty() {
+            self.resume(shared, world, now).await
+        } else if self.queue.ready(now) {
+            self.round(shared, world, now).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Decides and admits on the round's thread.
+    async fn round(
+        &mut self,
+        shared: &Shared,
+        world: &World,
+        now: Time,
+    ) -> Result<(), LeaderError> {
+        let (reconcilers, own_world) = (shared.reconcilers.clone(), world.clone());
+        let (mut queue, mut batch) = (
+            std::mem::take(&mut self.queue),
+            Batch::new(&shared.registry, self.number),
+        );
+        let (queue, outcome, batch) = seams::run(&*shared.worker, move || {
+            let mut outcome =
+                run_round(&reconcilers, &own_world, &mut queue, now, Limits::default());
+            for decision in admission::decisions(std::mem::take(&mut outcome.drafts)) {
+                batch.admit(decision, &reconcilers, &own_world, now);
+            }
+            (queue, outcome, batch)
+        })
+        .await?;
+        self.queue = queue;
+        shared.broken.note(&outcome, world);
+        let decided = outcome.decided.into_iter();
+        let round = Round {
+            world: world.revision,
+            clock: now,
+            decided: decided.map(|(name, key)| (name.into(), key)).collect(),
+            logic: LOGIC,
+        };
+        self.propose(shared, Some(round), batch, now).await;
+        Ok(())
+    }
+
+    /// Proposes the decisions that webhooks delayed, unless their reconcilers find that the world has moved on.
+    async fn resume(
+        &mut self,
+        shared: &Shared,
+        world: &World,
+        now: Time,
+    ) -> Result<(), LeaderError> {
+        let resumed = std::mem::take(&mut self.resumed);
+        for (Admitted { source, .. }, _) in &resumed {
+            self.queue
+                .unpark(&shared.reconcilers, source.reconciler, &source.key);
+        }
+        let (reconcilers, world) = (shared.reconcilers.clone(), world.clone());
+        let mut batch = Batch::new(&shared.registry, self.number);
+        let batch = seams::run(&*shared.worker, move || {
+            let mut state = RoundState::default();
+            for (mut admitted, drafts) in resumed {
+                let Source {
+                    reconciler, key, ..
+                } = &admitted.source;
+                if !admitted.drafts.is_empty()
+                    && !reconcilers::confirm(
+                        &reconcilers,
+                        reconciler,
+                        &world,
+                        key,
+                        &drafts,
+                        &mut state,
+                        now,
+                    )
+                {
+                    admitted = Admitted::conflict(admitted.source);
+                }
+                batch.push(admitted, &reconcilers, &world, now);
+            }
+            batch
+        })
+        .await?;
+        self.propose(shared, None, batch, now).await;
+        Ok(())
+    }
+
+    /// Appends a batch, after its round's event if it has one, and parks its deferred decisions.
+    async fn propose(&mut self, shared: &Shared, round: Option<Round>, batch: Batch, now: Time) {
+        let (mut admitted, deferred) = batch.finish();
+        let replica = shared.registry.replica();
+        let proposer = Proposer {
+            replica,
+            term: self.number,
+        };
+        let counts: Vec<usize> = admitted.iter().map(|one| one.drafts.len()).collect();
+        // A round that leads to nothing leaves no record.
+        let round = round.filter(|_| !deferred.is_empty() || counts.iter().any(|count| *count > 0));
+        let has_round = round.is_some();
+        let mut proposals = Vec::from_iter(round.map(|round| proposer.opening(round)));
+        proposals.extend(admitted.iter_mut().flat_map(|one| proposer.proposals(one)));
+        let revisions = match proposer.append(proposals).await {
+            Some(revisions) => revisions,
+            None => {
+                // Another server leads, or the queue is full. The entries before the one that failed are applied.
+                self.min_revision = self.min_revision.max(replica.view().revision);
+                sleep(POLL_INTERVAL).await;
+                Vec::new()
+            }
+        };
+        let last = revisions.iter().flatten().max();
+        self.min_revision = self.min_revision.max(last.copied().unwrap_or_default());
+        // A proposal without a revision was rejected.
+        let mut revisions = revisions.into_iter().chain(std::iter::repeat(None));
+        let round_revision = has_round.then(|| revisions.next().flatten());
+        for (one, count) in admitted.iter().zip(counts) {
+            let rejected = revisions
+                .by_ref()
+                .take(count)
+                .filter(Option::is_none)
+                .count();
+            if let Some(refusal) = &one.refusal {
+                let (reconciler, object, error) =
+                    (one.source.reconciler, &refusal.key, &refusal.message);
+                tracing::warn!(reconciler, %object, error, "failed to write an object; retrying with back-off");
+                self.back_off(shared, &one.source, now);
+            } else if rejected > 0 || one.has_conflict {
+                self.retry(shared, &one.source, now);
+            }
+        }
+        for mut decision in deferred {
+            match round_revision {
+                Some(None) => self.retry(shared, &decision.source, now),
+                _ if self.parked.len() >= MAX_PARKED => {
+                    self.back_off(shared, &decision.source, now)
+                }
+                Some(Some(revision)) => {
+                    decision.source.cause.round = revision;
+                    self.park(shared, decision);
+                }
+                None => self.park(shared, decision),
+            }
+        }
+    }
+
+    fn park(&mut self, shared: &Shared, decision: Decision) {
+        let source = &decision.source;
+        self.queue
+            .park(&shared.reconcilers, source.reconciler, &source.key);
+        let (batch, drafts) = (
+            Batch::new(&shared.registry, self.number),
+            decision.drafts.clone(),
+        );
+        self.parked
+            .spawn(async move { (batch.admit_with_webhooks(decision).await, drafts) });
+    }
+
+    fn retry(&mut self, shared: &Shared, source: &Source, now: Time) {
+        let at = now.plus_ms(RETRY_MS);
+        self.queue.requeue(
+            &shared.reconcilers,
+            source.reconciler,
+            &source.key,
+            source.cause.revision,
+            at,
+        );
+    }
+
+    fn back_off(&mut self, shared: &Shared, source: &Source, now: Time) {
+        // A refused report belongs to a decision that has backed off already.
+        if !source.is_report {
+            self.queue.back_off(
+                &shared.reconcilers,
+                source.reconciler,
+                &source.key,
+                source.cause.revision,
+                now,
+            );
+        }
+    }
+}
