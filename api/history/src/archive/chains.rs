@@ -45,7 +45,7 @@ impl Chains {
     pub async fn of(archive: &Archive, cluster: Uuid) -> Result<Self, ArchiveError> {
         let found = Self::find(archive, cluster, &mut Heads::new()).await?;
         found.ok_or_else(|| {
-            ArchiveError::Asked(format!(
+            ArchiveError::Refused(format!(
                 "{} has no backup of cluster {cluster}",
                 archive.url()
             ))

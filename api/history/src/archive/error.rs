@@ -18,7 +18,7 @@ pub enum ArchiveError {
     #[error("{0}")]
     Source(String),
     #[error("{0}")]
-    Asked(String),
+    Refused(String),
 }
 
 /// Where S3's credentials are missing, object_store asks the cloud's machine that this may be: nobody would guess it from what comes of that.
@@ -43,7 +43,7 @@ impl ArchiveError {
     }
 
     pub(super) fn different_history(what: &str) -> Self {
-        Self::Asked(format!(
+        Self::Refused(format!(
             "{what}. Either this cluster's disks were rolled back, or a copy of this cluster writes to the same URL: archive to another URL, or \
              move this cluster's folder out of the archive"
         ))

@@ -204,7 +204,7 @@ async fn put(
     let stored = archive.stored(path).await?;
     let there = read_segment(archive, &stored).await?;
     if there.head != *head {
-        return Err(ArchiveError::Asked(format!(
+        return Err(ArchiveError::Refused(format!(
             "{} already exists and belongs to a different history",
             stored.name
         )));

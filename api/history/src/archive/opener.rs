@@ -48,7 +48,7 @@ impl Opener {
         Self::of(move || {
             let opened = match was_there.load(Ordering::Relaxed) {
                 true => Archive::open(&url).map_err(|error| match error {
-                    ArchiveError::Url { why, .. } => ArchiveError::Asked(format!(
+                    ArchiveError::Url { why, .. } => ArchiveError::Refused(format!(
                         "{url} no longer exists: {why}. Mount its file system, or create the directory again"
                     )),
                     other => other,

@@ -22,7 +22,7 @@ impl Moment {
         let revision = at.parse().ok().map(Self::Revision);
         let moment = revision.or_else(|| Time::parse(at).map(Self::Time));
         moment.ok_or_else(|| {
-            ArchiveError::Asked(format!(
+            ArchiveError::Refused(format!(
                 "'{at}' is neither a revision nor a time; use a value such as 120 or 2026-01-31T12:00:00Z"
             ))
         })
@@ -37,11 +37,11 @@ pub async fn select_cluster(
     let clusters = archive.clusters().await?;
     match (cluster, &clusters[..]) {
         (Some(cluster), _) if clusters.contains(&cluster) => Ok(cluster),
-        (Some(cluster), _) => Err(ArchiveError::Asked(format!(
+        (Some(cluster), _) => Err(ArchiveError::Refused(format!(
             "{} has no backup of cluster {cluster}",
             archive.url()
         ))),
-        (None, []) => Err(ArchiveError::Asked(format!(
+        (None, []) => Err(ArchiveError::Refused(format!(
             "{} has no backup; create one with 'reckon backup create --to {}'",
             archive.url(),
             archive.url()
@@ -49,7 +49,7 @@ pub async fn select_cluster(
         (None, [one]) => Ok(*one),
         (None, many) => {
             let many: Vec<String> = many.iter().map(Uuid::to_string).collect();
-            Err(ArchiveError::Asked(format!(
+            Err(ArchiveError::Refused(format!(
                 "{} has backups of several clusters; choose one with --cluster: {}",
                 archive.url(),
                 many.join(", ")
@@ -68,7 +68,7 @@ impl Chains {
                 why => why.join("; "),
             };
             let cluster = self.cluster;
-            ArchiveError::Asked(format!("cluster {cluster} cannot be restored: {why}"))
+            ArchiveError::Refused(format!("cluster {cluster} cannot be restored: {why}"))
         })?;
         let holds = |chain: &&Chain| match moment {
             Moment::End => chain.last() == newest.last(),
@@ -141,6 +141,6 @@ impl Chains {
     fn refused(&self, why: &str) -> ArchiveError {
         let stretches: Vec<String> = self.all.iter().map(Chain::to_string).collect();
         let stretches = stretches.join("; ");
-        ArchiveError::Asked(format!("{why}. Restorable ranges: {stretches}"))
+        ArchiveError::Refused(format!("{why}. Restorable ranges: {stretches}"))
     }
 }

@@ -63,7 +63,7 @@ pub async fn verify(
                 }
                 report.wrong.extend(found);
             }
-            Err(ArchiveError::Asked(wrong)) => report.wrong.push(wrong),
+            Err(ArchiveError::Refused(wrong)) => report.wrong.push(wrong),
             Err(other) => return Err(other),
         }
     }
@@ -97,7 +97,7 @@ async fn verify_chain(
         };
         if (event.revision(), event.digest) != (beginning.revision, beginning.digest) {
             let name = base.pages.first().map(|page| page.name.to_string());
-            return Err(ArchiveError::Asked(format!(
+            return Err(ArchiveError::Refused(format!(
                 "{}: the base belongs to a different history than the segments around it",
                 name.unwrap_or_default()
             )));
@@ -126,7 +126,7 @@ async fn verify_store(store: &Store, chain: &Chain) -> Result<u64, ArchiveError>
     let found = seams::run(&*worker, check).await;
     match found.map_err(|error| source(&error))? {
         Ok(verified) => Ok(verified.versions),
-        Err(error) => Err(ArchiveError::Asked(format!("{chain}: {error}"))),
+        Err(error) => Err(ArchiveError::Refused(format!("{chain}: {error}"))),
     }
 }
 

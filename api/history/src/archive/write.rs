@@ -131,7 +131,7 @@ impl Writer<'_> {
     async fn scan(&mut self) -> Result<(), ArchiveError> {
         self.scans += 1;
         if self.scans > MAX_SCANS {
-            return Err(ArchiveError::Asked(format!(
+            return Err(ArchiveError::Refused(format!(
                 "{}: files disappear right after they are written; check what deletes them",
                 self.archive.url()
             )));
@@ -385,7 +385,7 @@ fn alternate_name(name: SegmentName, file: &[u8]) -> Result<SegmentName, Archive
 /// A damaged file has the place of one that is to be written.
 fn blocked_by_damage(error: ArchiveError) -> ArchiveError {
     match error {
-        ArchiveError::File { .. } => ArchiveError::Asked(format!(
+        ArchiveError::File { .. } => ArchiveError::Refused(format!(
             "a damaged file blocks archiving: {error}. Remove the file; its contents are archived again from the retained history"
         )),
         other => other,

@@ -214,7 +214,7 @@ fn renew_holds(writer: &mut Writer) -> Result<(), ArchiveError> {
 }
 
 fn refused(why: String) -> ArchiveError {
-    ArchiveError::Asked(why)
+    ArchiveError::Refused(why)
 }
 
 fn must_be_unused(directory: &dyn Directory, path: &Path) -> Result<(), ArchiveError> {

@@ -34,7 +34,7 @@ fn keeping(server: &Server, archive: &Archive, fails: &Arc<AtomicBool>) -> JoinH
     let (replica, seen) = (server.replica().clone(), server.archiving().clone());
     let (archive, fails) = (archive.clone(), fails.clone());
     let opener = Opener::of(move || match fails.load(Ordering::Relaxed) {
-        true => Err(ArchiveError::Asked("refused".to_owned())),
+        true => Err(ArchiveError::Refused("refused".to_owned())),
         false => Ok(archive.clone()),
     });
     tokio::spawn(keep_whole(replica, seen, opener))
@@ -98,7 +98,7 @@ async fn the_lag_is_told_while_nothing_comes_to_an_end() {
     keeping.abort();
 
     // What ends in failure, between two tries.
-    let refused = || Err(ArchiveError::Asked("refused".to_owned()));
+    let refused = || Err(ArchiveError::Refused("refused".to_owned()));
     let failing = run(Opener::of(refused));
     let stands = until(&server, &seen, |stands| stands.failures >= 2).await;
     assert!(stands.lag_s >= 2, "{stands:?}");

@@ -16,7 +16,7 @@ async fn what_cannot_be_read_is_looked_at_less_and_less_often() {
     let count = looks.clone();
     let opener = Opener::of(move || {
         count.fetch_add(1, Ordering::Relaxed);
-        Err(ArchiveError::Asked("refused".to_owned()))
+        Err(ArchiveError::Refused("refused".to_owned()))
     });
     let (often, severed) = (Duration::from_millis(10), AtomicBool::new(false));
     let looking = run_every(often, INTERVAL, server.replica(), opener, &severed);
