@@ -1,10 +1,13 @@
-//! A restore goes through the write path: it validates, but it does not mutate.
+//! A restore goes through the write path: it validates, but it neither mutates nor calls webhooks.
 
 use super::{furnished, gone, items, map, newest, put, restore};
+use crate::harness::webhook::Mock;
 use crate::harness::{MAPS, Server, server};
+use apiserver::registry::Phase;
 use eventstore::{Actor, Body, Cause, Change, Intent, Key, What};
+use kinds::error::StatusError;
 use replica::Draft;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -16,7 +19,7 @@ async fn delete(server: &Server, path: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restored_pod_is_not_mutated_again() {
+async fn restored_pod_is_not_mutated_again_and_no_webhook_is_called() {
     let server = server().await;
     furnished(&server, "default").await;
     let pod =
@@ -28,6 +31,11 @@ async fn restored_pod_is_not_mutated_again() {
     let secrets = json!({"imagePullSecrets": [{"name": "registry"}]});
     let account = "/api/v1/namespaces/default/serviceaccounts/default";
     assert_eq!(server.json("PATCH", account, secrets).await.0, 200);
+    // The pod may be the one that serves the webhook.
+    let unreachable = |_: &Value| Err(StatusError::internal("connection refused"));
+    Mock::install(&server, Phase::Mutating, |_| true, unreachable);
+    let (code, refused) = server.json("POST", MAPS, map("other", "1")).await;
+    assert_eq!(code, 500, "{refused}");
 
     let asked =
         json!({"at": at.to_string(), "namespace": "default", "resource": "pods", "name": "web"});
