@@ -1,8 +1,7 @@
-//! What openraft counts its batches with, in the place of the crate of this name (`[patch.crates-io]`).
+//! Replaces the crate of this name (`[patch.crates-io]`), in which openraft counts its batch sizes.
 //!
-//! That one computes, when the first histogram is made, tables for every precision that one may ask for: 26 MiB, of which openraft reads
-//! 2 KiB. It was a fifth of a server's memory, and a seventh of the CPU of its start. Here a bucket is a power of two and needs no table. It has what
-//! openraft names of it and no more; Reckon's own metrics do not come from here.
+//! The original builds 26 MiB of lookup tables for every possible precision, of which openraft reads 2 KiB. Here a bucket is a power of two
+//! and needs no table. Only the API that openraft uses is present; Reckon's own metrics do not come from here.
 
 use std::fmt;
 use std::marker::PhantomData;
