@@ -5,9 +5,9 @@
 use crate::codec::encode;
 use crate::outcome::{Forgotten, Kept};
 use crate::{
-    Act, Actor, Cause, Change, ChangeRecord, Deletion, Digest, Entry, Envelope, Event, Expectation,
-    Expected, Folded, Happened, Key, LEVEL_LATE_GRACE, Object, Outcome, Position, Proposal,
-    ProposalId, Rejection, Retention, Session, Stamps, State, Time, View, What,
+    Actor, Cause, Change, ChangeRecord, Command, Deletion, Digest, Entry, Envelope, Event,
+    EventKind, Expectation, Expected, Folded, Key, Mutation, Object, Outcome, Position, Proposal,
+    ProposalId, Rejection, Retention, Session, Stamps, State, Time, VERSION_LATE_GRACE, View,
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -32,34 +32,34 @@ pub struct Applied {
 #[error(
     "the log format version is {level}, but this binary supports versions up to {knows}: upgrade this server; its data is unchanged, and it will resume where it stopped"
 )]
-pub struct LevelTooHigh {
+pub struct UnsupportedVersion {
     pub level: u32,
     pub knows: u32,
 }
 
 /// Revisions that a restore may pass over: clients read them as signed numbers of 64 bits, and there must be many left.
-pub const MOST_GAP: u64 = 1 << 40;
+pub const MAX_GAP: u64 = 1 << 40;
 
 impl State {
     /// To be asked before `apply`: an entry that raises the level above what this program knows stops the server.
-    pub fn can_apply(&self, entry: &Entry) -> Result<(), LevelTooHigh> {
+    pub fn can_apply(&self, entry: &Entry) -> Result<(), UnsupportedVersion> {
         let raised = entry
             .proposals
             .iter()
             .filter_map(|proposal| match &proposal.act {
-                Act::Found { level, .. } | Act::RaiseLevel { level } => Some(*level),
-                Act::Objects(_)
-                | Act::Round(_)
-                | Act::OpenSession { .. }
-                | Act::LoseSession { .. }
-                | Act::Prune(_)
-                | Act::Hold { .. }
-                | Act::Release { .. }
-                | Act::Restored { .. } => None,
+                Command::Bootstrap { level, .. } | Command::RaiseVersion { level } => Some(*level),
+                Command::Objects(_)
+                | Command::Round(_)
+                | Command::OpenSession { .. }
+                | Command::LoseSession { .. }
+                | Command::Prune(_)
+                | Command::Hold { .. }
+                | Command::Release { .. }
+                | Command::Restored { .. } => None,
             });
         let knows = self.knows();
         match raised.chain([self.view().level]).max() {
-            Some(level) if level > knows => Err(LevelTooHigh { level, knows }),
+            Some(level) if level > knows => Err(UnsupportedVersion { level, knows }),
             _ => Ok(()),
         }
     }
@@ -201,7 +201,7 @@ fn expect(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
             current.is_some_and(|object| object.revision() == *revision)
         }
         Expected::Uid(uid) => current.is_some_and(|object| object.uid() == *uid),
-        Expected::Living => current.is_some_and(|object| object.living()),
+        Expected::NotTerminating => current.is_some_and(|object| !object.is_terminating()),
     };
     if holds {
         return Ok(());
@@ -215,25 +215,27 @@ fn expect(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
 
 /// Folds a proposal's act into the view. An error leaves the view as it was: all is looked at before anything is changed, for keeping
 /// the view before would make each proposal copy what it touches.
-fn happen(view: &mut View, proposal: &Proposal) -> Result<(Happened, Vec<Folded>), Rejection> {
+fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded>), Rejection> {
     let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
     can_be_said(view, proposal)?;
     let happened = match &proposal.act {
-        Act::Found { .. } if view.level > 0 => return not_now("the cluster is founded already"),
-        Act::Found { cluster, level } => {
+        Command::Bootstrap { .. } if view.level > 0 => {
+            return not_now("the cluster is founded already");
+        }
+        Command::Bootstrap { cluster, level } => {
             view.cluster = *cluster;
             view.level = *level;
-            Happened::Founded {
+            EventKind::Bootstrapped {
                 cluster: *cluster,
                 level: *level,
             }
         }
-        Act::Objects(changes) => return change_all(view, proposal, changes),
-        Act::Round(round) => {
+        Command::Objects(changes) => return change_all(view, proposal, changes),
+        Command::Round(round) => {
             view.round = view.revision + 1;
-            Happened::Round(round.clone())
+            EventKind::Round(round.clone())
         }
-        Act::OpenSession { node, server } => {
+        Command::OpenSession { node, server } => {
             let session = Session {
                 server: server.clone(),
                 epoch: view.revision + 1,
@@ -241,12 +243,12 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(Happened, Vec<Folded>
                 lost: None,
             };
             view.set_session(node.clone(), session);
-            Happened::SessionOpened {
+            EventKind::SessionOpened {
                 node: node.clone(),
                 server: server.clone(),
             }
         }
-        Act::LoseSession { node, epoch } => match view
+        Command::LoseSession { node, epoch } => match view
             .session(node)
             .filter(|open| open.epoch == *epoch && open.lost.is_none())
         {
@@ -257,42 +259,42 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(Happened, Vec<Folded>
                     ..open.clone()
                 };
                 view.set_session(node.clone(), lost);
-                Happened::SessionLost {
+                EventKind::SessionLost {
                     node: node.clone(),
                     epoch: *epoch,
                 }
             }
         },
-        Act::RaiseLevel { level } if *level <= view.level => {
+        Command::RaiseVersion { level } if *level <= view.level => {
             return not_now("the log is at that level already");
         }
-        Act::RaiseLevel { level } => {
+        Command::RaiseVersion { level } => {
             view.level = *level;
-            Happened::LevelRaised { level: *level }
+            EventKind::VersionRaised { level: *level }
         }
-        Act::Prune(asked) => {
+        Command::Prune(asked) => {
             let newest = view.revision;
             let moved = retention(view, |retention| retention.prune(asked, newest))?;
-            Happened::Pruned(moved)
+            EventKind::Pruned(moved)
         }
-        Act::Hold { name, revision } => {
+        Command::Hold { name, revision } => {
             let newest = view.revision;
             retention(view, |retention| retention.hold(name, *revision, newest))?;
-            Happened::Held {
+            EventKind::Held {
                 name: name.clone(),
                 revision: *revision,
             }
         }
-        Act::Release { name } => Happened::Released {
+        Command::Release { name } => EventKind::Released {
             name: name.clone(),
             revision: retention(view, |retention| retention.release(name))?,
         },
-        Act::Restored { at, .. } if *at > view.revision => {
+        Command::Restored { at, .. } if *at > view.revision => {
             return not_now("there is no such revision to restore");
         }
-        Act::Restored { gap, .. } if *gap > MOST_GAP => return not_now("the gap is too wide"),
-        Act::Restored { cluster, gap, at } => {
-            let happened = Happened::Restored {
+        Command::Restored { gap, .. } if *gap > MAX_GAP => return not_now("the gap is too wide"),
+        Command::Restored { cluster, gap, at } => {
+            let happened = EventKind::Restored {
                 before: view.cluster,
                 digest: view.digest,
                 cluster: *cluster,
@@ -310,7 +312,7 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(Happened, Vec<Folded>
 
 /// Whether the log's level allows a proposal; before the cluster is founded it has none.
 fn can_be_said(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
-    if view.level == 0 && !matches!(proposal.act, Act::Found { .. }) {
+    if view.level == 0 && !matches!(proposal.act, Command::Bootstrap { .. }) {
         return Err(Rejection::NotNow(
             "the cluster is not founded yet".to_owned(),
         ));
@@ -336,14 +338,14 @@ fn change_all(
     view: &mut View,
     proposal: &Proposal,
     changes: &[Change],
-) -> Result<(Happened, Vec<Folded>), Rejection> {
+) -> Result<(EventKind, Vec<Folded>), Rejection> {
     possible(view, changes)?;
     let mut records = Vec::with_capacity(changes.len());
     let mut objects = Vec::with_capacity(changes.len());
     for (index, change) in changes.iter().enumerate() {
         let revision = view.revision + 1;
         let folded = match &change.what {
-            What::Put {
+            Mutation::Put {
                 body,
                 delete_grace_s,
             } => {
@@ -360,7 +362,7 @@ fn change_all(
                     after: Some(object),
                 }
             }
-            What::Remove => {
+            Mutation::Remove => {
                 let before = view.remove(&change.key, revision);
                 assert!(
                     before.is_some(),
@@ -379,7 +381,7 @@ fn change_all(
         records.push(record(&folded));
         objects.push(folded);
     }
-    Ok((Happened::Objects(records), objects))
+    Ok((EventKind::Objects(records), objects))
 }
 
 /// Whether all changes can be made, one after the other: what is removed must be there by then.
@@ -391,7 +393,7 @@ fn possible(view: &View, changes: &[Change]) -> Result<(), Rejection> {
             // Its bytes would not sort as it does, and could be another key's.
             return Err(Rejection::NotNow(format!("{key} is no key")));
         }
-        let removes = matches!(change.what, What::Remove);
+        let removes = matches!(change.what, Mutation::Remove);
         if removes
             && !there
                 .get(key)
@@ -449,7 +451,7 @@ fn stamps(
 fn shortened(level: u32, stamped: Deletion, asked: Deletion) -> Deletion {
     if asked.at < stamped.at {
         asked
-    } else if level >= LEVEL_LATE_GRACE && (0..stamped.grace_s).contains(&asked.grace_s) {
+    } else if level >= VERSION_LATE_GRACE && (0..stamped.grace_s).contains(&asked.grace_s) {
         Deletion {
             at: stamped.at,
             grace_s: asked.grace_s,

@@ -20,8 +20,8 @@ pub struct Entry {
 }
 
 impl Entry {
-    pub const MOST_BYTES: usize = 9 * 1024 * 1024;
-    pub const MOST_PROPOSALS: usize = 1_000;
+    pub const MAX_BYTES: usize = 9 * 1024 * 1024;
+    pub const MAX_PROPOSALS: usize = 1_000;
 }
 
 impl Entry {

@@ -21,7 +21,7 @@ pub struct Event {
     pub envelope: Envelope,
     /// Of the chain up to and with this event.
     pub digest: Digest,
-    /// For each of `Happened::Objects`' records, in order: the version before and the version after. Read from history, it leaves
+    /// For each of `EventKind::Objects`' records, in order: the version before and the version after. Read from history, it leaves
     /// out those whose bodies retention has removed.
     pub objects: Vec<Folded>,
 }
@@ -51,13 +51,13 @@ pub struct Envelope {
     pub actor: Actor,
     pub cause: Cause,
     pub intent: Intent,
-    pub happened: Happened,
+    pub happened: EventKind,
 }
 
-/// Past tense of `Act`.
+/// Past tense of `Command`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Happened {
-    Founded {
+pub enum EventKind {
+    Bootstrapped {
         cluster: Uuid,
         level: u32,
     },
@@ -71,7 +71,7 @@ pub enum Happened {
         node: Text,
         epoch: u64,
     },
-    LevelRaised {
+    VersionRaised {
         level: u32,
     },
     /// Where those horizons stand that moved.
@@ -96,16 +96,16 @@ pub enum Happened {
     },
 }
 
-impl Happened {
+impl EventKind {
     /// The changes to objects, in order; of what changes none, none.
     pub fn changes(&self) -> &[ChangeRecord] {
         match self {
             Self::Objects(records) => records,
-            Self::Founded { .. }
+            Self::Bootstrapped { .. }
             | Self::Round(_)
             | Self::SessionOpened { .. }
             | Self::SessionLost { .. }
-            | Self::LevelRaised { .. }
+            | Self::VersionRaised { .. }
             | Self::Pruned(_)
             | Self::Held { .. }
             | Self::Released { .. }

@@ -4,10 +4,10 @@
 //! folds what it accepts into `state`; `event` is what came of it: a committed fact, chained by `digest`.
 //! This crate knows objects as a key, stamps and bytes. It must never learn what a pod is.
 
-mod act;
 mod apply;
 mod body;
 mod codec;
+mod command;
 mod digest;
 mod entry;
 mod event;
@@ -22,18 +22,18 @@ mod state;
 mod table;
 mod time;
 
-pub use act::{Act, Change, Round, What};
-pub use apply::{Applied, LevelTooHigh, MOST_GAP, namespace_of};
+pub use apply::{Applied, MAX_GAP, UnsupportedVersion, namespace_of};
 pub use body::{Body, BodyError};
 pub use codec::{CodecError, DECODE_LIMIT, decode, decode_shared, encode, encode_large};
+pub use command::{Change, Command, Mutation, Round};
 pub use digest::{Digest, Salt};
 pub use entry::{Entry, Position};
-pub use event::{ChangeRecord, Envelope, Event, Fold, Folded, Happened};
+pub use event::{ChangeRecord, Envelope, Event, EventKind, Fold, Folded};
 pub use key::{Key, Text};
 pub use object::{Deletion, Object, Stamps};
 pub use outcome::{Forgotten, Kept, Outcome, Outcomes, Rejection};
 pub use proposal::{Actor, Cause, Expectation, Expected, Intent, Proposal, ProposalId};
 pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
-pub use state::{LEVEL, LEVEL_LATE_GRACE, Session, State, View};
+pub use state::{MAX_SUPPORTED_VERSION, Session, State, VERSION_LATE_GRACE, View};
 pub use time::Time;

@@ -74,8 +74,9 @@ impl Object {
         self.stamps.uid
     }
 
-    pub fn living(&self) -> bool {
-        self.stamps.deletion.is_none()
+    /// Whether the object has a `deletionTimestamp`.
+    pub fn is_terminating(&self) -> bool {
+        self.stamps.deletion.is_some()
     }
 
     /// The body without stamps, sharing the bytes.

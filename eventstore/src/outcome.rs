@@ -95,7 +95,7 @@ impl Default for Outcomes {
 }
 
 impl Outcomes {
-    pub const MOST: usize = 200_000;
+    pub const MAX_RETAINED: usize = 200_000;
 
     /// Those with these sequence numbers are kept, all of them away, and none has a log index above `up_to`.
     pub fn away(sequences: Range<u64>, up_to: u64, forgotten_up_to: u64) -> Self {
@@ -156,7 +156,8 @@ impl Outcomes {
         self.by_id.insert(id, kept.sequence);
         self.here.push_back(kept.clone());
         self.next += 1;
-        let forgotten = (self.next - self.oldest > Self::MOST as u64).then(|| self.forget());
+        let forgotten =
+            (self.next - self.oldest > Self::MAX_RETAINED as u64).then(|| self.forget());
         (kept, forgotten)
     }
 
@@ -224,7 +225,7 @@ impl Outcomes {
     /// Which of those kept will be forgotten when so many more are, as far as it was not told of which entries they are.
     pub fn to_be_told(&self, coming: usize) -> Range<u64> {
         let told = self.entries.back().map_or(0, |entry| entry.sequence);
-        let end = (self.next + coming as u64).saturating_sub(Self::MOST as u64);
+        let end = (self.next + coming as u64).saturating_sub(Self::MAX_RETAINED as u64);
         self.oldest.max(told + 1)..end.min(self.next)
     }
 

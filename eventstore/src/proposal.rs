@@ -1,6 +1,6 @@
 //! A proposal: a request to append one event, with its actor, cause, intent, preconditions and changes.
 
-use crate::{Act, Key, Salt, Text};
+use crate::{Command, Key, Salt, Text};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
@@ -16,11 +16,11 @@ pub struct Proposal {
     pub first_sent: u64,
     pub salt: Salt,
     pub expectations: Vec<Expectation>,
-    pub act: Act,
+    pub act: Command,
 }
 
 impl Proposal {
-    pub const MOST_BYTES: usize = 8 * 1024 * 1024;
+    pub const MAX_BYTES: usize = 8 * 1024 * 1024;
 
     /// The level of the log from which on it can be said. On a lower one some member may not be able to read it.
     pub fn level(&self) -> u32 {
@@ -129,7 +129,7 @@ pub enum Intent {
     },
     Session,
     Round,
-    Found,
+    Bootstrap,
     Prune,
     Hold,
     Release,
@@ -160,7 +160,7 @@ impl Intent {
             | Self::Reconcile { .. }
             | Self::Session
             | Self::Round
-            | Self::Found => 1,
+            | Self::Bootstrap => 1,
         }
     }
 }
@@ -180,7 +180,7 @@ pub enum Expected {
     /// Present, with this uid.
     Uid(Uuid),
     /// Present and not being deleted, as a namespace must be.
-    Living,
+    NotTerminating,
 }
 
 /// Completes the sentence "expected KEY to be ...".
@@ -190,7 +190,7 @@ impl fmt::Display for Expected {
             Self::Absent => f.write_str("absent"),
             Self::Revision(revision) => write!(f, "at revision {revision}"),
             Self::Uid(uid) => write!(f, "present with uid {uid}"),
-            Self::Living => f.write_str("present and not terminating"),
+            Self::NotTerminating => f.write_str("present and not terminating"),
         }
     }
 }

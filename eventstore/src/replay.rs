@@ -5,7 +5,7 @@
 
 use crate::codec::decode;
 use crate::{
-    Body, CodecError, Digest, Envelope, Event, Folded, Happened, Key, Object, Retention, Salt,
+    Body, CodecError, Digest, Envelope, Event, EventKind, Folded, Key, Object, Retention, Salt,
     Session, Stamps, State,
 };
 use bytes::Bytes;
@@ -51,11 +51,11 @@ impl State {
         let objects = self.replay_changes(&envelope.happened, bodies, left_out)?;
         let view = self.view_mut();
         match &envelope.happened {
-            Happened::Founded { cluster, level } => {
+            EventKind::Bootstrapped { cluster, level } => {
                 (view.cluster, view.level) = (*cluster, *level);
             }
-            Happened::Round(_) => view.round = envelope.last,
-            Happened::SessionOpened { node, server } => {
+            EventKind::Round(_) => view.round = envelope.last,
+            EventKind::SessionOpened { node, server } => {
                 let session = Session {
                     server: server.clone(),
                     epoch: envelope.last,
@@ -64,26 +64,26 @@ impl State {
                 };
                 view.set_session(node.clone(), session);
             }
-            Happened::SessionLost { node, epoch } => {
+            EventKind::SessionLost { node, epoch } => {
                 let open = view.session(node).filter(|open| open.epoch == *epoch);
                 if let Some(open) = open.cloned() {
                     let lost = Some(envelope.time);
                     view.set_session(node.clone(), Session { lost, ..open });
                 }
             }
-            Happened::LevelRaised { level } => view.level = *level,
-            Happened::Restored { cluster, .. } => {
+            EventKind::VersionRaised { level } => view.level = *level,
+            EventKind::Restored { cluster, .. } => {
                 view.cluster = *cluster;
                 view.end_sessions();
             }
-            Happened::Held { name, revision } => {
+            EventKind::Held { name, revision } => {
                 Arc::make_mut(&mut view.retention).hold_again(name, *revision);
             }
-            Happened::Released { name, .. } => {
+            EventKind::Released { name, .. } => {
                 // One from before what is replayed is not there.
                 let _ = Arc::make_mut(&mut view.retention).release(name);
             }
-            Happened::Objects(_) | Happened::Pruned(_) => {}
+            EventKind::Objects(_) | EventKind::Pruned(_) => {}
         }
         view.position = envelope.position;
         view.clock = view.clock.max(envelope.time);
@@ -98,7 +98,7 @@ impl State {
 
     fn replay_changes(
         &mut self,
-        happened: &Happened,
+        happened: &EventKind,
         bodies: Bodies,
         left_out: impl Fn(&str) -> bool,
     ) -> Result<Vec<Folded>, ReplayError> {

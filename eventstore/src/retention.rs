@@ -20,8 +20,8 @@ pub struct Retention {
 }
 
 impl Retention {
-    pub const MOST_HOLDS: usize = 256;
-    pub const MOST_RESOURCES: usize = 256;
+    pub const MAX_HOLDS: usize = 256;
+    pub const MAX_RESOURCES: usize = 256;
 
     /// The same holds, on a history that reaches back so far.
     #[must_use]
@@ -79,8 +79,8 @@ impl Retention {
         }
         for (resource, horizon) in &asked.resources {
             let horizon = (*horizon).min(most);
-            let room = self.resources.len() < Self::MOST_RESOURCES
-                || self.resources.contains_key(resource);
+            let room =
+                self.resources.len() < Self::MAX_RESOURCES || self.resources.contains_key(resource);
             if horizon > self.horizon_of(resource) && room {
                 self.resources.insert(resource.clone(), horizon);
                 moved.resources.push((resource.clone(), horizon));
@@ -108,10 +108,10 @@ impl Retention {
                 "revision {revision} cannot be held: history goes from {horizon} to {newest}"
             )));
         }
-        if self.holds.len() >= Self::MOST_HOLDS && !self.holds.contains_key(name) {
+        if self.holds.len() >= Self::MAX_HOLDS && !self.holds.contains_key(name) {
             return Err(not_now(format!(
                 "{} holds are there already: release one first",
-                Self::MOST_HOLDS
+                Self::MAX_HOLDS
             )));
         }
         self.holds.insert(name.clone(), revision);

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const LEVEL: u32 = 3;
+pub const MAX_SUPPORTED_VERSION: u32 = 3;
 
 /// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
-pub const LEVEL_LATE_GRACE: u32 = 3;
+pub const VERSION_LATE_GRACE: u32 = 3;
 
 #[derive(Clone, Debug, Default)]
 pub struct View {
@@ -166,7 +166,7 @@ pub struct State {
     view: View,
     pub(crate) outcomes: Outcomes,
     /// An older program than this one, as tests of upgrades need it.
-    most_level: Option<u32>,
+    max_supported_version: Option<u32>,
 }
 
 impl State {
@@ -189,7 +189,7 @@ impl State {
         Self {
             view,
             outcomes,
-            most_level: None,
+            max_supported_version: None,
         }
     }
 
@@ -197,14 +197,14 @@ impl State {
     #[must_use]
     pub fn knowing(self, level: u32) -> Self {
         Self {
-            most_level: Some(level),
+            max_supported_version: Some(level),
             ..self
         }
     }
 
     /// The highest level it can apply.
     pub fn knows(&self) -> u32 {
-        self.most_level.unwrap_or(LEVEL)
+        self.max_supported_version.unwrap_or(MAX_SUPPORTED_VERSION)
     }
 
     pub fn view(&self) -> &View {

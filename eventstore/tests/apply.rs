@@ -124,23 +124,28 @@ fn expectations() {
             "expected configmaps/default/a to be present with uid {CLUSTER}, but it is at revision 2"
         ),
     );
-    check("living", made(), ask(Expected::Living), "accepted 3..=3");
+    check(
+        "living",
+        made(),
+        ask(Expected::NotTerminating),
+        "accepted 3..=3",
+    );
     check(
         "living, and being deleted",
         deleting(),
-        ask(Expected::Living),
+        ask(Expected::NotTerminating),
         "expected configmaps/default/a to be present and not terminating, but it is at revision 3",
     );
     check(
         "living, and absent",
         vec![],
-        ask(Expected::Living),
+        ask(Expected::NotTerminating),
         "expected configmaps/default/a to be present and not terminating, but it does not exist",
     );
     check(
         "the second of two",
         made(),
-        expecting(ask(Expected::Living), &b, Expected::Living),
+        expecting(ask(Expected::NotTerminating), &b, Expected::NotTerminating),
         "expected configmaps/default/b to be present and not terminating, but it does not exist",
     );
     let claim = Key::new("~cluster-ips", "", "10.0.0.1");
@@ -208,7 +213,7 @@ fn acts() {
         },
         "the cluster is founded already",
     );
-    let raise = |number, level| of(proposal(number, Act::RaiseLevel { level }), server());
+    let raise = |number, level| of(proposal(number, Command::RaiseVersion { level }), server());
     check(
         "raising to the level there is",
         vec![],
@@ -216,7 +221,7 @@ fn acts() {
         "the log is at that level already",
     );
     let hold = |number| {
-        let act = Act::Hold {
+        let act = Command::Hold {
             name: "audit".into(),
             revision: 1,
         };
@@ -250,7 +255,7 @@ fn acts() {
         of(
             proposal(
                 number,
-                Act::OpenSession {
+                Command::OpenSession {
                     node: "n".into(),
                     server: "s".into(),
                 },
@@ -262,7 +267,7 @@ fn acts() {
         of(
             proposal(
                 number,
-                Act::LoseSession {
+                Command::LoseSession {
                     node: "n".into(),
                     epoch,
                 },
@@ -301,7 +306,7 @@ fn acts() {
         "a round",
         vec![],
         of(
-            proposal(2, Act::Round(round)),
+            proposal(2, Command::Round(round)),
             Actor::Reconciler {
                 name: "round".into(),
                 term: 1,
@@ -315,7 +320,7 @@ fn acts() {
 fn a_proposal_of_this_round_names_it() {
     let mut log = Log::founded();
     let round = |number| {
-        let act = Act::Round(Round {
+        let act = Command::Round(Round {
             world: 1,
             clock: START,
             decided: vec![],
@@ -398,7 +403,7 @@ fn fences() {
         of(
             proposal(
                 number,
-                Act::OpenSession {
+                Command::OpenSession {
                     node: "n".into(),
                     server: "s".into(),
                 },
@@ -410,7 +415,7 @@ fn fences() {
         of(
             proposal(
                 number,
-                Act::LoseSession {
+                Command::LoseSession {
                     node: "n".into(),
                     epoch,
                 },
@@ -526,7 +531,7 @@ fn what_may_have_been_forgotten_is_refused() {
             .collect()
     };
     // The founding's outcome and these fill the books; the next pushes the oldest out.
-    log.apply(many(1_000, Outcomes::MOST as u128 - 1));
+    log.apply(many(1_000, Outcomes::MAX_RETAINED as u128 - 1));
     assert!(log.state.outcome(id(1)).is_some());
     let applied = log.apply(many(1_000_000, 2));
     assert_eq!(
@@ -594,7 +599,7 @@ fn a_shorter_grace_after_the_deadline_counts_from_level_3() {
         log.take(objects(10, vec![delete(&a, "1", 30)]));
         let deletion = |log: &Log| log.state.view().get(&a).unwrap().stamps.deletion.unwrap();
         let at = deletion(&log).at;
-        log.take(proposal(11, Act::RaiseLevel { level }));
+        log.take(proposal(11, Command::RaiseVersion { level }));
         assert_eq!(log.state.view().level, level);
         log.clock = log.clock.plus_ms(later_s * 1000);
         log.take(objects(12, vec![delete(&a, "1", asked)]));
@@ -720,7 +725,7 @@ fn an_envelope_says_who_why_and_what_was_before() {
         ),
         (Position { term: 1, index: 3 }, &user(), cause, &intent)
     );
-    let Happened::Objects(records) = &envelope.happened else {
+    let EventKind::Objects(records) = &envelope.happened else {
         panic!("{envelope:?}")
     };
     let rows: Vec<_> = records
@@ -754,14 +759,14 @@ fn a_level_too_high_is_seen_before_apply() {
     let log = Log::founded();
     let entry = |level| Entry {
         clock: START,
-        proposals: vec![of(proposal(2, Act::RaiseLevel { level }), server())],
+        proposals: vec![of(proposal(2, Command::RaiseVersion { level }), server())],
     };
-    assert_eq!(log.state.can_apply(&entry(LEVEL)), Ok(()));
+    assert_eq!(log.state.can_apply(&entry(MAX_SUPPORTED_VERSION)), Ok(()));
     assert_eq!(
-        log.state.can_apply(&entry(LEVEL + 1)),
-        Err(LevelTooHigh {
-            level: LEVEL + 1,
-            knows: LEVEL
+        log.state.can_apply(&entry(MAX_SUPPORTED_VERSION + 1)),
+        Err(UnsupportedVersion {
+            level: MAX_SUPPORTED_VERSION + 1,
+            knows: MAX_SUPPORTED_VERSION
         })
     );
 }

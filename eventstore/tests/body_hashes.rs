@@ -25,7 +25,7 @@ fn proposal_of(number: usize, lengths: &[Lengths]) -> Proposal {
     let key = map(&number.to_string());
     let change = |(index, lengths): (usize, &Lengths)| Change {
         key: key.clone(),
-        what: lengths.map_or(What::Remove, |(head, tail)| What::Put {
+        what: lengths.map_or(Mutation::Remove, |(head, tail)| Mutation::Put {
             body: Body {
                 head: noise(number + index, head),
                 tail: noise(number * 7 + index, tail),
@@ -42,16 +42,16 @@ fn check(asked: &[Vec<Lengths>]) -> usize {
     let numbered = asked.iter().enumerate();
     let mut proposals: Vec<_> = numbered.map(|(at, one)| proposal_of(at, one)).collect();
     proposals.insert(1, proposals[0].clone());
-    proposals.insert(1, proposal(2, Act::RaiseLevel { level: 2 }));
+    proposals.insert(1, proposal(2, Command::RaiseVersion { level: 2 }));
     let applied = Log::founded().apply(proposals.clone());
     let mut compared = 0;
     for (event, _) in &applied.events {
         let proposal = &proposals[event.envelope.slot as usize];
-        let Act::Objects(changes) = &proposal.act else {
+        let Command::Objects(changes) = &proposal.act else {
             continue;
         };
         for (index, (change, folded)) in (0_u32..).zip(changes.iter().zip(&event.objects)) {
-            let What::Put { body, .. } = &change.what else {
+            let Mutation::Put { body, .. } = &change.what else {
                 continue;
             };
             let object = folded.after.as_ref().unwrap();

@@ -52,7 +52,7 @@ fn codec_format() -> u8 {
     encode(&())[1]
 }
 
-fn acts() -> Vec<(&'static str, Act)> {
+fn acts() -> Vec<(&'static str, Command)> {
     let a = map("a");
     let round = Round {
         world: 7,
@@ -63,48 +63,48 @@ fn acts() -> Vec<(&'static str, Act)> {
     vec![
         (
             "found",
-            Act::Found {
+            Command::Bootstrap {
                 cluster: CLUSTER,
                 level: 1,
             },
         ),
         (
             "objects",
-            Act::Objects(vec![put(&a, "1"), delete(&a, "2", 30), remove(&a)]),
+            Command::Objects(vec![put(&a, "1"), delete(&a, "2", 30), remove(&a)]),
         ),
-        ("round", Act::Round(round)),
+        ("round", Command::Round(round)),
         (
             "open-session",
-            Act::OpenSession {
+            Command::OpenSession {
                 node: "n1".into(),
                 server: "server-1".into(),
             },
         ),
         (
             "lose-session",
-            Act::LoseSession {
+            Command::LoseSession {
                 node: "n1".into(),
                 epoch: 300,
             },
         ),
-        ("raise-level", Act::RaiseLevel { level: 2 }),
-        ("prune", Act::Prune(horizons())),
+        ("raise-level", Command::RaiseVersion { level: 2 }),
+        ("prune", Command::Prune(horizons())),
         (
             "hold",
-            Act::Hold {
+            Command::Hold {
                 name: "audit".into(),
                 revision: 300,
             },
         ),
         (
             "release",
-            Act::Release {
+            Command::Release {
                 name: "audit".into(),
             },
         ),
         (
             "restored",
-            Act::Restored {
+            Command::Restored {
                 cluster: Uuid::from_u128(7),
                 gap: 1_000_000,
                 at: 300,
@@ -215,7 +215,7 @@ fn intents() -> Vec<(&'static str, Intent)> {
         ),
         ("to-session", Intent::Session),
         ("to-round", Intent::Round),
-        ("to-found", Intent::Found),
+        ("to-found", Intent::Bootstrap),
         ("to-prune", Intent::Prune),
         ("to-hold", Intent::Hold),
         ("to-release", Intent::Release),
@@ -228,12 +228,12 @@ fn expected() -> [(&'static str, Expected); 4] {
         ("absent", Expected::Absent),
         ("revision", Expected::Revision(300)),
         ("uid", Expected::Uid(CLUSTER)),
-        ("living", Expected::Living),
+        ("living", Expected::NotTerminating),
     ]
 }
 
 fn proposals() -> Vec<(&'static str, Proposal)> {
-    let nothing = || proposal(2, Act::Objects(vec![]));
+    let nothing = || proposal(2, Command::Objects(vec![]));
     let mut all = Vec::new();
     all.extend(
         acts()
@@ -279,14 +279,14 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
     log.take(of(
         proposal(
             90,
-            Act::OpenSession {
+            Command::OpenSession {
                 node: "n1".into(),
                 server: "server-1".into(),
             },
         ),
         server(),
     ));
-    let lost = Act::LoseSession {
+    let lost = Command::LoseSession {
         node: "n1".into(),
         epoch: 2,
     };
@@ -315,25 +315,25 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
         envelopes.push((name, applied.events[0].0.envelope.clone()));
     }
     for (name, happened) in [
-        ("level-raised", Happened::LevelRaised { level: 2 }),
-        ("pruned", Happened::Pruned(horizons())),
+        ("level-raised", EventKind::VersionRaised { level: 2 }),
+        ("pruned", EventKind::Pruned(horizons())),
         (
             "held",
-            Happened::Held {
+            EventKind::Held {
                 name: "audit".into(),
                 revision: 300,
             },
         ),
         (
             "released",
-            Happened::Released {
+            EventKind::Released {
                 name: "audit".into(),
                 revision: 300,
             },
         ),
         (
             "restored",
-            Happened::Restored {
+            EventKind::Restored {
                 before: Uuid::from_u128(7),
                 digest: Digest([7; 32]),
                 cluster: Uuid::from_u128(8),
@@ -369,7 +369,7 @@ fn kept() -> Vec<(&'static str, Kept)> {
             "expectation-absent",
             Rejection::Expectation {
                 key: a,
-                expected: Expected::Living,
+                expected: Expected::NotTerminating,
                 current: None,
             },
         ),

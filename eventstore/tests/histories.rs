@@ -47,16 +47,16 @@ fn proposal_of(step: &Step, view: &View) -> Proposal {
     let other = map(&format!("m{}", (step.name + 1) % 6));
     let value = step.number.to_string();
     let act = match step.what {
-        0 | 1 => Act::Objects(vec![put(&key, &value)]),
-        2 => Act::Objects(vec![put(&other, &value), remove(&key)]),
-        3 => Act::Objects(vec![delete(&key, &value, i64::from(step.number))]),
-        4 => Act::Round(Round {
+        0 | 1 => Command::Objects(vec![put(&key, &value)]),
+        2 => Command::Objects(vec![put(&other, &value), remove(&key)]),
+        3 => Command::Objects(vec![delete(&key, &value, i64::from(step.number))]),
+        4 => Command::Round(Round {
             world: view.revision,
             clock: view.clock,
             decided: vec![],
             logic: 1,
         }),
-        _ => Act::OpenSession {
+        _ => Command::OpenSession {
             node: format!("n{}", step.name).into(),
             server: "s".into(),
         },
@@ -73,7 +73,7 @@ fn proposal_of(step: &Step, view: &View) -> Proposal {
             0 => Expected::Absent,
             1 => Expected::Revision(current.map_or(1, |object| object.revision())),
             2 => Expected::Uid(current.map_or(CLUSTER, |object| object.uid())),
-            _ => Expected::Living,
+            _ => Expected::NotTerminating,
         };
         asked = expecting(asked, &key, is);
     }

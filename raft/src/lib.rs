@@ -50,12 +50,12 @@ mod transport;
 mod types;
 
 pub use durations::{Counted, Durations};
-pub use membership::{LAG_MAX, MemberStanding, Standing, how_to_rebuild, is_removal};
+pub use membership::{LAG_MAX, MemberProgress, ReplicationStatus, how_to_rebuild, is_removal};
 pub use node::{
     APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Measured, Node,
     NodeConfig, StartError, Timings, TransferError,
 };
-pub use offline::{Offline, WhoseDisk, begin_alone};
+pub use offline::{DiskIdentity, Offline, begin_alone};
 pub use read_index::ReadError;
 pub use state_machine::{Applied, Committed, Flusher, Machine, MachineError};
 pub use status::{Role, Status};

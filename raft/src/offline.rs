@@ -28,13 +28,13 @@ const PIECE_BYTES: usize = 16 << 20;
 
 /// Whose a directory is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WhoseDisk {
+pub struct DiskIdentity {
     pub id: NodeId,
     /// The cluster's name, as [`crate::Node::cluster`] says it.
     pub cluster: String,
 }
 
-impl WhoseDisk {
+impl DiskIdentity {
     /// None for a directory that no server has used.
     pub fn read(directory: &dyn Directory) -> io::Result<Option<Self>> {
         let identity = Identity::read(directory)?;
@@ -93,8 +93,8 @@ impl Offline {
         })
     }
 
-    pub fn whose(&self) -> WhoseDisk {
-        WhoseDisk {
+    pub fn whose(&self) -> DiskIdentity {
+        DiskIdentity {
             id: self.identity.id,
             cluster: self.identity.cluster.clone(),
         }
@@ -176,7 +176,7 @@ impl Offline {
         applied: &Applied,
         payloads: Vec<Bytes>,
         entropy: &dyn Entropy,
-    ) -> io::Result<WhoseDisk> {
+    ) -> io::Result<DiskIdentity> {
         let id = self.identity.id;
         let members = self.members(applied)?;
         let Some(me) = members.iter().find(|member| member.peer.id == id) else {
@@ -230,7 +230,7 @@ impl Offline {
         self.disk
             .write(batch, Synced::Yes)
             .map_err(io::Error::other)?;
-        Ok(WhoseDisk {
+        Ok(DiskIdentity {
             id,
             cluster: identity.cluster,
         })
@@ -245,7 +245,7 @@ pub fn begin_alone(
     me: &seams::Peer,
     applied: Position,
     entropy: &dyn Entropy,
-) -> io::Result<WhoseDisk> {
+) -> io::Result<DiskIdentity> {
     if directory.exists(LOG).map_err(io::Error::other)? {
         directory.remove(LOG).map_err(io::Error::other)?;
     }
@@ -273,7 +273,7 @@ pub fn begin_alone(
     // Servers of the cluster whose state it was must never take this one for one of theirs.
     let cluster = format!("{cluster}{RECOVERED}{:016x}", entropy.next_u64());
     let identity = Identity::settle(directory, entropy, &cluster, me.id)?;
-    Ok(WhoseDisk {
+    Ok(DiskIdentity {
         id: identity.id,
         cluster: identity.cluster,
     })

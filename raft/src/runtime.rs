@@ -1,4 +1,4 @@
-//! openraft's async runtime: tokio, with tasks spawned in the server's [`seams::Strand`] and RPC timeouts left to the transport.
+//! openraft's async runtime: tokio, with tasks spawned in the server's [`seams::TaskGroup`] and RPC timeouts left to the transport.
 
 use std::future::Future;
 use std::time::Duration;

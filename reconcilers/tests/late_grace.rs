@@ -6,13 +6,13 @@
 )]
 mod testbed;
 
-use eventstore::{Key, LEVEL_LATE_GRACE};
+use eventstore::{Key, VERSION_LATE_GRACE};
 use serde_json::json;
 use testbed::{Bed, node, pod};
 
 #[test]
 fn stuck_pods_cause_no_writes_at_level_2_and_go_with_their_finalizer_at_level_3() {
-    let mut bed = Bed::at_level(LEVEL_LATE_GRACE - 1);
+    let mut bed = Bed::at_level(VERSION_LATE_GRACE - 1);
     bed.put(&Key::new("nodes", "", "n1"), &node("n1", "4"));
     let pods = [
         ("finished", "n1"),
@@ -47,7 +47,7 @@ fn stuck_pods_cause_no_writes_at_level_2_and_go_with_their_finalizer_at_level_3(
         [Some(30); 2]
     );
 
-    bed.raise_level(LEVEL_LATE_GRACE);
+    bed.raise_level(VERSION_LATE_GRACE);
     bed.settle();
     for key in [&finished, &no_node] {
         assert_eq!(grace(&bed, key), Some(0));

@@ -104,7 +104,7 @@ fn gives_way_to_a_bind_that_came_between() {
     let claim = eventstore::Body::of_claim("n1", &serde_json::Map::new());
     let put = |key: Key, body| eventstore::Change {
         key,
-        what: eventstore::What::Put {
+        what: eventstore::Mutation::Put {
             body,
             delete_grace_s: None,
         },

@@ -32,7 +32,7 @@ fn within_budget(state: &State) {
     for object in state
         .view()
         .list("pods", None)
-        .filter(|object| object.living())
+        .filter(|object| !object.is_terminating())
     {
         pods += 1;
         let pod = object.to_value();
@@ -130,7 +130,7 @@ fn unready(bed: &Bed) -> Vec<Key> {
             .as_array()
             .cloned()
             .unwrap_or_default();
-        object.living()
+        !object.is_terminating()
             && pod["spec"]["nodeName"].is_string()
             && !conditions
                 .iter()

@@ -1,7 +1,7 @@
 //! `reckon simulate`: runs one seed or many and prints the results.
 
 use crate::FaultCounts;
-use crate::injected_bugs::Planted;
+use crate::injected_bugs::InjectedBug;
 use crate::run::{Failure, Options, Report, run};
 use std::fmt::Write;
 
@@ -13,7 +13,7 @@ pub const REPRODUCIBLE: bool = cfg!(tokio_unstable);
 pub struct SimulateArguments {
     pub seeds: std::ops::RangeInclusive<u64>,
     pub steps: u64,
-    pub planted: Option<Planted>,
+    pub planted: Option<InjectedBug>,
 }
 
 /// Runs the seeds one after another. `say` gets a line for each as it ends. The error is what broke, and how to see it again.
@@ -111,7 +111,7 @@ fn explain(options: &Options, failure: Failure) -> String {
 mod tests {
     use super::*;
 
-    fn simulated(steps: u64, planted: Option<Planted>) -> (Result<(), String>, Vec<String>) {
+    fn simulated(steps: u64, planted: Option<InjectedBug>) -> (Result<(), String>, Vec<String>) {
         let arguments = SimulateArguments {
             seeds: 1..=2,
             steps,
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_seed_that_fails_is_the_last_and_says_how_to_see_it_again() {
-        let (result, said) = simulated(40, Some(Planted::SkippedRevision));
+        let (result, said) = simulated(40, Some(InjectedBug::SkippedRevision));
         let why = result.unwrap_err();
         let again = "to reproduce: reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
         assert!(

@@ -3,7 +3,7 @@
 //! A crash closes the server's disk and network handles for good and drops its tasks. Its disk keeps a random prefix of the unsynced writes.
 
 use crate::fakes::{DiskFaults, SimClock, SimDisks, SimNet, SimPlug, SimRng, SimRuntime};
-use crate::injected_bugs::Planted;
+use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
 use crate::invariants::durable::Told;
 use crate::invariants::freed::Lives;
@@ -11,7 +11,7 @@ use apiserver::Api;
 use http::Method;
 use replica::Tamper;
 use replica::config::{DiskReserve, HistoryRetention};
-use seams::{Seams, Strand};
+use seams::{Seams, TaskGroup};
 use server::Config;
 use server::agents::Hub;
 use server::config::{Joined, Member, Snapshots};
@@ -33,7 +33,7 @@ const SNAPSHOTS: Snapshots = Snapshots {
 };
 
 /// So few that what is sent again after a failure is looked for on the disk.
-const MOST_OUTCOMES: usize = 8;
+const MAX_OUTCOMES: usize = 8;
 
 /// The servers' front doors by name: what agents dial and clients call, as long as the server lives.
 #[derive(Clone, Default)]
@@ -123,7 +123,7 @@ pub struct SimServer {
     pub runtime: SimRuntime,
     rng: SimRng,
     /// The highest level of the log that its program knows.
-    most_level: u32,
+    max_supported_version: u32,
     /// What it was told when it joined; None for a first member.
     joined: Option<Joined>,
     /// What is done to its apply in a scene of its own; none but there.
@@ -151,7 +151,7 @@ pub struct SimCluster {
     pruned: u64,
     /// What a crash took from a server though the leader had been told that it has it.
     pub forgot: Option<Violation>,
-    planted: Option<Planted>,
+    planted: Option<InjectedBug>,
     first_members: Vec<Member>,
     node_grace_s: u64,
 }
@@ -161,7 +161,7 @@ impl SimCluster {
     pub fn new(
         seed: u64,
         count: usize,
-        planted: Option<Planted>,
+        planted: Option<InjectedBug>,
         node_grace_s: u64,
         lives: Lives,
     ) -> Self {
@@ -182,7 +182,7 @@ impl SimCluster {
             servers: Vec::new(),
             net: SimNet::new(SimRng::new(seed, 2)),
             fronts: Fronts {
-                stale: planted == Some(Planted::StaleRead),
+                stale: planted == Some(InjectedBug::StaleRead),
                 ..Fronts::default()
             },
             lives,
@@ -198,8 +198,8 @@ impl SimCluster {
         for name in names {
             cluster.place(name, None);
         }
-        if planted == Some(Planted::EarlyLevel) {
-            cluster.net.answer_level(eventstore::LEVEL);
+        if planted == Some(InjectedBug::EarlyLevel) {
+            cluster.net.answer_level(eventstore::MAX_SUPPORTED_VERSION);
         }
         cluster
     }
@@ -212,12 +212,12 @@ impl SimCluster {
             name,
             clock: SimClock::new(self.started),
             runtime: match self.planted {
-                Some(Planted::ToldEarly) => SimRuntime::telling_early(disks.clone()),
+                Some(InjectedBug::ToldEarly) => SimRuntime::telling_early(disks.clone()),
                 Some(_) | None => SimRuntime::default(),
             },
             disks,
             rng: SimRng::new(self.seed, 200 + index as u64),
-            most_level: eventstore::LEVEL,
+            max_supported_version: eventstore::MAX_SUPPORTED_VERSION,
             joined,
             #[cfg(test)]
             tamper: None,
@@ -233,14 +233,15 @@ impl SimCluster {
     /// The servers that there are begin with the release before this one.
     pub fn begin_old(&mut self) {
         for server in &mut self.servers {
-            server.most_level = eventstore::LEVEL - 1;
+            server.max_supported_version = eventstore::MAX_SUPPORTED_VERSION - 1;
         }
     }
 
     /// The members whose program is of the release before.
     pub fn old(&self) -> Vec<usize> {
         let old = self.members();
-        let old = old.filter(|(_, server)| server.most_level < eventstore::LEVEL);
+        let old = old
+            .filter(|(_, server)| server.max_supported_version < eventstore::MAX_SUPPORTED_VERSION);
         old.map(|(index, _)| index).collect()
     }
 
@@ -248,12 +249,12 @@ impl SimCluster {
     pub fn knows(&self, name: &str) -> Option<u32> {
         let mut members = self.members();
         let member = members.find(|(_, server)| server.name == name);
-        member.map(|(_, server)| server.most_level)
+        member.map(|(_, server)| server.max_supported_version)
     }
 
     /// The next life of a server has this release.
     pub fn upgrade(&mut self, index: usize) {
-        self.servers[index].most_level = eventstore::LEVEL;
+        self.servers[index].max_supported_version = eventstore::MAX_SUPPORTED_VERSION;
     }
 
     /// A new server that was let in, not started yet. It may have the name of one that is gone.
@@ -283,8 +284,8 @@ impl SimCluster {
     /// What a planted bug does to every disk.
     pub fn planted_disk(&self) -> DiskFaults {
         DiskFaults {
-            skips_sync: self.planted == Some(Planted::SkippedSync),
-            skips_events: self.planted == Some(Planted::SkippedRevision),
+            skips_sync: self.planted == Some(InjectedBug::SkippedSync),
+            skips_events: self.planted == Some(InjectedBug::SkippedRevision),
             ..DiskFaults::default()
         }
     }
@@ -322,7 +323,7 @@ impl SimCluster {
             clock: Arc::new(server.clock.clone()),
             runtime: Arc::new(server.runtime.clone()),
             entropy: Arc::new(server.rng.clone()),
-            strand: Strand::new(),
+            task_group: TaskGroup::new(),
         };
         let tamper: Option<Tamper> = self
             .planted
@@ -437,9 +438,9 @@ impl SimCluster {
             archive: None,
             queue: replica::QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
-            most_level: server.most_level,
+            max_supported_version: server.max_supported_version,
             election_timeout_ms: self.election_timeout_ms,
-            most_outcomes: MOST_OUTCOMES,
+            max_outcomes: MAX_OUTCOMES,
         }
     }
 }

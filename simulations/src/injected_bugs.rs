@@ -3,7 +3,7 @@
 
 use crate::fakes::SimClock;
 use crate::objects::{HOLD, is_counter};
-use eventstore::{Act, Actor, Entry, Intent, Position, Proposal, ProposalId, Time};
+use eventstore::{Actor, Command, Entry, Intent, Position, Proposal, ProposalId, Time};
 use seams::Clock;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Planted {
+pub enum InjectedBug {
     /// A synced write returns without a sync.
     SkippedSync,
     /// Apply does not look at expectations.
@@ -45,7 +45,7 @@ pub enum Planted {
     LooseHold,
 }
 
-impl Planted {
+impl InjectedBug {
     pub const ALL: [Self; 15] = [
         Self::SkippedSync,
         Self::UncheckedExpectation,
@@ -148,7 +148,8 @@ impl Planted {
 
 /// Of a restore, and never all of it: to do nothing is not what it can be accepted for.
 fn forget_last(proposal: &mut Proposal) {
-    if let (Intent::Restore { .. }, Act::Objects(changes)) = (&proposal.intent, &mut proposal.act)
+    if let (Intent::Restore { .. }, Command::Objects(changes)) =
+        (&proposal.intent, &mut proposal.act)
         && changes.len() > 1
     {
         changes.pop();
@@ -160,14 +161,14 @@ const PANICS: Range<Duration> = Duration::from_secs(60)..Duration::from_secs(62)
 
 /// Before what prunes comes what releases.
 fn let_go(entry: &mut Entry) {
-    let prunes = |proposal: &Proposal| matches!(proposal.act, Act::Prune(_));
+    let prunes = |proposal: &Proposal| matches!(proposal.act, Command::Prune(_));
     let Some(index) = entry.proposals.iter().position(prunes) else {
         return;
     };
     let mut release = entry.proposals[index].clone();
     release.id.uuid = Uuid::from_u128(!release.id.uuid.as_u128());
     release.intent = Intent::Release;
-    release.act = Act::Release { name: HOLD.into() };
+    release.act = Command::Release { name: HOLD.into() };
     entry.proposals.insert(index, release);
 }
 

@@ -27,5 +27,5 @@ mod workload;
 
 pub use cli::{REPRODUCIBLE, SimulateArguments, simulate};
 pub use faults::counts::FaultCounts;
-pub use injected_bugs::Planted;
+pub use injected_bugs::InjectedBug;
 pub use run::{Failure, Options, Report, run};

@@ -6,7 +6,7 @@ use crate::fakes::SimRng;
 use crate::faults::Faults;
 use crate::faults::counts::FaultCounts;
 use crate::history::Historian;
-use crate::injected_bugs::Planted;
+use crate::injected_bugs::InjectedBug;
 use crate::invariants::digests::Digests;
 use crate::invariants::freed::Lives;
 use crate::invariants::linearizable::{AsItGoes, Pasts};
@@ -42,7 +42,7 @@ pub struct Options {
     pub clients: u64,
     /// How long a client waits between two requests: between the one and the other, in ms.
     pub pause_ms: (u64, u64),
-    pub planted: Option<Planted>,
+    pub planted: Option<InjectedBug>,
     /// All servers begin with the release before, and are upgraded one by one.
     pub begins_old: bool,
     /// So many revisions are kept, and all history before is pruned; None, or with a planted bug of another kind: it is kept forever.
@@ -254,7 +254,7 @@ impl Scene {
         if options.begins_old {
             cluster.begin_old();
         }
-        let keeps_past = options.planted.is_none_or(Planted::is_of_the_past);
+        let keeps_past = options.planted.is_none_or(InjectedBug::is_of_the_past);
         if let Some(keeps) = options.keeps.filter(|_| keeps_past) {
             cluster.retention.all = Retain::Revisions(keeps);
         }

@@ -1,12 +1,12 @@
 //! Each injected bug is caught within a few seeds, by the invariant that is meant to catch it.
 
-use simulations::{Options, Planted, run};
+use simulations::{InjectedBug, Options, run};
 
 /// Seeds that a bug may stay hidden from.
 const SEEDS_MAX: u64 = 12;
 
 /// `first`: a seed that shows it early, as of when this was written (`how_soon`, below); any other would do.
-fn check(planted: Planted, first: u64, caught_by: &[&str]) {
+fn check(planted: InjectedBug, first: u64, caught_by: &[&str]) {
     for seed in first..first + SEEDS_MAX {
         let Err(failure) = run(&Options {
             planted: Some(planted),
@@ -28,7 +28,7 @@ fn check(planted: Planted, first: u64, caught_by: &[&str]) {
 #[test]
 fn a_skipped_sync_is_caught() {
     check(
-        Planted::SkippedSync,
+        InjectedBug::SkippedSync,
         3,
         &[
             "acknowledged entries are durable",
@@ -46,7 +46,7 @@ fn a_skipped_sync_is_caught() {
 #[test]
 fn an_unchecked_expectation_is_caught() {
     check(
-        Planted::UncheckedExpectation,
+        InjectedBug::UncheckedExpectation,
         1,
         &[
             "no acknowledged write lost",
@@ -59,28 +59,28 @@ fn an_unchecked_expectation_is_caught() {
 
 #[test]
 fn a_counter_that_is_written_over_is_caught() {
-    check(Planted::UncheckedCounter, 1, &["linearizable"]);
+    check(InjectedBug::UncheckedCounter, 1, &["linearizable"]);
 }
 
 #[test]
 fn an_unfenced_session_is_caught() {
-    check(Planted::UnfencedSession, 4, &["fenced sessions"]);
+    check(InjectedBug::UnfencedSession, 4, &["fenced sessions"]);
 }
 
 #[test]
 fn a_forgotten_outcome_is_caught() {
-    check(Planted::ForgottenOutcome, 8, &["applied at most once"]);
+    check(InjectedBug::ForgottenOutcome, 8, &["applied at most once"]);
 }
 
 #[test]
 fn a_wall_clock_in_apply_is_caught() {
-    check(Planted::WallClock, 1, &["equal digests"]);
+    check(InjectedBug::WallClock, 1, &["equal digests"]);
 }
 
 #[test]
 fn a_skipped_revision_is_caught() {
     check(
-        Planted::SkippedRevision,
+        InjectedBug::SkippedRevision,
         1,
         &["monotonic revisions and time"],
     );
@@ -88,35 +88,43 @@ fn a_skipped_revision_is_caught() {
 
 #[test]
 fn a_stale_read_is_caught() {
-    check(Planted::StaleRead, 1, &["linearizable"]);
+    check(InjectedBug::StaleRead, 1, &["linearizable"]);
 }
 
 #[test]
 fn a_refusal_by_what_was_before_is_caught() {
-    check(Planted::HastyRefusal, 1, &["linearizable"]);
+    check(InjectedBug::HastyRefusal, 1, &["linearizable"]);
 }
 
 #[test]
 fn an_event_that_a_watch_leaves_out_is_caught() {
-    check(Planted::LostEvent, 1, &["watches match history"]);
+    check(InjectedBug::LostEvent, 1, &["watches match history"]);
 }
 
 #[test]
 fn a_restore_that_forgets_is_caught() {
-    check(Planted::ForgetfulRestore, 1, &["restore matches history"]);
+    check(
+        InjectedBug::ForgetfulRestore,
+        1,
+        &["restore matches history"],
+    );
 }
 
 /// Of a cluster that begins with the release before, which every third seed's does.
 #[test]
 fn a_level_raised_early_is_caught() {
-    check(Planted::EarlyLevel, 3, &["members support the log version"]);
+    check(
+        InjectedBug::EarlyLevel,
+        3,
+        &["members support the log version"],
+    );
 }
 
 /// Of servers that die within a write of their log. `scenarios/early_ack.rs` has them do so on purpose.
 #[test]
 fn a_write_told_before_it_is_synced_is_caught() {
     check(
-        Planted::ToldEarly,
+        InjectedBug::ToldEarly,
         2,
         &[
             "acknowledged entries are durable",
@@ -130,13 +138,13 @@ fn a_write_told_before_it_is_synced_is_caught() {
 /// Each server is started again, and what it applies then is right.
 #[test]
 fn a_panic_that_passes_is_caught() {
-    check(Planted::PassingPanic, 1, &["no panics"]);
+    check(InjectedBug::PassingPanic, 1, &["no panics"]);
 }
 
 /// Of a cluster whose history is pruned, which every fourth seed's is.
 #[test]
 fn a_hold_that_does_not_hold_is_caught() {
-    check(Planted::LooseHold, 4, &["held history is retained"]);
+    check(InjectedBug::LooseHold, 4, &["held history is retained"]);
 }
 
 /// Not a check: prints at which step each of some seeds shows each bug, or the one that `RECKON_PLANTED` names.
@@ -144,7 +152,7 @@ fn a_hold_that_does_not_hold_is_caught() {
 #[ignore = "only tells which seeds show a bug early"]
 fn how_soon() {
     let named = std::env::var("RECKON_PLANTED").ok();
-    for planted in Planted::ALL {
+    for planted in InjectedBug::ALL {
         let name = format!("{planted:?}");
         if named.as_ref().is_some_and(|named| *named != name) {
             continue;

@@ -18,7 +18,7 @@ pub fn propose(error: ProposeError) -> StatusError {
         ProposeError::TooLarge { bytes, most } => {
             StatusError::too_large(&format!("the change is {bytes} bytes; the limit is {most}"))
         }
-        ProposeError::NoRoom(why) => StatusError::insufficient_storage(why),
+        ProposeError::NoSpace(why) => StatusError::insufficient_storage(why),
         ProposeError::Unavailable(why) => unavailable_for(&why),
         ProposeError::Unknown(id) => StatusError::timeout(
             &format!(

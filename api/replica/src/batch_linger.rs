@@ -74,7 +74,7 @@ impl BatchLinger {
                 0
             };
             self.before = waiting;
-            self.together = (all - stragglers).min(Entry::MOST_PROPOSALS).max(waiting);
+            self.together = (all - stragglers).min(Entry::MAX_PROPOSALS).max(waiting);
             self.until = now + (took / 2).clamp(LINGER_MIN, LINGER_MAX);
         }
     }
@@ -114,7 +114,7 @@ mod tests {
 
     #[tokio::test]
     async fn lingers_briefly_after_a_commit() {
-        const FULL: usize = Entry::MOST_PROPOSALS;
+        const FULL: usize = Entry::MAX_PROPOSALS;
         let [least, most] = [LINGER_MIN, LINGER_MAX].map(|wait| wait.as_millis() as u64);
         // ms that the last entry took, and ms since it was answered; whether more are waited for
         for (took, since, should_wait) in [

@@ -4,7 +4,7 @@
 
 use crate::config::{HistoryRetention, Retain};
 use crate::{Draft, Replica, pins};
-use eventstore::{Act, Actor, Cause, Happened, Horizons, Intent, Text};
+use eventstore::{Actor, Cause, Command, EventKind, Horizons, Intent, Text};
 use eventstore_disk::{Pruned, ReadError};
 use seams::Worker;
 use std::time::Duration;
@@ -37,7 +37,7 @@ const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
 pub async fn run(replica: Replica, retention: HistoryRetention) {
     loop {
         sleep(LOOK_EVERY).await;
-        if replica.view().level < Act::Prune(Horizons::default()).level()
+        if replica.view().level < Command::Prune(Horizons::default()).level()
             || !replica.node().status().leads()
         {
             continue;
@@ -169,7 +169,7 @@ fn back(replica: &Replica, revisions: u64) -> Result<Option<u64>, ReadError> {
             return Ok(None);
         };
         let envelope = &event.envelope;
-        if matches!(envelope.happened, Happened::Restored { .. }) {
+        if matches!(envelope.happened, EventKind::Restored { .. }) {
             left = left.saturating_sub(at - envelope.last);
             at = envelope.first - 1;
         } else {
@@ -187,7 +187,7 @@ pub async fn propose(replica: &Replica, horizons: Horizons) {
     let draft = Draft {
         intent: Intent::Prune,
         expectations: Vec::new(),
-        act: Act::Prune(horizons),
+        act: Command::Prune(horizons),
     };
     let mut request = replica.request(actor, Cause::default());
     let deadline = Instant::now() + PROPOSE_TIMEOUT;

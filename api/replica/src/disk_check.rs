@@ -111,7 +111,7 @@ async fn transfer_leadership(replica: &Replica, own: &DiskUsage, others: &[&Disk
         let to = Some(member.peer.id);
         match replica.node().transfer_leadership(to).await {
             Ok(_) => return,
-            Err(error @ (TransferError::Aside | TransferError::NoAnswer)) => {
+            Err(error @ (TransferError::NotElectable | TransferError::NoAnswer)) => {
                 tracing::warn!(%error, "leadership transfer failed; the target cannot become leader");
             }
             Err(error) => {
@@ -181,8 +181,12 @@ impl Voters {
             (member.peer.id, says)
         });
         let answers = futures::future::join_all(asked).await;
-        let standing = replica.node().standing().unwrap_or_default();
-        let follows = |id| standing.member(id).is_some_and(|member| member.answers);
+        let replication_status = replica.node().replication_status().unwrap_or_default();
+        let follows = |id| {
+            replication_status
+                .member(id)
+                .is_some_and(|member| member.answers)
+        };
         self.take(answers, follows)
     }
 

@@ -6,7 +6,7 @@
 
 use crate::config::DiskReserve;
 use crate::keys;
-use eventstore::{Act, Actor, Proposal};
+use eventstore::{Actor, Command, Proposal};
 use seams::{Directory, Room};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -173,18 +173,18 @@ fn is_rejected_when_low(proposal: &Proposal) -> bool {
         return false;
     }
     match &proposal.act {
-        Act::Objects(changes) => changes.iter().any(|change| {
+        Command::Objects(changes) => changes.iter().any(|change| {
             &*change.key.resource != LEASES && &*change.key.resource != keys::MEMBERS
         }),
-        Act::Release { .. } => false,
-        Act::Found { .. }
-        | Act::Round(_)
-        | Act::OpenSession { .. }
-        | Act::LoseSession { .. }
-        | Act::RaiseLevel { .. }
-        | Act::Prune(_)
-        | Act::Hold { .. }
-        | Act::Restored { .. } => true,
+        Command::Release { .. } => false,
+        Command::Bootstrap { .. }
+        | Command::Round(_)
+        | Command::OpenSession { .. }
+        | Command::LoseSession { .. }
+        | Command::RaiseVersion { .. }
+        | Command::Prune(_)
+        | Command::Hold { .. }
+        | Command::Restored { .. } => true,
     }
 }
 
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn what_the_reserve_is_for_goes_on() {
-        use eventstore::{Cause, Change, Intent, Key, ProposalId, Salt, What};
+        use eventstore::{Cause, Change, Intent, Key, Mutation, ProposalId, Salt};
         let user = |groups: &[&str]| Actor::User {
             user: "anna".into(),
             groups: groups.iter().map(|group| (*group).into()).collect(),
@@ -203,12 +203,12 @@ mod tests {
             address: "".into(),
         };
         let objects = |resource: &str| {
-            Act::Objects(vec![Change {
+            Command::Objects(vec![Change {
                 key: Key::new(resource, "default", "it"),
-                what: What::Remove,
+                what: Mutation::Remove,
             }])
         };
-        let check = |actor: Actor, act: Act, refused: bool| {
+        let check = |actor: Actor, act: Command, refused: bool| {
             let proposal = Proposal {
                 id: ProposalId {
                     uuid: uuid::Uuid::nil(),
@@ -232,10 +232,10 @@ mod tests {
         check(user(&["system:nodes"]), objects("nodes"), false);
         check(user(&["system:masters"]), objects("~members"), false);
         check(server, objects("pods"), false);
-        check(user(&[]), Act::Release { name: "a".into() }, false);
+        check(user(&[]), Command::Release { name: "a".into() }, false);
         check(
             user(&[]),
-            Act::Hold {
+            Command::Hold {
                 name: "a".into(),
                 revision: 1,
             },

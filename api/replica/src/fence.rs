@@ -68,6 +68,6 @@ impl Replica {
             tracing::error!(%error, "failed to persist the fence marker; after a restart this server serves until the divergence is detected again");
         }
         self.0.fence.0.send_replace(Some(why.into()));
-        self.node().stand_aside();
+        self.node().step_down();
     }
 }

@@ -200,7 +200,7 @@ impl Forward {
                 number: 1,
             };
             let gathering = gather(self.node.clone(), receiver, first);
-            self.node.strand().spawn(gathering);
+            self.node.task_group().spawn(gathering);
             sender
         };
         let lane = lanes.entry((term, to)).or_insert_with(begin).clone();
@@ -227,7 +227,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Messa
         let mut group = vec![first];
         while let Ok(next) = receiver.try_recv() {
             bytes += next.encoded.len();
-            if group.len() >= Entry::MOST_PROPOSALS || bytes > MESSAGE_BYTES_MAX {
+            if group.len() >= Entry::MAX_PROPOSALS || bytes > MESSAGE_BYTES_MAX {
                 held = Some(next);
                 break;
             }
@@ -241,7 +241,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Messa
         let asking = node.clone();
         let this = id;
         id.number += 1;
-        node.strand().spawn(async move {
+        node.task_group().spawn(async move {
             let encoded = group
                 .iter()
                 .map(|waiting| waiting.encoded.clone())
@@ -305,7 +305,7 @@ fn failure(error: NetworkError) -> SendFailure {
             ..
         } => SendFailure::Busy,
         NetworkError::Refused {
-            code: RefusalCode::NoRoom,
+            code: RefusalCode::NoSpace,
             message,
             ..
         } => SendFailure::NoSpace(message),
@@ -336,8 +336,8 @@ impl Replica {
             let proposals = decode(&body).map_err(|error| invalid(error.to_string()))?;
             (None, proposals)
         };
-        if proposals.len() > Entry::MOST_PROPOSALS {
-            let (count, most) = (proposals.len(), Entry::MOST_PROPOSALS);
+        if proposals.len() > Entry::MAX_PROPOSALS {
+            let (count, most) = (proposals.len(), Entry::MAX_PROPOSALS);
             return Err(invalid(format!(
                 "the message has {count} proposals, over the limit of {most}"
             )));
@@ -371,8 +371,8 @@ impl Replica {
 }
 
 fn read(encoded: &Bytes) -> Result<Proposal, Refusal> {
-    if encoded.len() > Proposal::MOST_BYTES {
-        let (len, most) = (encoded.len(), Proposal::MOST_BYTES);
+    if encoded.len() > Proposal::MAX_BYTES {
+        let (len, most) = (encoded.len(), Proposal::MAX_BYTES);
         return Err(invalid(format!(
             "the proposal is {len} bytes, over the limit of {most}"
         )));
@@ -383,7 +383,7 @@ fn read(encoded: &Bytes) -> Result<Proposal, Refusal> {
 fn refusal(error: SendError) -> Refusal {
     match error {
         SendError::Full => Refusal::new(RefusalCode::Busy, "the proposal queue is full"),
-        SendError::NoSpace(why) => Refusal::new(RefusalCode::NoRoom, &*why),
+        SendError::NoSpace(why) => Refusal::new(RefusalCode::NoSpace, &*why),
         SendError::NotLeader => {
             Refusal::new(RefusalCode::Unavailable, "this server is not the leader")
         }

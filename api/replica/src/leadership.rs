@@ -3,7 +3,7 @@
 use crate::{Replica, Unavailable};
 use bytes::Bytes;
 use eventstore::{decode, encode};
-use raft::{NodeId, Standing, TransferError};
+use raft::{NodeId, ReplicationStatus, TransferError};
 use seams::{NetworkError, Refusal, RefusalCode};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -22,11 +22,14 @@ const LEADER_WAIT: Duration = Duration::from_secs(10);
 
 impl Replica {
     /// How the members stand, from whoever leads.
-    pub async fn replication_status(&self, deadline: Instant) -> Result<Standing, Unavailable> {
+    pub async fn replication_status(
+        &self,
+        deadline: Instant,
+    ) -> Result<ReplicationStatus, Unavailable> {
         let deadline = deadline.min(Instant::now() + LEADER_WAIT);
         loop {
-            if let Some(standing) = self.node().settled_standing().await {
-                return Ok(standing);
+            if let Some(replication_status) = self.node().settled_replication_status().await {
+                return Ok(replication_status);
             }
             let status = self.node().status();
             if let Some(leader) = status.leader.filter(|leader| leader.id != status.id) {
@@ -39,8 +42,8 @@ impl Replica {
                         ASK_TIMEOUT,
                     )
                     .await;
-                if let Some(standing) = asked.ok().and_then(|bytes| decode(&bytes).ok()) {
-                    return Ok(standing);
+                if let Some(replication_status) = asked.ok().and_then(|bytes| decode(&bytes).ok()) {
+                    return Ok(replication_status);
                 }
             }
             let next = Instant::now() + RETRY;
@@ -96,10 +99,10 @@ impl Replica {
     pub async fn serve_leadership_call(&self, method: &str, body: &[u8]) -> Result<Bytes, Refusal> {
         let unavailable = |why: String| Refusal::new(RefusalCode::Unavailable, why);
         if method == METHOD_REPLICATION_STATUS {
-            let standing = self.node().settled_standing().await;
-            let standing =
-                standing.ok_or_else(|| unavailable("this server is not the leader".to_owned()))?;
-            return Ok(encode(&standing).into());
+            let replication_status = self.node().settled_replication_status().await;
+            let replication_status = replication_status
+                .ok_or_else(|| unavailable("this server is not the leader".to_owned()))?;
+            return Ok(encode(&replication_status).into());
         }
         let to: Option<NodeId> =
             decode(body).map_err(|error| Refusal::new(RefusalCode::Invalid, error.to_string()))?;

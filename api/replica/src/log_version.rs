@@ -5,7 +5,7 @@
 
 use crate::{Draft, Replica};
 use bytes::Bytes;
-use eventstore::{Act, Actor, Cause, Intent};
+use eventstore::{Actor, Cause, Command, Intent};
 use seams::{NetworkError, Peer, RefusalCode};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -147,7 +147,7 @@ async fn raise(replica: &Replica, level: u32) {
             what: format!("raise the log's level to {level}").into(),
         },
         expectations: Vec::new(),
-        act: Act::RaiseLevel { level },
+        act: Command::RaiseVersion { level },
     };
     let mut request = replica.request(actor, Cause::default());
     match replica

@@ -190,14 +190,15 @@ impl Machine for StoreMachine {
 mod tests {
     use super::*;
     use eventstore::{
-        Act, Actor, Cause, Entry, Intent, LEVEL, Proposal, ProposalId, Salt, Time, encode,
+        Actor, Cause, Command, Entry, Intent, MAX_SUPPORTED_VERSION, Proposal, ProposalId, Salt,
+        Time, encode,
     };
     use eventstore_disk::StoreConfig;
     use raft_storage::FileDirectory;
     use seams::DiskOptions;
 
     /// What a server's log may have at an index: one act.
-    fn entry(index: u64, act: Act) -> Entry {
+    fn entry(index: u64, act: Command) -> Entry {
         let proposal = Proposal {
             id: ProposalId {
                 uuid: uuid::Uuid::from_u128(u128::from(index)),
@@ -223,14 +224,16 @@ mod tests {
     #[test]
     fn a_level_too_high_is_said_before_what_that_level_says() {
         let unreadable = Bytes::from_static(b"of the next release");
-        let found = Act::Found {
+        let found = Command::Bootstrap {
             cluster: uuid::Uuid::from_u128(1),
             level: 1,
         };
-        let raise = Act::RaiseLevel { level: LEVEL + 1 };
+        let raise = Command::RaiseVersion {
+            level: MAX_SUPPORTED_VERSION + 1,
+        };
         let upgrade = format!(
-            "the log format version is {}, but this binary supports versions up to {LEVEL}: upgrade this server",
-            LEVEL + 1
+            "the log format version is {}, but this binary supports versions up to {MAX_SUPPORTED_VERSION}: upgrade this server",
+            MAX_SUPPORTED_VERSION + 1
         );
         let encoded = |index, act| Bytes::from(encode(&entry(index, act)));
         for (group, says) in [

@@ -99,7 +99,7 @@ impl Replica {
         let mut request = self.request(Actor::Server { name }, Cause::default());
         let never = Expectation {
             key: Key::new(NOTHING, "", "any"),
-            is: Expected::Living,
+            is: Expected::NotTerminating,
         };
         let intent = Intent::Reconcile {
             what: "see what is decided".into(),
@@ -129,10 +129,10 @@ impl Replica {
         }
         let id = proposal.id;
         let encoded = encode_large(proposal, proposal.act.body_bytes());
-        if encoded.len() > Proposal::MOST_BYTES {
+        if encoded.len() > Proposal::MAX_BYTES {
             return Err(ProposeError::TooLarge {
                 bytes: encoded.len(),
-                most: Proposal::MOST_BYTES,
+                most: Proposal::MAX_BYTES,
             });
         }
         let encoded = bytes::Bytes::from(encoded);
@@ -168,7 +168,7 @@ impl Replica {
                         retry_after_s: RETRY_AFTER_S,
                     });
                 }
-                SendFailure::NoSpace(why) if !*lost => return Err(ProposeError::NoRoom(why)),
+                SendFailure::NoSpace(why) if !*lost => return Err(ProposeError::NoSpace(why)),
                 SendFailure::Busy | SendFailure::NoSpace(_) | SendFailure::NoLeader => {}
                 SendFailure::Lost => *lost = true,
             }

@@ -8,7 +8,7 @@ use crate::disk_space::DiskMonitor;
 use crate::fence::Fence;
 use crate::stats::{Begun, UnderWay};
 use bytes::Bytes;
-use eventstore::{Act, Entry, Proposal, Time, encode};
+use eventstore::{Command, Entry, Proposal, Time, encode};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use raft::{AppendError, Counted, Durations, Node, Position, Proposer};
@@ -26,7 +26,7 @@ const GATHER_BYTES: usize = 256 << 10;
 /// Past either, callers are told to come again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueLimits {
-    /// Waiting, beside those of the entries under way and of the next one: `Entry::MOST_PROPOSALS` each at most.
+    /// Waiting, beside those of the entries under way and of the next one: `Entry::MAX_PROPOSALS` each at most.
     pub proposals: usize,
     /// Waiting or under way.
     pub bytes: usize,
@@ -102,7 +102,7 @@ impl Queue {
     pub fn start(node: Node, limits: QueueLimits, fence: Fence, disk_monitor: DiskMonitor) -> Self {
         let (sender, receiver) = mpsc::channel(limits.proposals);
         let meters = Arc::<Meters>::default();
-        node.strand()
+        node.task_group()
             .spawn(gather(node.clone(), receiver, meters.clone()));
         Self {
             node,
@@ -156,7 +156,7 @@ impl Queue {
         self.sender
             .try_send(Waiting {
                 encoded,
-                is_last: matches!(&proposal.act, Act::Objects(changes) if changes.is_empty()),
+                is_last: matches!(&proposal.act, Command::Objects(changes) if changes.is_empty()),
                 is_contended: proposal.id.attempt > 0,
                 first_sent: proposal.first_sent,
                 since: Instant::now(),
@@ -200,7 +200,7 @@ impl Queue {
 
 fn fits(count: usize, bytes: usize, len: usize) -> bool {
     // The entry's own framing is a few bytes; a single proposal always fits, for it is bounded below an entry.
-    count == 0 || (count < Entry::MOST_PROPOSALS && bytes + len + 64 <= Entry::MOST_BYTES)
+    count == 0 || (count < Entry::MAX_PROPOSALS && bytes + len + 64 <= Entry::MAX_BYTES)
 }
 
 /// Stamped by the log's clock and no other: all that lasts for some time would end by the hour by which a wall clock is wrong.
@@ -232,11 +232,11 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<M
             let group = take(&mut waiting);
             if !group.is_empty() {
                 let appended = append(node.clone(), group, meters.clone());
-                under_way.push(node.strand().spawn(appended));
+                under_way.push(node.task_group().spawn(appended));
             }
             continue;
         }
-        let room = Entry::MOST_PROPOSALS.saturating_sub(waiting.len());
+        let room = Entry::MAX_PROPOSALS.saturating_sub(waiting.len());
         tokio::select! {
             biased;
             Some(done) = under_way.next() => {
@@ -383,9 +383,9 @@ mod tests {
         // waiting, bytes each, how many go
         for (count, bytes, go) in [
             (3, 10, 3),
-            (Entry::MOST_PROPOSALS + 1, 1, Entry::MOST_PROPOSALS),
-            (3, Entry::MOST_BYTES / 2 - 32, 2),
-            (2, Entry::MOST_BYTES, 1),
+            (Entry::MAX_PROPOSALS + 1, 1, Entry::MAX_PROPOSALS),
+            (3, Entry::MAX_BYTES / 2 - 32, 2),
+            (2, Entry::MAX_BYTES, 1),
         ] {
             let mut waiting = waiting(count, bytes).await;
             assert_eq!(take(&mut waiting).len(), go, "{count} of {bytes}");

@@ -65,9 +65,9 @@ impl Replica {
     /// Opens the store, starts raft on it, and the leader's queue. Must be called within a tokio runtime.
     pub async fn start(mut config: ReplicaConfig, seams: Seams) -> Result<Self, StartError> {
         let fence = Fence::read(&*seams.directory).map_err(eventstore_disk::StoreError::from)?;
-        config.raft.aside = fence.why().is_some();
+        config.raft.stepped_down = fence.why().is_some();
         let database = machine::current_database(&*seams.directory)?;
-        let max_supported_version = config.store.most_level;
+        let max_supported_version = config.store.max_supported_version;
         let store = Store::open(seams.directory.clone(), &database, config.store)?;
         let directory = seams.directory.clone();
         let machine = machine::StoreMachine::new(store.clone(), directory, database, config.tamper);
@@ -265,7 +265,7 @@ impl Replica {
     /// Stops: leadership is handed over first, what is folded is flushed, and what lives is left for the next start.
     pub async fn stop(&self) -> std::io::Result<()> {
         self.0.node.stop().await?;
-        if let Err(error) = seams::blocking(|| self.0.store.leave_living()) {
+        if let Err(error) = seams::blocking(|| self.0.store.write_shutdown_snapshot()) {
             tracing::warn!(%error, "failed to write the shutdown snapshot; the next start will be slower");
         }
         Ok(())

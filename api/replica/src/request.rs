@@ -1,7 +1,9 @@
 //! A caller's request, the draft that it proposes, and the errors of proposing and reading.
 
 use crate::Replica;
-use eventstore::{Act, Actor, Cause, Change, Event, Expectation, Intent, ProposalId, Rejection};
+use eventstore::{
+    Actor, Cause, Change, Command, Event, Expectation, Intent, ProposalId, Rejection,
+};
 use uuid::Uuid;
 
 /// One request of a caller: who, why, and the id under which it is done once.
@@ -60,7 +62,7 @@ impl Request {
 pub struct Draft {
     pub intent: Intent,
     pub expectations: Vec<Expectation>,
-    pub act: Act,
+    pub act: Command,
 }
 
 impl Draft {
@@ -68,7 +70,7 @@ impl Draft {
         Self {
             intent,
             expectations,
-            act: Act::Objects(changes),
+            act: Command::Objects(changes),
         }
     }
 }
@@ -83,7 +85,7 @@ pub enum ProposeError {
     TooBusy { retry_after_s: u32 },
     /// The leader keeps what room there is for what keeps the cluster going; nothing was done. HTTP 507.
     #[error("{0}")]
-    NoRoom(String),
+    NoSpace(String),
     /// HTTP 413.
     #[error("the proposal is {bytes} bytes, over the limit of {most}")]
     TooLarge { bytes: usize, most: usize },

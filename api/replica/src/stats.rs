@@ -26,7 +26,7 @@ impl Outcomes {
             Err(ProposeError::Rejected(_)) => &self.rejected,
             Err(ProposeError::TooBusy { .. }) => &self.too_busy,
             Err(ProposeError::TooLarge { .. }) => &self.too_large,
-            Err(ProposeError::NoRoom(_)) => &self.no_room,
+            Err(ProposeError::NoSpace(_)) => &self.no_room,
             Err(ProposeError::Unavailable(_)) => &self.unavailable,
             Err(ProposeError::Unknown(_)) => &self.unknown,
         };

@@ -124,8 +124,8 @@ impl Replica {
     pub fn status(&self) -> Status {
         let raft = self.node().status();
         let (view, fenced) = (self.view(), self.fenced());
-        let standing = self.node().standing();
-        let answers = |id| Some(standing.as_ref()?.member(id)?.answers);
+        let replication_status = self.node().replication_status();
+        let answers = |id| Some(replication_status.as_ref()?.member(id)?.answers);
         Status {
             name: self.name().to_owned(),
             id: raft.id,

@@ -6,7 +6,7 @@
 use crate::config::Config;
 use apiserver::ReadinessCheck;
 use apiserver::registry::{Plan, Planner, Registry, WriteError, Writer};
-use eventstore::{Act, Actor, Cause, Intent, Key, Rejection, View};
+use eventstore::{Actor, Cause, Command, Intent, Key, Rejection, View};
 use kinds::admission::IMMORTAL_NAMESPACES;
 use kinds::resources::core::namespace::SYSTEM_NAMESPACES;
 use kinds::write::{Origin, claims};
@@ -72,9 +72,9 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
     let replica = registry.replica();
     if replica.view().level == 0 {
         let draft = Draft {
-            intent: Intent::Found,
+            intent: Intent::Bootstrap,
             expectations: Vec::new(),
-            act: Act::Found {
+            act: Command::Bootstrap {
                 cluster: replica.ids().uuid(),
                 level: log_version::first(replica).await,
             },

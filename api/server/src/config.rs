@@ -1,6 +1,6 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
-use raft::{NodeConfig, Timings, WhoseDisk};
+use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention, Retain};
 use seams::Peer;
@@ -50,9 +50,9 @@ pub struct Config {
     /// Below it users' writes are refused.
     pub disk_reserve: DiskReserve,
     /// The highest level of the log that this server reads: this program's own, but in tests of upgrades.
-    pub most_level: u32,
+    pub max_supported_version: u32,
     /// Outcomes of proposals kept in memory; older ones are read from the disk.
-    pub most_outcomes: usize,
+    pub max_outcomes: usize,
 }
 
 /// When raft's log is shortened.
@@ -103,8 +103,8 @@ impl Config {
     pub const DEFAULT_NOT_READY_TOLERATION_S: i64 = 300;
     pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u64> = Timings::ELECTION_TIMEOUTS_MS;
     pub const ELECTION_TIMEOUT_MS: u64 = *Self::ELECTION_TIMEOUTS_MS.start();
-    pub const MOST_LEVEL: u32 = eventstore::LEVEL;
-    pub const MOST_OUTCOMES: usize = eventstore_disk::StoreConfig::MOST_OUTCOMES;
+    pub const MAX_SUPPORTED_VERSION: u32 = eventstore::MAX_SUPPORTED_VERSION;
+    pub const MAX_OUTCOMES: usize = eventstore_disk::StoreConfig::MAX_OUTCOMES;
     pub const SERVICE_CIDR: &'static str = "10.96.0.0/16";
     /// Room for 1,024 nodes of a /24 each.
     pub const CLUSTER_CIDR: &str = "10.44.0.0/14";
@@ -173,7 +173,7 @@ impl Config {
     /// Raft's part. The ids of first members are their places in `initial_cluster`, from 1. `cluster`: what a new one is called. `known`: whose the
     /// directory is, which goes on under the name that it has, for the authority that it was made of may have been signed anew or replaced. A
     /// directory that is in the wrong place is found out by the other servers, who are told its name.
-    pub fn raft(&self, cluster: String, known: Option<WhoseDisk>) -> Result<NodeConfig, String> {
+    pub fn raft(&self, cluster: String, known: Option<DiskIdentity>) -> Result<NodeConfig, String> {
         let cluster = known
             .as_ref()
             .map_or(cluster, |known| known.cluster.clone());
@@ -242,9 +242,9 @@ mod tests {
             archive: None,
             queue: QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
-            most_level: Config::MOST_LEVEL,
+            max_supported_version: Config::MAX_SUPPORTED_VERSION,
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
-            most_outcomes: Config::MOST_OUTCOMES,
+            max_outcomes: Config::MAX_OUTCOMES,
         }
     }
 
@@ -259,7 +259,7 @@ mod tests {
             (Some((4, "old")), (4, "old")),
         ];
         for (known, expected) in rows {
-            let known = known.map(|(id, cluster): (u64, &str)| WhoseDisk {
+            let known = known.map(|(id, cluster): (u64, &str)| DiskIdentity {
                 id,
                 cluster: cluster.to_owned(),
             });

@@ -50,11 +50,11 @@ impl Collector for ServerCollector {
 fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {
     let status = replica.node().status();
     page.gauge("reckon_raft_term", "Current Raft term", status.term)?;
-    let standing = replica.node().standing();
+    let replication_status = replica.node().replication_status();
     // One that is cut off goes on as leader, while the others have the next.
-    let leads = standing
+    let leads = replication_status
         .as_ref()
-        .is_some_and(|standing| standing.has_majority());
+        .is_some_and(|replication_status| replication_status.has_majority());
     page.gauge(
         "reckon_raft_leads",
         "1 if this server is the leader and a majority responds to it, else 0",
@@ -70,16 +70,16 @@ fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {
         "Index of the last applied log entry",
         replica.view().position.index,
     )?;
-    let (lags, answers): (Vec<_>, Vec<_>) = standing
+    let (lags, answers): (Vec<_>, Vec<_>) = replication_status
         .iter()
-        .flat_map(|standing| {
-            let others = standing
+        .flat_map(|replication_status| {
+            let others = replication_status
                 .members
                 .iter()
-                .filter(|member| member.id != standing.leader);
+                .filter(|member| member.id != replication_status.leader);
             others.map(|member| {
                 let name = member.name.as_str();
-                let lag = member.lag(standing.last_log);
+                let lag = member.lag(replication_status.last_log);
                 ((name, lag), (name, u64::from(member.answers)))
             })
         })
@@ -225,7 +225,7 @@ fn history(page: &mut Page, replica: &Replica) -> fmt::Result {
     page.gauge(
         "reckon_store_ring_bytes",
         "Size of the watch cache",
-        status.ring_bytes,
+        status.watch_cache_bytes,
     )?;
     page.counter(
         "reckon_store_history_reads",

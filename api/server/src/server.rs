@@ -15,9 +15,9 @@ use apiserver::registry::Registry;
 use apiserver::{Api, Extensions, Settings};
 use history::HistoryRoutes;
 use history::archive;
-use history::restore::new_cluster::{BeginError, begin};
+use history::restore::new_cluster::{FirstStartError, begin};
 use kinds::admission::Chain;
-use raft::WhoseDisk;
+use raft::DiskIdentity;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
 use replica::damage::recovery_advice;
@@ -26,7 +26,7 @@ use replica::{
     METHOD_REPLICATION_STATUS, Replica, ReplicaConfig, StartError, Tamper, compaction, disk_check,
     hash_check, log_version,
 };
-use seams::{DiskError, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime};
+use seams::{DiskError, Seams, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ pub enum RunError {
     #[error(transparent)]
     Start(#[from] StartError),
     #[error(transparent)]
-    Begin(#[from] BeginError),
+    Begin(#[from] FirstStartError),
     #[error("failed to start a thread: {0}")]
     Thread(#[from] seams::WorkerError),
     #[error("this server cannot continue: {0}")]
@@ -125,15 +125,15 @@ pub async fn run_on(
     let identity = tls::Identity::read(&config)?;
     let acceptor = TlsAcceptor::from(Arc::new(identity.server_config()?));
     let directory = Arc::new(FileDirectory::open(&config.data_dir)?);
-    let strand = Strand::new();
-    let network = Arc::new(TonicNetwork::new(identity.peer_tls(), strand.clone()));
+    let task_group = TaskGroup::new();
+    let network = Arc::new(TonicNetwork::new(identity.peer_tls(), task_group.clone()));
     let seams = Seams {
         directory,
         network: network.clone(),
         clock: Arc::new(SystemClock),
         runtime: Arc::new(ThreadRuntime),
         entropy: Arc::new(SystemEntropy),
-        strand: strand.clone(),
+        task_group: task_group.clone(),
     };
     let parts = Parts::start(&config, seams, identity.ca_text(), None)
         .await
@@ -156,7 +156,7 @@ pub async fn run_on(
         hub: parts.hub.clone(),
         log: Log::new(parts.replica.clone()),
         peers,
-        strand,
+        task_group,
     };
     tracing::info!(name = config.name, listen = %config.listen, "serving");
     let accepting = tokio::spawn(listener::accept(socket, acceptor, services, limits()));
@@ -204,12 +204,12 @@ impl Parts {
     ) -> Result<Self, RunError> {
         let cluster = authority::digest(&root_ca_pem);
         let store = eventstore_disk::StoreConfig {
-            most_level: config.most_level,
-            most_outcomes: config.most_outcomes,
+            max_supported_version: config.max_supported_version,
+            max_outcomes: config.max_outcomes,
             ..eventstore_disk::StoreConfig::default()
         };
         begin(&seams.directory, &cluster, &config.peers(), &*seams.entropy)?;
-        let known = WhoseDisk::read(&*seams.directory)?;
+        let known = DiskIdentity::read(&*seams.directory)?;
         let replica = ReplicaConfig {
             name: config.name.clone(),
             raft: config.raft(cluster, known).map_err(RunError::Place)?,
@@ -262,7 +262,7 @@ impl Parts {
             tokio::spawn(compaction::prune(replica.clone())).abort_handle(),
             tokio::spawn(hash_check::run(replica.clone())).abort_handle(),
             tokio::spawn(disk_check::run(replica.clone())).abort_handle(),
-            tokio::spawn(pace_watches(replica.clone())).abort_handle(),
+            tokio::spawn(dispatch_watches(replica.clone())).abort_handle(),
         ];
         if let Some(url) = config.archive.clone() {
             let keeping = archive::run(replica.clone(), url, archiving.clone());
@@ -307,9 +307,9 @@ async fn warn_of_certificate_expiry(replica: Replica, pem: Vec<u8>) {
     }
 }
 
-async fn pace_watches(replica: Replica) {
+async fn dispatch_watches(replica: Replica) {
     let logged_after = |index| replica.node().has_entries_after(index);
-    replica.store().pace_watches(logged_after).await;
+    replica.store().dispatch_watches(logged_after).await;
 }
 
 /// The authority with its key, if this server is to have it.

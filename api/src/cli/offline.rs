@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use history::offline::{self, Asked, Inspection, Recovery, Stands};
+use history::offline::{self, HistoryPoint, Inspection, Recovery, RecoveryOptions};
 
 use crate::output::{self, Format, table};
 
@@ -15,7 +15,11 @@ pub fn inspect(data_dir: &Path, format: Option<Format>) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-pub fn recover(data_dir: &Path, asked: &Asked, format: Option<Format>) -> Result<ExitCode> {
+pub fn recover(
+    data_dir: &Path,
+    asked: &RecoveryOptions,
+    format: Option<Format>,
+) -> Result<ExitCode> {
     let made = offline::recover(data_dir, asked)
         .with_context(|| format!("failed to recover from {}", data_dir.display()))?;
     output::print(format, &made, || recovered(&made))?;
@@ -38,7 +42,7 @@ fn inspected(found: &Inspection) -> String {
         found.last_index,
         fenced.unwrap_or_default()
     );
-    let row = |what: &str, stands: &Stands| {
+    let row = |what: &str, stands: &HistoryPoint| {
         vec![
             what.to_string(),
             stands.index.to_string(),
@@ -120,7 +124,7 @@ mod tests {
     use history::offline::{InspectedMember, MayBeMissing};
 
     fn inspection(members: &[&str], uncommitted_entries: u64) -> Inspection {
-        let stands = |index: u64, revision: u64| Stands {
+        let stands = |index: u64, revision: u64| HistoryPoint {
             index,
             revision,
             time: format!("2026-11-21T08:00:{revision}Z"),

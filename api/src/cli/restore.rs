@@ -138,7 +138,7 @@ fn is_undone(answer: &Value) -> bool {
 async fn from_backup(args: &Args, from: &str, data_dir: &Path) -> Result<ExitCode> {
     let archive = Archive::open(from)?;
     let bar = progress(0);
-    let asked = new_cluster::Asked {
+    let asked = new_cluster::RestoreOptions {
         cluster: args.cluster,
         at: args.at.clone(),
         gap: args.revision_gap,

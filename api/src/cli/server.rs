@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::ArgGroup;
-use history::offline::Asked;
+use history::offline::RecoveryOptions;
 
 use super::join::TokenArgs;
 use super::{REVISION_GAP, offline, operator, parent};
@@ -143,7 +143,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         return offline::inspect(&args.data_dir, args.output);
     }
     if args.recover_from_disk {
-        let asked = Asked {
+        let asked = RecoveryOptions {
             gap: args.revision_gap,
             even_if_fenced: args.even_if_fenced,
             user: operator(),

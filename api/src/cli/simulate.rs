@@ -4,7 +4,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use simulations::{Options, Planted, SimulateArguments, simulate};
+use simulations::{InjectedBug, Options, SimulateArguments, simulate};
 use tokio::time::Instant;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::{format::Writer, time::FormatTime};
@@ -30,7 +30,7 @@ pub struct Args {
     seeds: Option<(u64, u64)>,
     /// For tests: inject this bug, to confirm that the checks detect it
     #[arg(long, value_name = "BUG", value_parser = planted, hide = true)]
-    planted: Option<Planted>,
+    planted: Option<InjectedBug>,
 }
 
 pub fn run(args: Args) -> Result<ExitCode> {
@@ -85,7 +85,11 @@ fn range(text: &str) -> Result<(u64, u64), String> {
         .ok_or_else(|| format!("invalid seed range '{text}': expected A..B"))
 }
 
-fn planted(name: &str) -> Result<Planted, String> {
-    Planted::named(name)
-        .ok_or_else(|| format!("unknown bug '{name}': expected one of {:?}", Planted::ALL))
+fn planted(name: &str) -> Result<InjectedBug, String> {
+    InjectedBug::named(name).ok_or_else(|| {
+        format!(
+            "unknown bug '{name}': expected one of {:?}",
+            InjectedBug::ALL
+        )
+    })
 }

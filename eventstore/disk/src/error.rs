@@ -1,7 +1,7 @@
 //! `StoreError` is a fault of this server: I/O, corruption, or a log that it cannot apply.
 //! `ReadError` adds faults of the request: a revision that is compacted or in the future.
 
-use eventstore::{CodecError, LevelTooHigh, Position};
+use eventstore::{CodecError, Position, UnsupportedVersion};
 use seams::DiskError;
 
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +22,7 @@ pub enum StoreError {
         error: CodecError,
     },
     #[error(transparent)]
-    Level(#[from] LevelTooHigh),
+    Level(#[from] UnsupportedVersion),
     #[error("log position {}.{} is out of order: position {}.{} is already applied", given.term, given.index, applied.term, applied.index)]
     OutOfOrder { applied: Position, given: Position },
     /// An earlier write failed or was cut short; whether it happened is open. The store reads on, and writes once it is opened again.

@@ -3,8 +3,8 @@
 #![allow(dead_code, reason = "each test program uses its own part")]
 
 use eventstore::{
-    Act, Actor, Applied, Body, Cause, Change, Entry, Expectation, Expected, Intent, Key, Outcome,
-    Position, Proposal, ProposalId, Salt, State, Text, Time, What,
+    Actor, Applied, Body, Cause, Change, Command, Entry, Expectation, Expected, Intent, Key,
+    Mutation, Outcome, Position, Proposal, ProposalId, Salt, State, Text, Time,
 };
 use serde_json::json;
 use uuid::Uuid;
@@ -50,7 +50,7 @@ pub fn body(key: &Key, value: &str) -> Body {
     .unwrap()
 }
 
-pub fn proposal(number: u128, act: Act) -> Proposal {
+pub fn proposal(number: u128, act: Command) -> Proposal {
     Proposal {
         id: id(number),
         actor: user(),
@@ -66,10 +66,10 @@ pub fn proposal(number: u128, act: Act) -> Proposal {
 pub fn found() -> Proposal {
     Proposal {
         actor: server(),
-        intent: Intent::Found,
+        intent: Intent::Bootstrap,
         ..proposal(
             1,
-            Act::Found {
+            Command::Bootstrap {
                 cluster: CLUSTER,
                 level: 1,
             },
@@ -78,13 +78,13 @@ pub fn found() -> Proposal {
 }
 
 pub fn objects(number: u128, changes: Vec<Change>) -> Proposal {
-    proposal(number, Act::Objects(changes))
+    proposal(number, Command::Objects(changes))
 }
 
 pub fn put(key: &Key, value: &str) -> Change {
     Change {
         key: key.clone(),
-        what: What::Put {
+        what: Mutation::Put {
             body: body(key, value),
             delete_grace_s: None,
         },
@@ -94,7 +94,7 @@ pub fn put(key: &Key, value: &str) -> Change {
 pub fn delete(key: &Key, value: &str, grace_s: i64) -> Change {
     Change {
         key: key.clone(),
-        what: What::Put {
+        what: Mutation::Put {
             body: body(key, value),
             delete_grace_s: Some(grace_s),
         },
@@ -104,7 +104,7 @@ pub fn delete(key: &Key, value: &str, grace_s: i64) -> Change {
 pub fn remove(key: &Key) -> Change {
     Change {
         key: key.clone(),
-        what: What::Remove,
+        what: Mutation::Remove,
     }
 }
 

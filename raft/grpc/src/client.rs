@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use seams::{
-    ByteStream, Handler, MESSAGE_BYTES_MAX, Network, NetworkError, Peer, RefusalCode, Strand,
+    ByteStream, Handler, MESSAGE_BYTES_MAX, Network, NetworkError, Peer, RefusalCode, TaskGroup,
 };
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Request, Response};
@@ -55,7 +55,7 @@ pub struct TonicNetwork {
     tls: ClientTlsConfig,
     connections: Mutex<Vec<Arc<Connection>>>,
     handlers: Handlers,
-    strand: Strand,
+    task_group: TaskGroup,
     warnings: Warnings,
 }
 
@@ -78,7 +78,7 @@ struct Connection {
 
 impl TonicNetwork {
     /// Connections for small messages are tasks of this task group.
-    pub fn new(tls: PeerTls, strand: Strand) -> Self {
+    pub fn new(tls: PeerTls, task_group: TaskGroup) -> Self {
         let tls = ClientTlsConfig::new()
             .ca_certificate(Certificate::from_pem(tls.ca))
             .identity(Identity::from_pem(tls.certificate, tls.key));
@@ -87,7 +87,7 @@ impl TonicNetwork {
             connections: Mutex::default(),
             handlers: Arc::default(),
             warnings: Warnings::default(),
-            strand,
+            task_group,
         }
     }
 
@@ -127,7 +127,7 @@ impl TonicNetwork {
         let channel = match traffic {
             Traffic::Bulk | Traffic::Duplex => endpoint.connect_lazy(),
             Traffic::Small => endpoint
-                .executor(Executor(self.strand.clone()))
+                .executor(Executor(self.task_group.clone()))
                 .connect_lazy(),
         };
         if connections.len() >= CONNECTIONS_MAX {
@@ -138,7 +138,7 @@ impl TonicNetwork {
             address: to.address.clone(),
             traffic,
             channel,
-            multiplexer: Multiplexer::new(self.strand.clone()),
+            multiplexer: Multiplexer::new(self.task_group.clone()),
         });
         connections.push(connection.clone());
         Ok(connection)
@@ -147,7 +147,7 @@ impl TonicNetwork {
 
 /// Runs a connection's tasks in the task group.
 #[derive(Clone)]
-struct Executor(Strand);
+struct Executor(TaskGroup);
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
     fn execute(&self, task: F) {

@@ -21,7 +21,7 @@ use bytes::{Buf, BufMut, Bytes};
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
-use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, Strand};
+use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, TaskGroup};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::codec::{DecodeBuf, EncodeBuf};
@@ -42,7 +42,7 @@ const EARLIER_RELEASE: Duration = Duration::from_secs(10);
 
 /// The way of calls to one peer.
 pub(crate) struct Multiplexer {
-    strand: Strand,
+    task_group: TaskGroup,
     state: Mutex<State>,
     /// One opens it for all.
     opening: tokio::sync::Mutex<()>,
@@ -70,9 +70,9 @@ struct PendingCalls {
 }
 
 impl Multiplexer {
-    pub(crate) fn new(strand: Strand) -> Self {
+    pub(crate) fn new(task_group: TaskGroup) -> Self {
         Self {
-            strand,
+            task_group,
             state: Mutex::default(),
             opening: tokio::sync::Mutex::default(),
         }
@@ -174,7 +174,7 @@ impl Multiplexer {
             Err(error) => return Err(error),
         };
         let waiting = Arc::<Mutex<PendingCalls>>::default();
-        self.strand
+        self.task_group
             .spawn(dispatch_responses(answers, waiting.clone(), to.clone()));
         let open = Arc::new(OpenStream {
             questions,

@@ -55,7 +55,7 @@ pub(crate) fn cause(error: &(dyn std::error::Error + 'static)) -> String {
 pub(crate) fn refuse(refusal: Refusal) -> Status {
     let code = match refusal.code {
         RefusalCode::Unavailable => Code::Unavailable,
-        RefusalCode::Busy | RefusalCode::NoRoom => Code::ResourceExhausted,
+        RefusalCode::Busy | RefusalCode::NoSpace => Code::ResourceExhausted,
         RefusalCode::Forbidden => Code::PermissionDenied,
         RefusalCode::UnknownMethod => Code::Unimplemented,
         RefusalCode::Invalid => Code::InvalidArgument,
@@ -71,7 +71,7 @@ pub(crate) fn code_to_wire(code: RefusalCode) -> &'static str {
     match code {
         RefusalCode::Unavailable => "unavailable",
         RefusalCode::Busy => "busy",
-        RefusalCode::NoRoom => "no-room",
+        RefusalCode::NoSpace => "no-room",
         RefusalCode::Forbidden => "forbidden",
         RefusalCode::UnknownMethod => "unknown-method",
         RefusalCode::Invalid => "invalid",
@@ -83,7 +83,7 @@ pub(crate) fn code_from_wire(word: &str) -> Option<RefusalCode> {
     Some(match word {
         "unavailable" => RefusalCode::Unavailable,
         "busy" => RefusalCode::Busy,
-        "no-room" => RefusalCode::NoRoom,
+        "no-room" => RefusalCode::NoSpace,
         "forbidden" => RefusalCode::Forbidden,
         "unknown-method" => RefusalCode::UnknownMethod,
         "invalid" => RefusalCode::Invalid,

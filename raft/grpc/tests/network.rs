@@ -21,7 +21,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use rustls::server::WebPkiClientVerifier;
 use seams::{
-    ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, Strand,
+    ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, TaskGroup,
 };
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
@@ -228,7 +228,7 @@ fn refusal(result: Result<Bytes, NetworkError>) -> RefusalCode {
 }
 
 fn network_with(tls: PeerTls) -> TonicNetwork {
-    TonicNetwork::new(tls, Strand::new())
+    TonicNetwork::new(tls, TaskGroup::new())
 }
 
 #[tokio::test]

@@ -32,7 +32,7 @@ pub use network::{
 pub use runtime::{
     Job, Runtime, ThreadRuntime, WORKER_JOBS_MAX, Worker, WorkerError, blocking, run,
 };
-pub use task_group::{Joined, Strand, TaskError, spawn};
+pub use task_group::{Joined, TaskError, TaskGroup, spawn};
 
 use std::sync::Arc;
 
@@ -45,5 +45,5 @@ pub struct Seams {
     pub runtime: Arc<dyn Runtime>,
     pub entropy: Arc<dyn Entropy>,
     /// Where the log's tasks run.
-    pub strand: Strand,
+    pub task_group: TaskGroup,
 }

@@ -133,7 +133,7 @@ pub enum RefusalCode {
     /// Too much at once. Try again, later.
     Busy,
     /// Not enough room on the disks.
-    NoRoom,
+    NoSpace,
     /// The caller is not a server of this cluster.
     Forbidden,
     /// The peer does not know this method: it runs another version.
@@ -149,7 +149,7 @@ impl fmt::Display for RefusalCode {
         f.write_str(match self {
             Self::Unavailable => "unavailable",
             Self::Busy => "busy",
-            Self::NoRoom => "out of disk space",
+            Self::NoSpace => "out of disk space",
             Self::Forbidden => "forbidden",
             Self::UnknownMethod => "unknown method",
             Self::Invalid => "invalid message",

@@ -25,15 +25,15 @@ tokio::task_local! {
 
 /// Where tasks are put that run as one. Clones are the same task group.
 #[derive(Clone)]
-pub struct Strand(mpsc::UnboundedSender<Task>);
+pub struct TaskGroup(mpsc::UnboundedSender<Task>);
 
-impl fmt::Debug for Strand {
+impl fmt::Debug for TaskGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("TaskGroup")
     }
 }
 
-impl Strand {
+impl TaskGroup {
     /// A new one, on this runtime.
     #[expect(
         clippy::new_without_default,
@@ -74,7 +74,7 @@ where
 {
     let current = CURRENT.try_with(mpsc::WeakUnboundedSender::upgrade);
     match current.ok().flatten() {
-        Some(sender) => Strand(sender).spawn(future),
+        Some(sender) => TaskGroup(sender).spawn(future),
         None => {
             let (task, joined) = joined(future);
             tokio::spawn(task);
@@ -185,7 +185,7 @@ mod tests {
             .build()
             .unwrap();
         let sum = runtime.block_on(async {
-            let strand = Strand::new();
+            let task_group = TaskGroup::new();
             let (sender, mut receiver) = mpsc::unbounded_channel();
             for first in 0..2 {
                 let sender = sender.clone();
@@ -196,7 +196,7 @@ mod tests {
                 });
             }
             drop(sender);
-            let sum = strand.spawn(async move {
+            let sum = task_group.spawn(async move {
                 let mut sum = 0;
                 while let Some(number) = receiver.recv().await {
                     sum += number;
@@ -210,10 +210,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_strand_that_never_rests_lets_others_run() {
-        let strand = Strand::new();
+        let task_group = TaskGroup::new();
         let (one, other) = to_and_fro(u32::MAX);
-        strand.spawn(one);
-        strand.spawn(other);
+        task_group.spawn(one);
+        task_group.spawn(other);
         for _ in 0..100 {
             yield_now().await;
         }
@@ -221,7 +221,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn what_its_tasks_begin_is_of_it_and_no_two_run_at_once() {
-        let strand = Strand::new();
+        let task_group = TaskGroup::new();
         let (busy, overlaps) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
         let piece = {
             let (busy, overlaps) = (busy.clone(), overlaps.clone());
@@ -234,7 +234,7 @@ mod tests {
                 busy.store(false, Ordering::SeqCst);
             }
         };
-        let begun = strand.enter(async {
+        let begun = task_group.enter(async {
             let mut tasks = Vec::new();
             for _ in 0..4 {
                 let piece = piece.clone();
@@ -260,10 +260,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_ends_one_task_and_is_told() {
-        let strand = Strand::new();
-        let panics = strand.spawn(async { panic!("as the test wants") });
+        let task_group = TaskGroup::new();
+        let panics = task_group.spawn(async { panic!("as the test wants") });
         let number = 7;
-        let other = strand.spawn(async move { number });
+        let other = task_group.spawn(async move { number });
         let error: Result<(), _> = panics.await;
         assert_eq!(
             error,
@@ -274,23 +274,23 @@ mod tests {
 
     #[tokio::test]
     async fn it_goes_on_until_its_tasks_are_done_and_ends_then() {
-        let strand = Strand::new();
-        let weak = strand.0.downgrade();
+        let task_group = TaskGroup::new();
+        let weak = task_group.0.downgrade();
         let (sender, receiver) = oneshot::channel();
         let seen = Arc::<Mutex<Option<bool>>>::default();
         let sees = seen.clone();
-        let task = strand.spawn(async move {
+        let task = task_group.spawn(async move {
             let number: u32 = receiver.await.unwrap();
             // Nobody has the task group any more, so this is a task of tokio's.
             spawn(async move {
-                let strand = CURRENT.try_with(|_| ()).is_ok();
-                *sees.lock().unwrap() = Some(strand);
+                let task_group = CURRENT.try_with(|_| ()).is_ok();
+                *sees.lock().unwrap() = Some(task_group);
             })
             .await
             .unwrap();
             number
         });
-        drop(strand);
+        drop(task_group);
         yield_now().await;
         assert!(weak.upgrade().is_none());
         sender.send(7).unwrap();

@@ -11,4 +11,4 @@ pub(crate) use identity::{Identity, NODE_FILE, RECOVERED, base, refused};
 pub(crate) use known_peers::KnownPeers;
 pub use refusals::{how_to_rebuild, is_removal};
 pub(crate) use refusals::{is_of_another_cluster, removed};
-pub use replication_status::{LAG_MAX, MemberStanding, Standing};
+pub use replication_status::{LAG_MAX, MemberProgress, ReplicationStatus};

@@ -12,15 +12,15 @@ pub const LAG_MAX: u64 = 1_000;
 
 /// What a leader knows of all members, itself included, in the order of their ids.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Standing {
+pub struct ReplicationStatus {
     pub leader: NodeId,
     /// The last index of its log.
     pub last_log: u64,
-    pub members: Vec<MemberStanding>,
+    pub members: Vec<MemberProgress>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberStanding {
+pub struct MemberProgress {
     pub id: NodeId,
     pub name: String,
     /// `host:port`
@@ -33,7 +33,7 @@ pub struct MemberStanding {
     pub answers: bool,
 }
 
-impl MemberStanding {
+impl MemberProgress {
     /// Entries that it still has to receive.
     pub fn lag(&self, last_log: u64) -> u64 {
         match self.matched {
@@ -43,8 +43,8 @@ impl MemberStanding {
     }
 }
 
-impl Standing {
-    pub fn member(&self, id: NodeId) -> Option<&MemberStanding> {
+impl ReplicationStatus {
+    pub fn member(&self, id: NodeId) -> Option<&MemberProgress> {
         self.members.iter().find(|member| member.id == id)
     }
 
@@ -58,7 +58,7 @@ impl Standing {
         let Some(member) = self.member(id) else {
             return Err(format!("server {id} has not joined yet: start it first"));
         };
-        let MemberStanding { name, .. } = member;
+        let MemberProgress { name, .. } = member;
         if member.voter {
             return Err(format!("{name} is already a voter"));
         }
@@ -86,7 +86,7 @@ impl Standing {
         let Some(member) = self.member(id) else {
             return Err(format!("server {id} is not a member"));
         };
-        let MemberStanding { name, .. } = member;
+        let MemberProgress { name, .. } = member;
         if !member.voter {
             return Ok(());
         }
@@ -104,7 +104,7 @@ impl Standing {
         let Some(member) = self.member(id) else {
             return Err(format!("server {id} is not a member"));
         };
-        let MemberStanding { name, .. } = member;
+        let MemberProgress { name, .. } = member;
         if !member.voter {
             return Err(format!(
                 "{name} is a learner and cannot become the leader: promote it first"
@@ -119,7 +119,7 @@ impl Standing {
     }
 
     /// Whether of these voters a majority answers.
-    fn majority_of(&self, voters: impl Fn(&MemberStanding) -> bool) -> Result<(), String> {
+    fn majority_of(&self, voters: impl Fn(&MemberProgress) -> bool) -> Result<(), String> {
         let voters: Vec<_> = self
             .members
             .iter()
@@ -148,12 +148,12 @@ mod tests {
     use super::*;
 
     /// `1L 2v 3v- 4l+900`: leader, voter, voter that does not answer, learner with a lag.
-    fn standing(text: &str) -> Standing {
+    fn replication_status(text: &str) -> ReplicationStatus {
         const LAST: u64 = 5_000;
         let member = |word: &str| {
             let id = word[..1].parse().unwrap();
             let lag = word.split_once('+').map_or("0", |(_, lag)| lag);
-            MemberStanding {
+            MemberProgress {
                 id,
                 name: format!("server-{id}"),
                 address: format!("host-{id}:6443"),
@@ -162,7 +162,7 @@ mod tests {
                 answers: !word.contains('-'),
             }
         };
-        Standing {
+        ReplicationStatus {
             leader: 1,
             last_log: LAST,
             members: text.split(' ').map(member).collect(),
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn who_has_nothing_yet_waits_for_its_vote_however_short_the_log_is() {
         for (matched, refused) in [(None, true), (Some(0), false), (Some(9), false)] {
-            let mut short = standing("1L 2l");
+            let mut short = replication_status("1L 2l");
             short.last_log = 9;
             short.members[0].matched = Some(9);
             short.members[1].matched = matched;
@@ -193,15 +193,20 @@ mod tests {
             ("1L 2v- 3v- 4l 5l", false),
             ("1L 2l- 3l-", true),
         ] {
-            assert_eq!(standing(members).has_majority(), expected, "{members}");
+            assert_eq!(
+                replication_status(members).has_majority(),
+                expected,
+                "{members}"
+            );
         }
     }
 
     #[test]
     fn what_would_leave_no_majority_is_refused() {
-        type May = fn(&Standing, NodeId) -> Result<(), String>;
-        let promote: May = Standing::may_promote;
-        let (remove, lead): (May, May) = (Standing::may_remove, Standing::may_lead);
+        type May = fn(&ReplicationStatus, NodeId) -> Result<(), String>;
+        let promote: May = ReplicationStatus::may_promote;
+        let (remove, lead): (May, May) =
+            (ReplicationStatus::may_remove, ReplicationStatus::may_lead);
         // (act, members, of which server, a part of why not; "" for yes)
         let rows: [(May, &str, NodeId, &str); 20] = [
             (promote, "1L 2l", 2, ""),
@@ -241,7 +246,9 @@ mod tests {
             (lead, "1L 2l", 2, "is a learner"),
         ];
         for (may, members, id, expected) in rows {
-            let said = may(&standing(members), id).err().unwrap_or_default();
+            let said = may(&replication_status(members), id)
+                .err()
+                .unwrap_or_default();
             let right = said.is_empty() == expected.is_empty() && said.contains(expected);
             assert!(right, "{members}, server {id}: {said:?}");
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::{Inner, Node};
-use crate::membership::Standing;
+use crate::membership::ReplicationStatus;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks in a row that find only a minority: a server that is started again is back before.
@@ -22,7 +22,10 @@ pub(crate) async fn watch(node: Weak<Inner>) {
         let Some(node) = node.upgrade().map(Node::from) else {
             return;
         };
-        let in_the_way = node.standing().as_ref().is_some_and(leads_a_minority);
+        let in_the_way = node
+            .replication_status()
+            .as_ref()
+            .is_some_and(leads_a_minority);
         looks = if in_the_way { looks + 1 } else { 0 };
         if looks < LOOKS_MAX {
             continue;
@@ -43,8 +46,11 @@ pub(crate) async fn watch(node: Weak<Inner>) {
 }
 
 /// The leader counts among those who answer.
-fn leads_a_minority(standing: &Standing) -> bool {
-    let voters = standing.members.iter().filter(|member| member.voter);
+fn leads_a_minority(replication_status: &ReplicationStatus) -> bool {
+    let voters = replication_status
+        .members
+        .iter()
+        .filter(|member| member.voter);
     let answering = voters.clone().filter(|member| member.answers).count();
     answering > 1 && 2 * answering <= voters.count()
 }

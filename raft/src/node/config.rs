@@ -27,8 +27,8 @@ pub struct NodeConfig {
     /// What a leader keeps besides for one that lags by more, or is away: so many bytes of log behind what that has. One that is further
     /// behind needs a snapshot. The start after a kill reads all that was kept.
     pub keep_away_bytes: u64,
-    /// As after [`Node::stand_aside`], from the start: the first election is over before anyone could call that.
-    pub aside: bool,
+    /// As after [`Node::step_down`], from the start: the first election is over before anyone could call that.
+    pub stepped_down: bool,
     /// Bytes that are to stay free of its disk: with less, it takes no more of the log, and lags. Whoever starts it may change them later,
     /// as when the disk has grown. Zero for none.
     pub keep_free: Arc<AtomicU64>,
@@ -45,7 +45,7 @@ impl NodeConfig {
             keep_entries: 5_000,
             keep_bytes: 32 << 20,
             keep_away_bytes: 512 << 20,
-            aside: false,
+            stepped_down: false,
             keep_free: Arc::default(),
         }
     }

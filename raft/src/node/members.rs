@@ -10,7 +10,7 @@ use seams::Peer;
 use tokio::time::{sleep, timeout};
 
 use super::Node;
-use crate::membership::{MemberStanding, Standing};
+use crate::membership::{MemberProgress, ReplicationStatus};
 use crate::types::{Address, LogId, NodeId, Position, Types};
 
 /// Who has acknowledged nothing for so long does not count as answering.
@@ -33,7 +33,7 @@ pub enum ChangeError {
 
 impl Node {
     /// What this server knows of all members, if it leads.
-    pub fn standing(&self) -> Option<Standing> {
+    pub fn replication_status(&self) -> Option<ReplicationStatus> {
         let metrics = self.raft().metrics().borrow_watched().clone();
         if metrics.state != openraft::ServerState::Leader {
             return None;
@@ -46,7 +46,7 @@ impl Node {
         let members = membership.nodes().map(|(id, node)| {
             let matched = replication.get(id).copied().flatten();
             let heard = heartbeat.get(id).copied().flatten();
-            MemberStanding {
+            MemberProgress {
                 id: *id,
                 name: node.name.clone(),
                 address: node.address.clone(),
@@ -59,7 +59,7 @@ impl Node {
                 answers: *id == me || heard.is_some_and(|at| at.elapsed() < ANSWERS_WITHIN),
             }
         });
-        Some(Standing {
+        Some(ReplicationStatus {
             leader: me,
             last_log,
             members: members.collect(),
@@ -68,7 +68,7 @@ impl Node {
 
     /// The same, to be shown or to refuse something by. A leader that was just elected has heard from nobody yet, and would call all of
     /// them silent: it waits for them, until a second after its election.
-    pub async fn settled_standing(&self) -> Option<Standing> {
+    pub async fn settled_replication_status(&self) -> Option<ReplicationStatus> {
         let unheard = || {
             let metrics = self.raft().metrics();
             let metrics = metrics.borrow_watched();
@@ -90,7 +90,7 @@ impl Node {
             }
         })
         .await;
-        self.standing()
+        self.replication_status()
     }
 
     /// Takes a server in, on the leader: it receives the log from now on. Its id must never have been used, for another disk
@@ -133,15 +133,19 @@ impl Node {
     /// Sends a server away, on the leader, if the rest can go on without it; another than the leader itself, which has to hand
     /// over leadership first. Its id is used up.
     pub async fn remove_member(&self, id: NodeId) -> Result<(), ChangeError> {
-        let standing = self.leading()?;
-        standing.may_remove(id).map_err(ChangeError::Refused)?;
+        let replication_status = self.leading()?;
+        replication_status
+            .may_remove(id)
+            .map_err(ChangeError::Refused)?;
         if id == self.id() {
             return Err(ChangeError::Refused(
                 "the leader cannot be removed; transfer leadership first".to_owned(),
             ));
         }
         let ids = BTreeSet::from([id]);
-        let voter = standing.member(id).is_some_and(|member| member.voter);
+        let voter = replication_status
+            .member(id)
+            .is_some_and(|member| member.voter);
         self.change(if voter {
             ChangeMembers::RemoveVoters(ids)
         } else {
@@ -165,10 +169,11 @@ impl Node {
             .await
     }
 
-    fn leading(&self) -> Result<Standing, ChangeError> {
-        self.standing().ok_or_else(|| ChangeError::NotLeader {
-            leader: self.status().leader,
-        })
+    fn leading(&self) -> Result<ReplicationStatus, ChangeError> {
+        self.replication_status()
+            .ok_or_else(|| ChangeError::NotLeader {
+                leader: self.status().leader,
+            })
     }
 
     async fn change(&self, change: ChangeMembers<NodeId, Address>) -> Result<(), ChangeError> {

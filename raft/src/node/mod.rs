@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
-use seams::{ByteStream, Damages, Handler, Network, NetworkError, Peer, Statistics, Strand};
+use seams::{ByteStream, Damages, Handler, Network, NetworkError, Peer, Statistics, TaskGroup};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -71,7 +71,7 @@ pub(crate) struct Inner {
     handlers: Handlers,
     callers: Arc<CallerAuthorizer>,
     network: Arc<dyn Network>,
-    strand: Strand,
+    task_group: TaskGroup,
     handler_slot: Arc<HandlerSlot>,
     status: watch::Receiver<Status>,
     pub(crate) appends: Limits,
@@ -105,8 +105,8 @@ impl Node {
     }
 
     /// Where its tasks run, for those that hand it work or take it from there.
-    pub fn strand(&self) -> &Strand {
-        &self.inner.strand
+    pub fn task_group(&self) -> &TaskGroup {
+        &self.inner.task_group
     }
 
     /// How it stands.
@@ -188,7 +188,7 @@ impl Node {
     /// Stops cleanly: hands leadership over, stops taking part, flushes machine and log, and leaves of the log what is short to read.
     pub async fn stop(&self) -> io::Result<()> {
         // Another that stops hands it no leadership, and it takes none back.
-        self.stand_aside();
+        self.step_down();
         if self.status().leads()
             && let Err(error) = self.transfer_leadership(None).await
             && error != TransferError::NobodyElse
@@ -320,7 +320,7 @@ impl Node {
     /// Comes to lead no more, for this server is not what the others are: it stands for no election, and is handed no leadership.
     /// It goes on voting and storing the log, which is as good as anybody's; so it does come to lead where nobody else can, for
     /// lack of what only it has. One that leads has to hand it over besides.
-    pub fn stand_aside(&self) {
+    pub fn step_down(&self) {
         self.inner.transport.step_down.activate();
         self.inner.raft.runtime_config().elect(false);
     }

@@ -229,7 +229,7 @@ impl RpcHandler {
         if !entries.is_empty() && !self.transport.min_free_space.takes(bytes as u64) {
             return Ok(self.seal(Appended {
                 wall_ms: self.transport.time.wall_ms(),
-                outcome: AppendOutcome::NoRoom,
+                outcome: AppendOutcome::NoSpace,
             }));
         }
         let request = AppendEntriesRequest {
@@ -349,7 +349,7 @@ impl RpcHandler {
         });
         let begun = begun.await.map_err(unavailable)?;
         begun.map_err(|error| match error.kind() {
-            ErrorKind::StorageFull => Refusal::new(RefusalCode::NoRoom, error.to_string()),
+            ErrorKind::StorageFull => Refusal::new(RefusalCode::NoSpace, error.to_string()),
             _ => unavailable(error),
         })?;
         Ok(self.seal(FlatVote::from(&theirs)))

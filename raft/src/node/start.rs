@@ -94,7 +94,7 @@ impl Node {
         };
         let seed = seams.entropy.next_u64();
         let starting = Raft::new(config.id, raft_config, clients, log.clone(), applier);
-        let started = seams.strand.enter(Seeded::scope(seed, starting)).await;
+        let started = seams.task_group.enter(Seeded::scope(seed, starting)).await;
         let raft = started.map_err(|error| {
             let found = log.damages().found() + machine.snapshots().damages().found();
             match found {
@@ -138,7 +138,7 @@ impl Node {
             handlers,
             callers,
             network: seams.network,
-            strand: seams.strand,
+            task_group: seams.task_group,
             handler_slot,
             status,
             appends: Limits::default(),
@@ -217,7 +217,7 @@ fn transport(
         commit_waiters: Mutex::default(),
         refused: watch::Sender::new(None),
         id_mismatch: ClusterIdMismatch::default(),
-        step_down: StepDown::new(config.aside),
+        step_down: StepDown::new(config.stepped_down),
         retention: LogRetention::new(config.keep_away_bytes),
         min_free_space: MinFreeSpace::new(seams.directory.clone(), config.keep_free.clone()),
     }))
@@ -285,7 +285,7 @@ fn raft_config(config: &NodeConfig, cluster: &str) -> Result<Config, StartError>
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         backoff: BACKOFF.to_owned(),
-        enable_elect: !config.aside,
+        enable_elect: !config.stepped_down,
         enable_pre_vote: Some(true),
         // A leader that comes back is elected anew: what it had committed last may not be on its disk.
         enable_leader_restore: Some(false),

@@ -38,7 +38,7 @@ pub enum TransferError {
     NobodyElse,
     /// Nothing was done.
     #[error("the transfer target is fenced or stopping")]
-    Aside,
+    NotElectable,
     /// Nothing was done.
     #[error("the transfer target does not answer")]
     NoAnswer,
@@ -103,7 +103,7 @@ impl Node {
             .reduce(|best, other| if other.1 > best.1 { other } else { best });
         match furthest {
             Some((other, _)) => Ok(other.id),
-            None if answers.iter().any(Result::is_ok) => Err(TransferError::Aside),
+            None if answers.iter().any(Result::is_ok) => Err(TransferError::NotElectable),
             None => Err(TransferError::NoAnswer),
         }
     }

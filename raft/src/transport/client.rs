@@ -156,7 +156,7 @@ impl RaftNetworkV2<Types> for PeerClient {
             }
             AppendOutcome::Conflict => AppendEntriesResponse::Conflict,
             AppendOutcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
-            AppendOutcome::NoRoom => {
+            AppendOutcome::NoSpace => {
                 self.full = true;
                 // openraft would be back in a moment with all of them. Heartbeats go another way.
                 sleep(ENTRIES_EVERY).await;

@@ -52,7 +52,7 @@ pub(crate) enum AppendOutcome {
     Conflict,
     HigherVote(FlatVote),
     /// There is no room for entries. To a leader of the release before, no answer.
-    NoRoom,
+    NoSpace,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

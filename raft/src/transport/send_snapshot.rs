@@ -56,7 +56,7 @@ impl PeerClient {
             Ok(seen) => seen,
             Err(error) => {
                 if let NetworkError::Refused {
-                    code: RefusalCode::NoRoom,
+                    code: RefusalCode::NoSpace,
                     ..
                 } = &error
                 {

@@ -38,7 +38,7 @@ pub(crate) struct TransportShared {
     pub(crate) refused: watch::Sender<Option<String>>,
     /// Whether its own cluster is left, where another's refuses it.
     pub(crate) id_mismatch: ClusterIdMismatch,
-    /// This server leads no more ([`crate::Node::stand_aside`]).
+    /// This server leads no more ([`crate::Node::step_down`]).
     pub(crate) step_down: StepDown,
     /// Reads of snapshot files.
     pub(crate) files: Box<dyn seams::Worker>,

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use raft::{AppendError, Node, NodeConfig, NodeId, Position, StartError, Status};
 use raft_storage::FileDirectory;
 use seams::{
-    Directory, MemoryHub, Network, Peer, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime,
+    Directory, MemoryHub, Network, Peer, Seams, SystemClock, SystemEntropy, TaskGroup,
+    ThreadRuntime,
 };
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
@@ -122,7 +123,7 @@ impl Cluster {
             clock: Arc::new(SystemClock),
             runtime: Arc::new(ThreadRuntime),
             entropy: Arc::new(SystemEntropy),
-            strand: Strand::new(),
+            task_group: TaskGroup::new(),
         };
         let mut config = NodeConfig::new(id, name);
         config.bootstrap = bootstrap;

@@ -38,12 +38,12 @@ async fn goes_on(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_goes_on_where_only_one_that_stands_aside_is_left() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    let (leader, aside) = two_of_three(&mut cluster).await;
-    cluster.node(aside).stand_aside();
+    let (leader, stepped_down) = two_of_three(&mut cluster).await;
+    cluster.node(stepped_down).step_down();
     let term = cluster.node(leader).status().term;
-    for to in [Some(aside), None] {
+    for to in [Some(stepped_down), None] {
         let moved = cluster.node(leader).transfer_leadership(to).await;
-        assert_eq!(moved, Err(TransferError::Aside), "{to:?}");
+        assert_eq!(moved, Err(TransferError::NotElectable), "{to:?}");
         goes_on(&cluster).await;
     }
     assert_eq!(cluster.node(leader).status().term, term);

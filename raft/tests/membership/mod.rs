@@ -120,7 +120,7 @@ async fn what_would_stop_the_cluster_is_refused() {
     cluster.kill(others[0]);
     let refused = eventually(async || {
         let node = cluster.node(leader);
-        if node.standing()?.member(others[0])?.answers {
+        if node.replication_status()?.member(others[0])?.answers {
             return None;
         }
         Some(node.remove_member(others[1]).await.unwrap_err())

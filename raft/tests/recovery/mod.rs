@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::{Machine, Position, WhoseDisk};
+use raft::{DiskIdentity, Machine, Position};
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, Keeper, calm, eventually, peer};
@@ -15,7 +15,7 @@ const RECOVERED: &str = "it was recovered from one server's disk";
 
 /// Makes a server that does not run the only member of another cluster, whose log goes on with this. What it is then, and the place in
 /// the log where it says so.
-async fn recover(cluster: &Cluster, id: u64, behind: Vec<Bytes>) -> (WhoseDisk, Position) {
+async fn recover(cluster: &Cluster, id: u64, behind: Vec<Bytes>) -> (DiskIdentity, Position) {
     let folder = cluster.folders[&id].path();
     let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
     let directory: Arc<dyn seams::Directory> = Arc::new(directory);

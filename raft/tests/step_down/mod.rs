@@ -8,20 +8,23 @@ use crate::payload;
 /// Of three servers the leader, one that stands aside from now on, and the third.
 async fn with_one_aside(cluster: &Cluster) -> [u64; 3] {
     let first = cluster.leader().await;
-    let [aside, third] = [1, 2].map(|next| 1 + (first - 1 + next) % 3);
+    let [stepped_down, third] = [1, 2].map(|next| 1 + (first - 1 + next) % 3);
     // With less of the log than the one that stands aside has, the third could not be elected.
     let position = cluster.append(payload(0)).await;
     cluster.applied(position.index).await;
-    cluster.node(aside).stand_aside();
-    [first, aside, third]
+    cluster.node(stepped_down).step_down();
+    [first, stepped_down, third]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_that_stands_aside_is_handed_no_leadership_and_takes_none() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    let [first, aside, third] = with_one_aside(&cluster).await;
-    let moved = cluster.node(first).transfer_leadership(Some(aside)).await;
-    assert_eq!(moved, Err(TransferError::Aside));
+    let [first, stepped_down, third] = with_one_aside(&cluster).await;
+    let moved = cluster
+        .node(first)
+        .transfer_leadership(Some(stepped_down))
+        .await;
+    assert_eq!(moved, Err(TransferError::NotElectable));
     // With the leader gone there is no majority but with its vote, and no other leader than the third.
     cluster.kill(first);
     assert_eq!(cluster.leader().await, third);
@@ -36,14 +39,14 @@ async fn one_that_stands_aside_is_handed_no_leadership_and_takes_none() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_only_one_that_stands_aside_has_is_passed_on_by_it() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    let [first, aside, third] = with_one_aside(&cluster).await;
+    let [first, stepped_down, third] = with_one_aside(&cluster).await;
     cluster.hub.cut(&peer(third).name, true);
     cluster.append(payload(1)).await;
     cluster.kill(first);
     cluster.hub.cut(&peer(third).name, false);
     // As whoever had it stand aside does.
     let leads = eventually(async || {
-        let _ = cluster.node(aside).transfer_leadership(None).await;
+        let _ = cluster.node(stepped_down).transfer_leadership(None).await;
         cluster.node(third).status().leads().then_some(third)
     });
     leads.await;
@@ -60,16 +63,16 @@ async fn what_only_one_that_stands_aside_has_is_passed_on_by_it() {
 async fn one_that_is_started_aside_does_not_lead_for_a_moment() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.leader().await;
-    cluster.configure = |config| config.aside = config.id == 1;
+    cluster.configure = |config| config.stepped_down = config.id == 1;
     for _ in 0..3 {
         (1..=3).for_each(|id| cluster.kill(id));
         for id in 1..=3 {
             cluster.run(id, None).await.unwrap();
         }
-        let mut aside = cluster.node(1).watch();
+        let mut stepped_down = cluster.node(1).watch();
         tokio::select! {
             biased;
-            _ = aside.wait_for(raft::Status::leads) => panic!("it leads"),
+            _ = stepped_down.wait_for(raft::Status::leads) => panic!("it leads"),
             _ = cluster.leader() => {}
         }
     }

@@ -67,14 +67,14 @@ impl Ownership {
             }
             if selector.matches(&cached.meta.labels) {
                 claim.held.push(cached.clone());
-            } else if controller.object.living()
-                && cached.object.living()
+            } else if !controller.object.is_terminating()
+                && !cached.object.is_terminating()
                 && claim.drafts.len() < MAX_CLAIMS
             {
                 claim.drafts.push(release(controller, cached));
             }
         }
-        if controller.object.living() && !selector.is_empty() {
+        if !controller.object.is_terminating() && !selector.is_empty() {
             let adoptions = world
                 .lookup(&self.orphans_by_namespace(), &key.namespace)
                 .filter(|cached| selector.matches(&cached.meta.labels) && (self.adoptable)(cached))
@@ -143,7 +143,7 @@ fn adopt(controller: &CachedObject, cached: &CachedObject) -> Draft {
         Some(owners) => owners.push(controller_reference(controller)),
         None => *owners = json!([controller_reference(controller)]),
     }
-    let lives = expect(controller.object.key.clone(), Expected::Living);
+    let lives = expect(controller.object.key.clone(), Expected::NotTerminating);
     let same = expect(
         controller.object.key.clone(),
         Expected::Uid(controller.object.uid()),

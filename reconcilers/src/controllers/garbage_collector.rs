@@ -35,7 +35,7 @@ impl Reconciler for GarbageCollector {
 
     fn triggers(&self) -> Triggers {
         Triggers::for_resource(resource::ANY)
-            .only(|cached, _| !cached.meta.owners.is_empty() || !cached.object.living())
+            .only(|cached, _| !cached.meta.owners.is_empty() || cached.object.is_terminating())
             .when(|delta, _| ownership_changed(delta))
             .watches(resource::ANY, terminating_owners)
             .watches(resource::ANY, dependents_of_deleted)
@@ -45,7 +45,7 @@ impl Reconciler for GarbageCollector {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        if cached.object.living() {
+        if !cached.object.is_terminating() {
             return hold_or_collect(world, &self.kinds, cached);
         }
         if cached.meta.has_finalizer(ORPHAN) {
@@ -64,7 +64,7 @@ fn ownership_changed(delta: &Delta) -> bool {
         before.object.uid() != after.object.uid()
             || before.meta.owners != after.meta.owners
             || before.meta.finalizers != after.meta.finalizers
-            || before.object.living() != after.object.living()
+            || before.object.is_terminating() != after.object.is_terminating()
     })
 }
 
@@ -75,7 +75,7 @@ fn terminating_owners(delta: &Delta, world: &World) -> Vec<Key> {
         .iter()
         .flat_map(|before| before.meta.owner_uids());
     uids.filter_map(|uid| world.of_uid(uid))
-        .filter(|owner| !owner.object.living())
+        .filter(|owner| owner.object.is_terminating())
         .map(|owner| owner.object.key.clone())
         .collect()
 }
@@ -85,8 +85,9 @@ fn dependents_of_deleted(delta: &Delta, world: &World) -> Vec<Key> {
     let deleted = match (&delta.before, &delta.after) {
         (Some(before), None) => before,
         (Some(before), Some(after))
-            if !after.object.living()
-                && (before.object.living() || before.object.uid() != after.object.uid()) =>
+            if after.object.is_terminating()
+                && (!before.object.is_terminating()
+                    || before.object.uid() != after.object.uid()) =>
         {
             after
         }
@@ -116,7 +117,7 @@ fn state(world: &World, kinds: &[ServedKind], dependent: &CachedObject, owner: &
     let cluster_scoped = dependent.object.key.namespace.is_empty();
     match world.of_uid(uid) {
         Some(found) if found.may_own(dependent) => {
-            if !found.object.living() && found.meta.has_finalizer(FOREGROUND) {
+            if found.object.is_terminating() && found.meta.has_finalizer(FOREGROUND) {
                 State::Waits
             } else {
                 State::Holds

@@ -32,7 +32,7 @@ impl Reconciler for Namespaces {
 
     fn triggers(&self) -> Triggers {
         Triggers::for_resource(resource::NAMESPACES)
-            .only(|namespace, _| !namespace.object.living())
+            .only(|namespace, _| namespace.object.is_terminating())
             .watches(resource::ANY, |delta, _| {
                 vec![Key::namespace_object(delta.key.namespace.clone())]
             })
@@ -46,7 +46,7 @@ impl Reconciler for Namespaces {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        if cached.object.living() {
+        if !cached.object.is_terminating() {
             return Decision::nothing();
         }
         let namespace = match cached.decode(decode::namespace) {
@@ -60,7 +60,7 @@ impl Reconciler for Namespaces {
         let mut drafts = Vec::new();
         for cached in contents
             .iter()
-            .filter(|cached| cached.object.living())
+            .filter(|cached| !cached.object.is_terminating())
             .take(MAX_DELETIONS)
         {
             let intent = Intent::Collect {

@@ -6,7 +6,7 @@
 use crate::runtime::change::{delete_with, unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Pod, PodPhase, World, resource};
-use eventstore::{Intent, Key, LEVEL_LATE_GRACE, Time};
+use eventstore::{Intent, Key, Time, VERSION_LATE_GRACE};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use types::conditions::{self, Condition};
@@ -80,13 +80,13 @@ impl Reconciler for PodGc {
 /// Unbound and being deleted, bound to a node that is not there, or finished while its grace period runs.
 fn concerns(world: &World, cached: &CachedObject, pod: &Pod) -> bool {
     match &pod.node {
-        None => !cached.object.living(),
+        None => cached.object.is_terminating(),
         Some(node) => world.node(node).is_none() || finished_deadline(cached, pod).is_some(),
     }
 }
 
 /// When a finished pod stops waiting for its agent to set the grace period to 0. The agent does that once, and below
-/// `LEVEL_LATE_GRACE` apply ignores it after the deletion time.
+/// `VERSION_LATE_GRACE` apply ignores it after the deletion time.
 fn finished_deadline(cached: &CachedObject, pod: &Pod) -> Option<Time> {
     let deletion = cached.object.stamps.deletion?;
     (pod.finished() && deletion.grace_s > 0).then(|| deletion.at.plus_ms(CLEANUP_MS))
@@ -122,7 +122,7 @@ fn go(world: &World, cached: &Arc<CachedObject>, pod: &Pod, why: &str, now: Time
     // Asking for a grace that apply ignores would be repeated without end. A second is left for the proposal to get there.
     let grace_settled = cached.object.stamps.deletion.is_some_and(|deletion| {
         deletion.grace_s == 0
-            || (world.level < LEVEL_LATE_GRACE && deletion.at <= now.plus_ms(1_000))
+            || (world.level < VERSION_LATE_GRACE && deletion.at <= now.plus_ms(1_000))
     });
     let mut writes = Vec::new();
     if object != cached.object.to_value() {

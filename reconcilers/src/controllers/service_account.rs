@@ -83,7 +83,7 @@ impl ServiceAccounts {
             }
             Some(cached) => {
                 let mut object = cached.object.to_value();
-                if object["data"] == data || !cached.object.living() {
+                if object["data"] == data || cached.object.is_terminating() {
                     return None;
                 }
                 object["data"] = data;

@@ -52,7 +52,7 @@ impl Reconciler for TaintEviction {
         let Some((cached_node, node)) = pod.node.as_ref().and_then(|node| world.node(node)) else {
             return Decision::nothing();
         };
-        if !cached.object.living() {
+        if cached.object.is_terminating() {
             return Decision::nothing();
         }
         let bound = bound_at(cached, pod);

@@ -70,7 +70,7 @@ pub fn absent(key: &Key) -> Expectation {
 
 /// The namespace may still be written into.
 pub fn active_namespace(name: &str) -> Expectation {
-    expect(Key::namespace_object(name), Expected::Living)
+    expect(Key::namespace_object(name), Expected::NotTerminating)
 }
 
 /// `{"apiVersion": …, "kind": …, "name": …, "uid": …, "controller": true, "blockOwnerDeletion": true}`.

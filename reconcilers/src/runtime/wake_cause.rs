@@ -37,7 +37,7 @@ impl WakeCause {
     pub(super) fn of(delta: &Delta, enqueued: &Key) -> Self {
         let desired = |version: &Option<Arc<CachedObject>>| {
             let version = version.as_ref();
-            version.map(|cached| (cached.meta.generation, cached.object.living()))
+            version.map(|cached| (cached.meta.generation, !cached.object.is_terminating()))
         };
         let relevance = if delta.key != *enqueued {
             Relevance::Indirect

@@ -6,7 +6,7 @@
 use super::Reconcilers;
 use super::wake_cause::WakeCause;
 use crate::world::{World, WorldChange};
-use eventstore::{Event, Happened, Key, Time};
+use eventstore::{Event, EventKind, Key, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The delay after a first refusal. It doubles with each further one, up to `MAX_BACK_OFF_MS`.
@@ -76,7 +76,7 @@ impl WorkQueue {
             }
         }
         // A change that apply ignored at the old level may take effect at the new one.
-        if matches!(event.envelope.happened, Happened::LevelRaised { .. }) {
+        if matches!(event.envelope.happened, EventKind::VersionRaised { .. }) {
             self.enqueue_all(reconcilers, world);
         }
     }

@@ -223,7 +223,10 @@ fn leaves_room(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObje
 /// The node of a bound pod, and whether it is living: what other pods' constraints count.
 fn placement(cached: Option<&Arc<CachedObject>>) -> Option<(&str, bool)> {
     let cached = cached?;
-    Some((cached.pod()?.node.as_deref()?, cached.object.living()))
+    Some((
+        cached.pod()?.node.as_deref()?,
+        !cached.object.is_terminating(),
+    ))
 }
 
 fn bind(world: &World, cached: &CachedObject, node: &NodeInfo, why: String, now: Time) -> Draft {

@@ -26,7 +26,7 @@ impl NodeInfo {
         let nodes = world
             .list(resource::NODES, None)
             .filter_map(|cached| match &cached.view {
-                TypedView::Node(node) if cached.object.living() => {
+                TypedView::Node(node) if !cached.object.is_terminating() => {
                     Some(Self::new(world, cached, node))
                 }
                 _ => None,

@@ -28,7 +28,7 @@ pub use types::pod::{NodeTerm, PodPhase, PreferredTerm};
 pub use types::resources::Resources;
 pub use types::toleration::Toleration;
 
-use eventstore::{Event, Happened, Key, Object, Session, Text, View};
+use eventstore::{Event, EventKind, Key, Object, Session, Text, View};
 use imbl::{OrdMap, OrdSet};
 use index::Indexes;
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl World {
     fn fold_state(&mut self, event: &Event) -> Vec<WorldChange> {
         self.revision = event.revision();
         match &event.envelope.happened {
-            Happened::Objects(_) => {
+            EventKind::Objects(_) => {
                 for folded in event.objects.iter().filter(|folded| folded.key.hidden()) {
                     self.set_hidden(&folded.key, folded.after.as_ref());
                 }
@@ -109,7 +109,7 @@ impl World {
                 });
                 changes.collect()
             }
-            Happened::SessionOpened { node, server } => {
+            EventKind::SessionOpened { node, server } => {
                 let session = Session {
                     server: server.clone(),
                     epoch: event.revision(),
@@ -122,7 +122,7 @@ impl World {
                     revision: event.revision(),
                 }]
             }
-            Happened::SessionLost { node, epoch } => {
+            EventKind::SessionLost { node, epoch } => {
                 if let Some(session) = self
                     .sessions
                     .get_mut(node)
@@ -135,7 +135,7 @@ impl World {
                     revision: event.revision(),
                 }]
             }
-            Happened::Restored { .. } => {
+            EventKind::Restored { .. } => {
                 let ended = std::mem::take(&mut self.sessions).into_iter();
                 let changes = ended.map(|(node, _)| WorldChange::Session {
                     node,
@@ -143,14 +143,14 @@ impl World {
                 });
                 changes.collect()
             }
-            Happened::Founded { level, .. } | Happened::LevelRaised { level } => {
+            EventKind::Bootstrapped { level, .. } | EventKind::VersionRaised { level } => {
                 self.level = *level;
                 Vec::new()
             }
-            Happened::Round(_)
-            | Happened::Pruned(_)
-            | Happened::Held { .. }
-            | Happened::Released { .. } => Vec::new(),
+            EventKind::Round(_)
+            | EventKind::Pruned(_)
+            | EventKind::Held { .. }
+            | EventKind::Released { .. } => Vec::new(),
         }
     }
 
@@ -318,7 +318,7 @@ impl World {
     pub fn namespace_is_active(&self, name: &str) -> bool {
         self.objects
             .get(&Key::namespace_object(name))
-            .is_some_and(|cached| cached.object.living())
+            .is_some_and(|cached| !cached.object.is_terminating())
     }
 
     /// Puts or removes an object, and keeps every index in step. The typed views before and after.

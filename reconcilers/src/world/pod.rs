@@ -62,7 +62,7 @@ impl Pod {
 
     /// Counts as a replica: neither finished nor being deleted.
     pub fn active(&self, cached: &CachedObject) -> bool {
-        !self.finished() && cached.object.living()
+        !self.finished() && !cached.object.is_terminating()
     }
 
     /// Ready for at least `min_ready_s`; when it will be, if it is not yet.

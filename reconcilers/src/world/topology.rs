@@ -86,7 +86,7 @@ impl PodTerm {
 impl Spread {
     /// Whether this constraint of the pod `own` counts the pod `other`.
     pub fn counts(&self, own: &CachedObject, other: &CachedObject) -> bool {
-        other.object.living()
+        !other.object.is_terminating()
             && other.object.key.namespace == own.object.key.namespace
             && labels_match(
                 self.label_selector.as_ref(),

@@ -9,8 +9,8 @@ mod admission;
 
 use admission::{Admission, NotAdmitted};
 use eventstore::{
-    Act, Actor, Body, Cause, Change, Deletion, Entry, Event, Expectation, Intent, Key, Outcome,
-    Position, Proposal, ProposalId, Salt, State, Time, What,
+    Actor, Body, Cause, Change, Command, Deletion, Entry, Event, Expectation, Intent, Key,
+    Mutation, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
 };
 use reconcilers::{
     Config, Decided, Draft, Limits, Reconcilers, Refusal, RoundOutcome, RoundState, ServedKind,
@@ -51,7 +51,7 @@ const MAX_ROUNDS: usize = 300;
 
 impl Bed {
     pub fn new() -> Self {
-        Self::at_level(eventstore::LEVEL)
+        Self::at_level(eventstore::MAX_SUPPORTED_VERSION)
     }
 
     pub fn at_level(level: u32) -> Self {
@@ -94,8 +94,12 @@ impl Bed {
             proposals: 0,
         };
         let cluster = uuid::Uuid::from_u128(7);
-        bed.propose(Act::Found { cluster, level }, Intent::Found, Vec::new())
-            .unwrap();
+        bed.propose(
+            Command::Bootstrap { cluster, level },
+            Intent::Bootstrap,
+            Vec::new(),
+        )
+        .unwrap();
         bed.namespace("default");
         bed
     }
@@ -157,7 +161,7 @@ impl Bed {
             }
             _ => {}
         }
-        let what = What::Put {
+        let what = Mutation::Put {
             body: Body::cut(&object).unwrap(),
             delete_grace_s: None,
         };
@@ -202,13 +206,13 @@ impl Bed {
         } else {
             grace_s
         };
-        let put = What::Put {
+        let put = Mutation::Put {
             body: Body::cut(&object).unwrap(),
             delete_grace_s: Some(grace_s),
         };
         self.objects(vec![Change {
             key: key.clone(),
-            what: if held { put } else { What::Remove },
+            what: if held { put } else { Mutation::Remove },
         }]);
     }
 
@@ -222,27 +226,31 @@ impl Bed {
             .stamps
             .deletion
             .is_some_and(|deletion| deletion.grace_s > 0);
-        if !object.living() && !finalizers && !pod_with_grace && &*key.resource != "namespaces" {
+        if object.is_terminating()
+            && !finalizers
+            && !pod_with_grace
+            && &*key.resource != "namespaces"
+        {
             self.objects(vec![Change {
                 key: key.clone(),
-                what: What::Remove,
+                what: Mutation::Remove,
             }]);
         }
     }
 
     pub fn objects(&mut self, changes: Vec<Change>) {
-        self.propose(Act::Objects(changes), Intent::Update, Vec::new())
+        self.propose(Command::Objects(changes), Intent::Update, Vec::new())
             .unwrap();
     }
 
     pub fn raise_level(&mut self, level: u32) {
-        self.propose(Act::RaiseLevel { level }, Intent::Update, Vec::new())
+        self.propose(Command::RaiseVersion { level }, Intent::Update, Vec::new())
             .unwrap();
     }
 
     pub fn open_session(&mut self, node: &str) {
         self.propose(
-            Act::OpenSession {
+            Command::OpenSession {
                 node: node.into(),
                 server: "server-1".into(),
             },
@@ -255,7 +263,7 @@ impl Bed {
     pub fn lose_session(&mut self, node: &str) {
         let epoch = self.state.view().session(node).unwrap().epoch;
         self.propose(
-            Act::LoseSession {
+            Command::LoseSession {
                 node: node.into(),
                 epoch,
             },
@@ -267,7 +275,7 @@ impl Bed {
 
     fn propose(
         &mut self,
-        act: Act,
+        act: Command,
         intent: Intent,
         expectations: Vec<Expectation>,
     ) -> Result<(), String> {
@@ -288,7 +296,7 @@ impl Bed {
         cause: Cause,
         intent: Intent,
         expectations: Vec<Expectation>,
-        act: Act,
+        act: Command,
     ) -> Result<(), String> {
         self.proposals += 1;
         self.index += 1;
@@ -402,7 +410,8 @@ impl Bed {
                     Err(NotAdmitted::Refused(_)) => return,
                     Err(NotAdmitted::Conflict(why)) => panic!("{name} {key}: {why}"),
                 };
-                let (expectations, act) = (admitted.expectations, Act::Objects(admitted.changes));
+                let (expectations, act) =
+                    (admitted.expectations, Command::Objects(admitted.changes));
                 let cause = Cause {
                     revision: 0,
                     round: 0,
@@ -516,7 +525,7 @@ impl Bed {
             cause,
             intent,
             admitted.expectations,
-            Act::Objects(admitted.changes),
+            Command::Objects(admitted.changes),
         )
         .map_err(NotAdmitted::Conflict)
     }
@@ -621,11 +630,11 @@ impl Bed {
                 .state
                 .view()
                 .get(&key)
-                .is_some_and(|object| !object.living())
+                .is_some_and(|object| object.is_terminating())
             {
                 self.objects(vec![Change {
                     key,
-                    what: What::Remove,
+                    what: Mutation::Remove,
                 }]);
             }
         }

@@ -20,7 +20,7 @@ pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
             ));
         }
     }
-    if first.level != eventstore::LEVEL {
+    if first.level != eventstore::MAX_SUPPORTED_VERSION {
         return Some(format!("the log format version is still {}", first.level));
     }
     let deployments = first.list("apps/deployments", None).find_map(deployment);

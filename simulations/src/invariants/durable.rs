@@ -17,7 +17,7 @@ pub struct Told {
 impl Told {
     /// None: it does not lead, or was told nothing in its term.
     pub fn to(leader: &Node, follower: NodeId) -> Option<Self> {
-        let upto = leader.standing()?.member(follower)?.matched?;
+        let upto = leader.replication_status()?.member(follower)?.matched?;
         let term = leader.status().term;
         Some(Self { term, upto })
     }

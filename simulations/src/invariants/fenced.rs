@@ -2,7 +2,7 @@
 
 use super::{OfHistory, Violation};
 use crate::injected_bugs::UNFENCED;
-use eventstore::{Actor, Event, Happened};
+use eventstore::{Actor, Event, EventKind};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -32,22 +32,22 @@ impl OfHistory for Fenced {
             return Err(Violation::new("fenced sessions", what));
         }
         match &event.envelope.happened {
-            Happened::SessionOpened { node, .. } => {
+            EventKind::SessionOpened { node, .. } => {
                 self.open.insert(node.to_string(), event.revision());
             }
-            Happened::SessionLost { node, epoch } => {
+            EventKind::SessionLost { node, epoch } => {
                 if self.open.get(&**node) == Some(epoch) {
                     self.open.remove(&**node);
                 }
             }
-            Happened::Founded { .. }
-            | Happened::Objects(_)
-            | Happened::Round(_)
-            | Happened::LevelRaised { .. }
-            | Happened::Pruned(_)
-            | Happened::Held { .. }
-            | Happened::Released { .. } => {}
-            Happened::Restored { .. } => self.open.clear(),
+            EventKind::Bootstrapped { .. }
+            | EventKind::Objects(_)
+            | EventKind::Round(_)
+            | EventKind::VersionRaised { .. }
+            | EventKind::Pruned(_)
+            | EventKind::Held { .. }
+            | EventKind::Released { .. } => {}
+            EventKind::Restored { .. } => self.open.clear(),
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! A proposal id is accepted at most once, however often it is retried.
 
 use super::{OfHistory, Violation};
-use crate::injected_bugs::Planted;
+use crate::injected_bugs::InjectedBug;
 use eventstore::{Event, ProposalId};
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ impl OfHistory for Once {
     fn event(&mut self, event: &Event) -> Result<(), Violation> {
         let id = event.envelope.id;
         let id = ProposalId {
-            attempt: id.attempt % Planted::REPEATED,
+            attempt: id.attempt % InjectedBug::REPEATED,
             ..id
         };
         match self.accepted.insert(id, event.revision()) {

@@ -7,8 +7,8 @@ use super::Violation;
 use crate::fakes::{SimClock, SimDisks, SimRng};
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
-use history::archive::{Archive, OfStore, merge, write};
-use history::restore::new_cluster::{Asked, Outside, Restored, restore_in};
+use history::archive::{Archive, StoreSource, merge, write};
+use history::restore::new_cluster::{RestoreOptions, RestoreSeams, Restored, restore_in};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ pub struct Wish {
 
 /// Brings the archive up to what a server has, and makes longer files of many small ones.
 pub async fn archive(archive: &Archive, store: &Store) -> Result<(), Violation> {
-    let source = OfStore {
+    let source = StoreSource {
         store: store.clone(),
         segment_bytes: SEGMENT_BYTES,
     };
@@ -69,12 +69,12 @@ pub async fn through_the_archive(
 ) -> Result<(), Violation> {
     let view = store.view();
     let directory = SimDisks::new(rng.clone()).directory();
-    let outside = Outside {
+    let outside = RestoreSeams {
         directory: directory.clone(),
         clock: &SimClock::new(tokio::time::Instant::now()),
         entropy: &rng,
     };
-    let asked = Asked {
+    let asked = RestoreOptions {
         cluster: None,
         at: Some(at.to_string()),
         gap: GAP,
@@ -107,10 +107,10 @@ fn nothing_observed(store: &Store, at: u64, restored: &Store) -> Result<(), Viol
     for object in now.objects().filter(|object| !object.key.hidden()) {
         let (key, value) = (&object.key, object.to_value());
         let then = store.object_at(key, at).map_err(violated)?;
-        let then = then.filter(|then| then.living());
+        let then = then.filter(|then| !then.is_terminating());
         let pod = &*key.resource == "pods";
         let uid = then.as_ref().map(|then| then.uid());
-        let last = before.get(key).filter(|last| last.living());
+        let last = before.get(key).filter(|last| !last.is_terminating());
         let lived_on = last.is_some_and(|last| Some(last.uid()) == uid);
         let wrong = if OBSERVED.contains(&&*key.resource) {
             "is observed state, which must not be restored"
@@ -162,7 +162,7 @@ pub fn desired_in(
 /// None: it was being deleted, which is nobody's wish, or what has made it makes it again.
 fn desired(object: &Object) -> Option<Wish> {
     let mut value = object.to_value();
-    if !object.living() || has_controller(&value) {
+    if object.is_terminating() || has_controller(&value) {
         return None;
     }
     let ended = has_ended(object, &value);
@@ -255,8 +255,8 @@ fn shown(wish: Option<&Wish>) -> String {
 mod tests {
     use super::*;
     use eventstore::{
-        Act, Actor, Body, Cause, Change, Entry, Intent, Position, Proposal, ProposalId, Salt, Time,
-        What,
+        Actor, Body, Cause, Change, Command, Entry, Intent, Mutation, Position, Proposal,
+        ProposalId, Salt, Time,
     };
     use uuid::Uuid;
 
@@ -266,13 +266,16 @@ mod tests {
         let store = Store::open(directory, "state", StoreConfig::default()).unwrap();
         let change = Change {
             key: Key::new(resource, "default", "one"),
-            what: What::Put {
+            what: Mutation::Put {
                 body: Body::cut(object).unwrap(),
                 delete_grace_s: None,
             },
         };
         let cluster = Uuid::from_u128(cluster);
-        let acts = [Act::Found { cluster, level: 1 }, Act::Objects(vec![change])];
+        let acts = [
+            Command::Bootstrap { cluster, level: 1 },
+            Command::Objects(vec![change]),
+        ];
         let proposal = |(number, act)| Proposal {
             id: ProposalId {
                 uuid: Uuid::from_u128(number),

@@ -37,7 +37,7 @@ impl OfHistory for TimeGoesOn {
 mod tests {
     use super::*;
     use eventstore::{
-        Actor, Cause, Digest, Envelope, Folded, Happened, Intent, Key, Position, ProposalId,
+        Actor, Cause, Digest, Envelope, EventKind, Folded, Intent, Key, Position, ProposalId,
     };
     use uuid::Uuid;
 
@@ -65,7 +65,7 @@ mod tests {
                 actor: Actor::Server { name: "one".into() },
                 cause: Cause::default(),
                 intent: Intent::Update,
-                happened: Happened::Objects(Vec::new()),
+                happened: EventKind::Objects(Vec::new()),
             },
             digest: Digest::default(),
             objects: (0..objects).map(folded).collect(),

@@ -3,7 +3,7 @@
 use super::{Stage, done, play};
 use crate::fakes::EPOCH_MS;
 use crate::workload::prepare;
-use eventstore::{Actor, Body, Cause, Change, Event, Happened, Intent, Key, What};
+use eventstore::{Actor, Body, Cause, Change, Event, EventKind, Intent, Key, Mutation};
 use futures::future::join_all;
 use http::Method;
 use replica::{Draft, ProposeError, Replica};
@@ -46,7 +46,7 @@ fn check_history(stage: &Stage, from: u64, began: Instant) -> u64 {
     let store = stage.replica(0).store();
     let upto = store.view().revision;
     for event in store.events(from + 1..=upto, usize::MAX).unwrap() {
-        let lost = matches!(event.envelope.happened, Happened::SessionLost { .. });
+        let lost = matches!(event.envelope.happened, EventKind::SessionLost { .. });
         assert!(!lost, "a session is lost: {event:?}");
     }
     check_stamps(stage, from, began)
@@ -202,7 +202,7 @@ async fn comes(replica: &Replica, after_ms: u64) -> Result<Arc<Event>, ProposeEr
     let name = format!("of-{}", replica.name());
     let change = Change {
         key: Key::new("configmaps", "default", name.as_str()),
-        what: What::Put {
+        what: Mutation::Put {
             body: Body::cut(&json!({"metadata": {"name": name, "namespace": "default"}})).unwrap(),
             delete_grace_s: None,
         },

@@ -1,7 +1,7 @@
 //! Under continuous writes an idle follower learns the commit index periodically, and one with waiting clients learns it at once.
 
 use super::*;
-use eventstore::{Act, Actor, Cause, Intent};
+use eventstore::{Actor, Cause, Command, Intent};
 use replica::Draft;
 
 const ROUNDS: u32 = 60;
@@ -13,7 +13,7 @@ async fn write(replica: &Replica) -> u64 {
     let draft = Draft {
         intent: Intent::Hold,
         expectations: Vec::new(),
-        act: Act::Hold {
+        act: Command::Hold {
             name: "held".into(),
             revision: 1,
         },

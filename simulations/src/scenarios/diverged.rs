@@ -2,7 +2,7 @@
 
 use super::{MAPS, Stage, done, play, refused};
 use crate::workload::Answer;
-use eventstore::{Act, Entry, Position, Time};
+use eventstore::{Command, Entry, Position, Time};
 use http::{Method, StatusCode};
 use replica::Tamper;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const UNCLEAR: &str = "reckon_digest_unclear ";
 fn wrong_when(told: &Arc<AtomicBool>) -> Tamper {
     let told = told.clone();
     Arc::new(move |_: Position, entry: &mut Entry| {
-        let changes = |proposal: &eventstore::Proposal| matches!(proposal.act, Act::Objects(_));
+        let changes = |proposal: &eventstore::Proposal| matches!(proposal.act, Command::Objects(_));
         if told.load(Ordering::Relaxed) && entry.proposals.iter().any(changes) {
             entry.clock = Time::from_ms(entry.clock.ms() + 1);
         }

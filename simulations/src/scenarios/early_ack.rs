@@ -3,7 +3,7 @@
 
 use super::{NODE_GRACE_S, SEED, Stage, done, play};
 use crate::cluster::SimCluster;
-use crate::injected_bugs::Planted;
+use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
 use crate::invariants::freed::Lives;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const A_WRITE_TAKES: Duration = Duration::from_millis(20);
 const ROUNDS: u64 = 20;
 
 /// What was found missing first.
-async fn forgotten(planted: Option<Planted>) -> Option<Violation> {
+async fn forgotten(planted: Option<InjectedBug>) -> Option<Violation> {
     let cluster = SimCluster::new(SEED, 3, planted, NODE_GRACE_S, Lives::default());
     let mut stage = Stage::of(cluster, 0).await;
     for round in 0..ROUNDS {
@@ -38,7 +38,7 @@ async fn forgotten(planted: Option<Planted>) -> Option<Violation> {
 fn what_was_told_is_there_but_where_it_was_told_early() {
     play(async { assert_eq!(forgotten(None).await, None) });
     play(async {
-        let forgotten = forgotten(Some(Planted::ToldEarly)).await.unwrap();
+        let forgotten = forgotten(Some(InjectedBug::ToldEarly)).await.unwrap();
         assert_eq!(
             forgotten.invariant, "acknowledged entries are durable",
             "{forgotten}"

@@ -3,7 +3,7 @@
 
 use super::{MAPS, Stage, done, play};
 use crate::workload::{Answer, request, send};
-use eventstore::{Event, Happened};
+use eventstore::{Event, EventKind};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ fn creations(stage: &Stage, prefix: &str) -> Vec<Arc<Event>> {
     let upto = store.view().revision;
     let events = store.events(1..=upto, usize::MAX).unwrap();
     let creates = |event: &Arc<Event>| {
-        matches!(event.envelope.happened, Happened::Objects(_))
+        matches!(event.envelope.happened, EventKind::Objects(_))
             && event.objects.iter().any(|folded| {
                 &*folded.key.resource == "configmaps"
                     && folded.key.name.starts_with(prefix)

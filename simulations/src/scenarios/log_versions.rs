@@ -4,14 +4,14 @@
 use super::regressions::joined;
 use super::{MAPS, Stage, cluster, done, play, refused};
 use crate::workload::ANSWER_TIMEOUT;
-use eventstore::{Act, Actor, Cause, Happened, Intent, LEVEL};
+use eventstore::{Actor, Cause, Command, EventKind, Intent, MAX_SUPPORTED_VERSION};
 use http::Method;
 use replica::Draft;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const OLD: u32 = LEVEL - 1;
+const OLD: u32 = MAX_SUPPORTED_VERSION - 1;
 /// Every program reads it.
 const FIRST: u32 = 1;
 /// The leader looks every 5 s whether the level can rise: several times.
@@ -54,7 +54,9 @@ async fn raise(stage: &Stage) -> u64 {
             what: "raise the level".into(),
         },
         expectations: Vec::new(),
-        act: Act::RaiseLevel { level: LEVEL },
+        act: Command::RaiseVersion {
+            level: MAX_SUPPORTED_VERSION,
+        },
     };
     let name = "test".into();
     let mut request = replica.request(Actor::Server { name }, Cause::default());
@@ -76,7 +78,7 @@ async fn catches_up(stage: &Stage, index: usize) {
         .until("it to catch up", 60, async || {
             let leader = stage.replica(stage.leader()?).view();
             let its = stage.replica(index).view();
-            (its.digest == leader.digest && its.level == LEVEL).then_some(())
+            (its.digest == leader.digest && its.level == MAX_SUPPORTED_VERSION).then_some(())
         })
         .await;
     let store = stage.replica(index).store().clone();
@@ -113,7 +115,7 @@ async fn rises(stage: &Stage) {
         .until("the level to rise", LOOKS.as_secs(), async || {
             let mut alive = stage.cluster.alive();
             alive
-                .all(|(_, _, parts)| parts.replica.view().level == LEVEL)
+                .all(|(_, _, parts)| parts.replica.view().level == MAX_SUPPORTED_VERSION)
                 .then_some(())
         })
         .await;
@@ -135,13 +137,13 @@ const SOON: Duration = Duration::from_secs(1);
 const GIVEN_UP: Duration = Duration::from_secs(6);
 
 const BEGINS: &[Begins] = &[
-    (&[], AT_ONCE, LEVEL, SOON),
+    (&[], AT_ONCE, MAX_SUPPORTED_VERSION, SOON),
     (&[LAST], AT_ONCE, OLD, SOON),
     (&[1, LAST], AT_ONCE, OLD, SOON),
     (
         &[],
         A_LITTLE_LATE,
-        LEVEL,
+        MAX_SUPPORTED_VERSION,
         A_LITTLE_LATE.saturating_add(SOON),
     ),
     (
@@ -199,7 +201,11 @@ async fn check_begins(begins: &Begins) {
         let failed = parts.replica.node().status().failed;
         assert_eq!(failed, None, "{begins:?}: {}", server.name);
     }
-    let all_read = if old.is_empty() { LEVEL } else { OLD };
+    let all_read = if old.is_empty() {
+        MAX_SUPPORTED_VERSION
+    } else {
+        OLD
+    };
     check_level(&stage, all_read, "as all have come");
     for index in old {
         stage.cluster.crash(*index);
@@ -218,14 +224,14 @@ fn begun_at(stage: &Stage) -> Option<u32> {
         .event_at(1)
         .unwrap()?;
     match first.envelope.happened {
-        Happened::Founded { level, .. } => Some(level),
+        EventKind::Bootstrapped { level, .. } => Some(level),
         ref other => panic!("the first event: {other:?}"),
     }
 }
 
 fn check_upgrade_said(said: &str) {
     let upgrade = format!(
-        "the log format version is {LEVEL}, but this binary supports versions up to {OLD}: upgrade this server; its data is unchanged"
+        "the log format version is {MAX_SUPPORTED_VERSION}, but this binary supports versions up to {OLD}: upgrade this server; its data is unchanged"
     );
     assert!(said.contains(&upgrade), "{said}");
 }
@@ -261,7 +267,7 @@ fn a_running_server_stops_before_it_applies_a_level_too_high() {
 fn a_newcomer_that_can_not_read_the_log_gets_no_vote() {
     play(async {
         let mut stage = Stage::of(cluster(1), 0).await;
-        check_level(&stage, LEVEL, "alone");
+        check_level(&stage, MAX_SUPPORTED_VERSION, "alone");
         let name = "server-2";
         let place = joined(&stage, 0, name).await;
         let index = stage.cluster.engage(name.to_owned(), place);
@@ -270,7 +276,7 @@ fn a_newcomer_that_can_not_read_the_log_gets_no_vote() {
         stage.cluster.start(index).await.unwrap();
         let path = format!("/reckon/v1/members/{name}/promote");
         let says = format!(
-            "the log format version is {LEVEL}, but {name} supports versions up to {OLD}: upgrade that server first"
+            "the log format version is {MAX_SUPPORTED_VERSION}, but {name} supports versions up to {OLD}: upgrade that server first"
         );
         stage
             .until("its vote to be refused for that", 10, async || {

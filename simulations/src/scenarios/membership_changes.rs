@@ -6,7 +6,7 @@ use crate::agents;
 use crate::cluster::{Fronts, SimCluster};
 use crate::fakes::SimNet;
 use crate::workload::{Answer, ask};
-use eventstore::LEVEL;
+use eventstore::MAX_SUPPORTED_VERSION;
 use futures::future::join;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -302,7 +302,7 @@ fn check_rolling(killed: bool) {
             .until("the level to rise", 20, async || {
                 let mut alive = stage.cluster.alive();
                 alive
-                    .all(|(_, _, parts)| parts.replica.view().level == LEVEL)
+                    .all(|(_, _, parts)| parts.replica.view().level == MAX_SUPPORTED_VERSION)
                     .then_some(())
             })
             .await;

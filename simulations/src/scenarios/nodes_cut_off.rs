@@ -14,7 +14,7 @@ const NODES: u32 = 3;
 /// The pods that are bound and not being deleted.
 fn pods(stage: &Stage) -> Vec<Uuid> {
     let view = stage.replica(0).view();
-    let pods = view.list("pods", None).filter(|pod| pod.living());
+    let pods = view.list("pods", None).filter(|pod| !pod.is_terminating());
     pods.filter(|pod| pod.to_value()["spec"]["nodeName"].is_string())
         .map(|pod| pod.uid())
         .collect()

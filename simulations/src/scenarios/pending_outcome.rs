@@ -2,7 +2,7 @@
 
 use super::{Stage, play, refused};
 use crate::workload::Answer;
-use eventstore::{Act, Actor, Cause, Intent};
+use eventstore::{Actor, Cause, Command, Intent};
 use futures::future::join_all;
 use http::{Method, StatusCode};
 use replica::{Draft, ProposeError};
@@ -16,7 +16,7 @@ const CALLER_WAITS: Duration = Duration::from_millis(50);
 const ASKED_EVERY: Duration = Duration::from_millis(20);
 const ASKED: u32 = 50;
 
-fn draft(intent: Intent, act: Act) -> Draft {
+fn draft(intent: Intent, act: Command) -> Draft {
     Draft {
         intent,
         expectations: Vec::new(),
@@ -34,7 +34,7 @@ fn check(rejected_before: bool) {
         let path = format!("/reckon/v1/history?id={}", request.audit_id);
         if rejected_before {
             let name = "nobody".into();
-            let draft = draft(Intent::Release, Act::Release { name });
+            let draft = draft(Intent::Release, Command::Release { name });
             let deadline = Instant::now() + Duration::from_secs(10);
             let proposed = replica.propose(&mut request, draft, deadline).await;
             assert!(matches!(proposed, Err(ProposeError::Rejected(_))));
@@ -44,7 +44,7 @@ fn check(rejected_before: bool) {
             server.runtime.set_disk_takes(A_WRITE_TAKES);
         }
         let (name, revision) = ("audit".into(), 1);
-        let draft = draft(Intent::Hold, Act::Hold { name, revision });
+        let draft = draft(Intent::Hold, Command::Hold { name, revision });
         let deadline = Instant::now() + CALLER_WAITS;
         let proposed = replica.propose(&mut request, draft, deadline).await;
         assert!(matches!(proposed, Err(ProposeError::Unknown(_))));

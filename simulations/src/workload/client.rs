@@ -4,7 +4,7 @@
 use super::{ANSWER_TIMEOUT, Answer, COUNTERS, DEPLOYMENTS, Told, ask};
 use crate::cluster::Fronts;
 use crate::fakes::{SimNet, SimRng};
-use crate::injected_bugs::Planted;
+use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::Write;
 use crate::invariants::linearizable::{self, Operation};
@@ -31,7 +31,7 @@ pub struct Client {
     net: SimNet,
     rng: SimRng,
     told: Told,
-    planted: Option<Planted>,
+    planted: Option<InjectedBug>,
     /// The same for all clients.
     started: Instant,
     number: u64,
@@ -47,7 +47,7 @@ impl Client {
         fronts: Fronts,
         net: SimNet,
         told: Told,
-        planted: Option<Planted>,
+        planted: Option<InjectedBug>,
     ) -> Self {
         let rng = SimRng::new(seed, 300 + index);
         Self {
@@ -325,7 +325,7 @@ impl Client {
         let what = format!("{method} {path}");
         let (fronts, net) = (&self.fronts, &self.net);
         let asked = async {
-            if self.planted == Some(Planted::HastyRefusal)
+            if self.planted == Some(InjectedBug::HastyRefusal)
                 && let Some(refused) = self.refused_hastily(server, &method, path, body).await
             {
                 return refused;

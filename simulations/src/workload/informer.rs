@@ -5,7 +5,7 @@
 use super::{ANSWER_TIMEOUT, Answer, Told, ask, begin, request};
 use crate::cluster::Fronts;
 use crate::fakes::{Fate, SimNet, SimRng};
-use crate::injected_bugs::Planted;
+use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
 use crate::invariants::linearizable::{self, Operation};
 use crate::invariants::watched::{self, Read, Watched};
@@ -31,7 +31,7 @@ pub struct Informer {
     net: SimNet,
     rng: SimRng,
     told: Told,
-    planted: Option<Planted>,
+    planted: Option<InjectedBug>,
     /// Lines of watches.
     heard: u64,
 }
@@ -43,7 +43,7 @@ impl Informer {
         fronts: Fronts,
         net: SimNet,
         told: Told,
-        planted: Option<Planted>,
+        planted: Option<InjectedBug>,
     ) -> Self {
         let name = format!("informer-{index}");
         told.lock().watched.insert(name.clone(), Vec::new());
@@ -209,7 +209,7 @@ impl Informer {
 
     fn hear(&mut self, line: &[u8]) {
         self.heard += 1;
-        if self.planted == Some(Planted::LostEvent) && self.heard == LOST_LINE {
+        if self.planted == Some(InjectedBug::LostEvent) && self.heard == LOST_LINE {
             return;
         }
         let line: Value = serde_json::from_slice(line).unwrap_or_default();

@@ -127,7 +127,7 @@ pub async fn run_every(
         });
         let source = ReplicaSource {
             replica: replica.clone(),
-            of: OfStore {
+            of: StoreSource {
                 store: replica.store().clone(),
                 segment_bytes: SEGMENT_BYTES,
             },
@@ -250,7 +250,7 @@ fn lag_s(replica: &Replica, revision: u64) -> u64 {
 /// A server's own store, of which no horizon passes what is being read.
 struct ReplicaSource {
     replica: Replica,
-    of: OfStore,
+    of: StoreSource,
 }
 
 #[async_trait]
@@ -280,14 +280,14 @@ impl Source for ReplicaSource {
 }
 
 /// A store, whose horizon may move on meanwhile.
-pub struct OfStore {
+pub struct StoreSource {
     pub store: Store,
     /// Before compression.
     pub segment_bytes: usize,
 }
 
 #[async_trait]
-impl Source for OfStore {
+impl Source for StoreSource {
     async fn cluster(&self) -> Result<Uuid, ArchiveError> {
         Ok(self.store.view().cluster)
     }

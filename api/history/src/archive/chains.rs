@@ -30,7 +30,7 @@ pub struct Chains {
     /// Bases inside of a chain, which goes without them.
     pub spare: Vec<BaseFiles>,
     /// Pages of bases whose writer was stopped before the last: of no use, and no loss.
-    pub broken_off: Vec<StoredFile>,
+    pub incomplete: Vec<StoredFile>,
     pub wrong: Vec<Defect>,
     /// Damaged segments of which a chain has all: nothing is lost with them, and they may be removed.
     pub needless: Vec<Defect>,
@@ -91,7 +91,7 @@ impl Chains {
             cluster,
             all: Vec::new(),
             spare: Vec::new(),
-            broken_off: Vec::new(),
+            incomplete: Vec::new(),
             wrong: Vec::new(),
             needless: Vec::new(),
             highest: 0,
@@ -277,7 +277,7 @@ impl Chains {
         }
         let last = heads.last().filter(|_| !damaged);
         let Some(last) = last.cloned() else {
-            self.broken_off.extend(pages);
+            self.incomplete.extend(pages);
             return None;
         };
         let whole = last.next.is_none();
@@ -306,12 +306,12 @@ impl Chains {
                 }
             },
             None => {
-                self.broken_off.extend(pages);
+                self.incomplete.extend(pages);
                 return None;
             }
         };
         let file = pages.pop().into_iter().collect();
-        self.broken_off.extend(pages);
+        self.incomplete.extend(pages);
         self.wrong.push(Defect {
             files: file,
             last: revision,

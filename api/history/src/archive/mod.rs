@@ -20,7 +20,7 @@ mod select;
 mod verify;
 pub mod write;
 
-pub use archiver::{ArchiveStatus, OfStore, run};
+pub use archiver::{ArchiveStatus, StoreSource, run};
 pub use archiver::{
     METHOD_ARCHIVED, SEGMENT_BYTES, SharedStatus, initial_status, serve_status, status,
 };

@@ -26,7 +26,7 @@ pub struct Report {
     pub sound: Vec<Verified>,
     pub gaps: Vec<Gap>,
     /// Pages of bases that were never ended: how many.
-    pub broken_off: usize,
+    pub incomplete: usize,
     /// What is damaged or missing; empty: all is sound.
     pub wrong: Vec<String>,
     /// Damaged files whose events others have.
@@ -43,7 +43,7 @@ pub async fn verify(
 ) -> Result<Report, ArchiveError> {
     let mut report = Report {
         gaps: chains.gaps(),
-        broken_off: chains.broken_off.len(),
+        incomplete: chains.incomplete.len(),
         wrong: chains.wrong.iter().map(ToString::to_string).collect(),
         needless: chains.needless.iter().map(ToString::to_string).collect(),
         ..Report::default()
@@ -70,7 +70,7 @@ pub async fn verify(
     let spare = chains.spare.iter().flat_map(|base| &base.pages);
     let severed = chains.wrong.iter().filter(|wrong| !wrong.damaged);
     let severed = severed.flat_map(|wrong| &wrong.files);
-    let rest = spare.chain(&chains.broken_off).chain(severed);
+    let rest = spare.chain(&chains.incomplete).chain(severed);
     report.wrong.extend(find_damaged(archive, rest).await?);
     Ok(report)
 }

@@ -50,7 +50,7 @@ pub struct Written {
     pub revision: u64,
     pub digest: Digest,
     /// Why nobody could look whether all before it is there: it was gone on behind the last file.
-    pub unseen: Option<String>,
+    pub unchecked: Option<String>,
     /// The file that ends there; None: there is none.
     last: Option<Path>,
     /// Where files begin that lie behind a hole: once it is filled up to there, they are of use again.
@@ -74,7 +74,7 @@ pub async fn write(
             cluster,
             files: 0,
             bytes: 0,
-            unseen: None,
+            unchecked: None,
             ..known.cloned().unwrap_or_default()
         },
         heads: Heads::new(),
@@ -169,7 +169,7 @@ impl Writer<'_> {
         self.written = Written {
             files,
             bytes,
-            unseen: Some(error.to_string()),
+            unchecked: Some(error.to_string()),
             ..end
         };
         Ok(())

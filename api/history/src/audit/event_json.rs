@@ -1,7 +1,7 @@
 //! Renders an event as JSON: its actor, intent, cause and effect.
 
 use super::diff::diff;
-use eventstore::{Actor, Envelope, Happened, Intent, Key, Object, Outcome, ProposalId, Text};
+use eventstore::{Actor, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text};
 use eventstore_disk::{Store, StoreError};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -162,7 +162,7 @@ fn intent(intent: &Intent) -> (&'static str, String) {
         Intent::Reconcile { what } => ("Reconcile", what.to_string()),
         Intent::Session => ("Session", "Session".into()),
         Intent::Round => ("Round", "Open a round".into()),
-        Intent::Found => ("Found", "Bootstrap the cluster".into()),
+        Intent::Bootstrap => ("Found", "Bootstrap the cluster".into()),
         Intent::Prune => ("Prune", "Prune history".into()),
         Intent::Hold => ("Hold", "Hold history".into()),
         Intent::Release => ("Release", "Release a hold".into()),
@@ -170,24 +170,26 @@ fn intent(intent: &Intent) -> (&'static str, String) {
     }
 }
 
-fn happened(happened: &Happened) -> String {
+fn happened(happened: &EventKind) -> String {
     match happened {
-        Happened::Founded { cluster, level } => {
+        EventKind::Bootstrapped { cluster, level } => {
             format!("cluster {cluster} bootstrapped with log format version {level}")
         }
-        Happened::Objects(records) => match records.len() {
+        EventKind::Objects(records) => match records.len() {
             1 => "1 object changed".into(),
             count => format!("{count} objects changed"),
         },
-        Happened::Round(round) => format!(
+        EventKind::Round(round) => format!(
             "round opened at revision {} over {} keys",
             round.world,
             round.decided.len()
         ),
-        Happened::SessionOpened { node, server } => format!("session of {node} opened on {server}"),
-        Happened::SessionLost { node, epoch } => format!("session {epoch} of {node} lost"),
-        Happened::LevelRaised { level } => format!("log format version raised to {level}"),
-        Happened::Pruned(horizons) => {
+        EventKind::SessionOpened { node, server } => {
+            format!("session of {node} opened on {server}")
+        }
+        EventKind::SessionLost { node, epoch } => format!("session {epoch} of {node} lost"),
+        EventKind::VersionRaised { level } => format!("log format version raised to {level}"),
+        EventKind::Pruned(horizons) => {
             let all = (horizons.all > 0).then(|| format!("all before {}", horizons.all));
             let one = |(resource, before): &(Text, u64)| format!("{resource} before {before}");
             let gone: Vec<String> = all
@@ -196,13 +198,13 @@ fn happened(happened: &Happened) -> String {
                 .collect();
             format!("history pruned: {}", gone.join(", "))
         }
-        Happened::Held { name, revision } => {
+        EventKind::Held { name, revision } => {
             format!("hold {name} set at revision {revision}")
         }
-        Happened::Released { name, revision } => {
+        EventKind::Released { name, revision } => {
             format!("hold {name} at revision {revision} released")
         }
-        Happened::Restored {
+        EventKind::Restored {
             before,
             digest,
             cluster,

@@ -5,7 +5,7 @@ use super::query::{before_horizon, named, number};
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
-use eventstore::{Envelope, Happened, Key, Outcome, ProposalId};
+use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId};
 use kinds::error::StatusError;
 use replica::called;
 use serde_json::{Value, json};
@@ -79,7 +79,7 @@ pub(crate) async fn events(call: &RequestContext) -> Result<Reply, StatusError> 
         .map(|event| {
             let mut item = restores.item(&event.envelope);
             item.insert("digest".into(), json!(event.digest.to_string()));
-            if let Happened::Objects(records) = &event.envelope.happened {
+            if let EventKind::Objects(records) = &event.envelope.happened {
                 let keys: Vec<String> = records
                     .iter()
                     .filter(|record| !record.key.hidden())

@@ -5,7 +5,7 @@
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, propose_error, unavailable};
-use eventstore::{Act, Intent, Rejection, View};
+use eventstore::{Command, Intent, Rejection, View};
 use kinds::error::StatusError;
 use replica::{Draft, ProposeError};
 use serde::Deserialize;
@@ -74,7 +74,7 @@ async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
             view.revision
         }
     };
-    let act = Act::Hold {
+    let act = Command::Hold {
         name: asked.name.as_str().into(),
         revision,
     };
@@ -107,11 +107,16 @@ fn not_held(view: &View, name: &str) -> Result<(), StatusError> {
 }
 
 async fn release(call: &RequestContext, name: &str) -> Result<Reply, StatusError> {
-    propose(call, Intent::Release, Act::Release { name: name.into() }).await?;
+    propose(
+        call,
+        Intent::Release,
+        Command::Release { name: name.into() },
+    )
+    .await?;
     Ok(Reply::json(200, &json!({"name": name})))
 }
 
-async fn propose(call: &RequestContext, intent: Intent, act: Act) -> Result<(), StatusError> {
+async fn propose(call: &RequestContext, intent: Intent, act: Command) -> Result<(), StatusError> {
     let mut request = call.request();
     let draft = Draft {
         intent,

@@ -4,7 +4,7 @@
 
 mod recovery_entries;
 
-use eventstore::{LevelTooHigh, Position, State};
+use eventstore::{Position, State, UnsupportedVersion};
 use eventstore_disk::{Store, StoreConfig, StoreError};
 use raft::{Applied, Member, Offline};
 use raft_storage::FileDirectory;
@@ -27,7 +27,7 @@ pub enum OfflineError {
     #[error("failed to read the state database: {0}")]
     Store(#[from] StoreError),
     #[error(transparent)]
-    Level(#[from] LevelTooHigh),
+    Level(#[from] UnsupportedVersion),
     #[error(
         "this server is fenced because its state differs from the majority's ({0}); recover from another server's disk, or, if none is \
          usable, pass --even-if-fenced to make this server's state the cluster's history"
@@ -39,7 +39,7 @@ pub enum OfflineError {
 
 /// A moment of the history.
 #[derive(Clone, Debug, Serialize)]
-pub struct Stands {
+pub struct HistoryPoint {
     /// The log entry that it is behind.
     pub index: u64,
     pub revision: u64,
@@ -63,11 +63,11 @@ pub struct Inspection {
     pub last_term: u64,
     pub last_index: u64,
     /// What its state has on disk.
-    pub applied: Stands,
+    pub applied: HistoryPoint,
     /// What it is known to have heard is committed: at least this was acknowledged to somebody, or may have been.
-    pub committed: Stands,
+    pub committed: HistoryPoint,
     /// All that its log has.
-    pub whole: Stands,
+    pub whole: HistoryPoint,
     /// Entries that are in its log and not known to be committed.
     pub uncommitted_entries: u64,
     pub members: Vec<InspectedMember>,
@@ -147,7 +147,7 @@ impl Recovery {
 
 /// How a cluster is to go on from one disk.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct RecoveryOptions {
     /// Revisions to pass over: more than the others may have given out beyond what this disk has.
     pub gap: u64,
     /// Also from the disk of a server that is fenced.
@@ -164,7 +164,7 @@ pub fn inspect(data_dir: &Path) -> Result<Inspection, OfflineError> {
 }
 
 /// Makes the server of this directory the only member, with all that its log has.
-pub fn recover(data_dir: &Path, asked: &Asked) -> Result<Recovery, OfflineError> {
+pub fn recover(data_dir: &Path, asked: &RecoveryOptions) -> Result<Recovery, OfflineError> {
     let directory = open(data_dir)?;
     if let Some(why) = replica::why_fenced(&*directory)?
         && !asked.even_if_fenced
@@ -283,9 +283,9 @@ impl Opened {
     }
 }
 
-fn stands(state: &State) -> Stands {
+fn stands(state: &State) -> HistoryPoint {
     let view = state.view();
-    Stands {
+    HistoryPoint {
         index: view.position.index,
         revision: view.revision,
         time: view.clock.milli(),

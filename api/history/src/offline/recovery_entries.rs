@@ -4,11 +4,11 @@
 //! two meanings. From then on the cluster has a new id and its own archive. Unlike after a restore from a backup, it keeps its nodes: agents
 //! recognise the unchanged first half of the id, and their sessions are reopened with new epochs.
 
-use super::{Asked, OfflineError};
+use super::{OfflineError, RecoveryOptions};
 use crate::local_proposal::{new_id, operator_actor, random};
 use bytes::Bytes;
 use eventstore::{
-    Act, Cause, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
+    Cause, Command, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
     encode,
 };
 use seams::{Clock, Entropy};
@@ -27,7 +27,7 @@ pub(super) struct RecoveryEntries {
 pub(super) fn recovery_entries(
     state: State,
     at: Position,
-    asked: &Asked,
+    asked: &RecoveryOptions,
     clock: &dyn Clock,
     entropy: &dyn Entropy,
 ) -> Result<Option<RecoveryEntries>, OfflineError> {
@@ -50,10 +50,10 @@ pub(super) fn recovery_entries(
         let intent = Intent::Reconcile {
             what: "raise the log's level to 2".into(),
         };
-        writer.take(intent, Act::RaiseLevel { level: 2 })?;
+        writer.take(intent, Command::RaiseVersion { level: 2 })?;
     }
     let ends = writer.state.view().revision;
-    let restored = Act::Restored {
+    let restored = Command::Restored {
         cluster: after(before.cluster, entropy),
         gap: asked.gap,
         at: before.revision,
@@ -66,7 +66,7 @@ pub(super) fn recovery_entries(
         if session.lost.is_none() || before.get(&Key::node_object(node.clone())).is_some() {
             let (node, server) = (node.clone(), session.server.clone());
             writer.cause = begins;
-            writer.take(Intent::Session, Act::OpenSession { node, server })?;
+            writer.take(Intent::Session, Command::OpenSession { node, server })?;
         }
     }
     Ok(Some(RecoveryEntries {
@@ -99,7 +99,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn take(&mut self, intent: Intent, act: Act) -> Result<(), OfflineError> {
+    fn take(&mut self, intent: Intent, act: Command) -> Result<(), OfflineError> {
         let proposal = Proposal {
             id: self.id,
             actor: operator_actor(self.user),
@@ -139,22 +139,22 @@ mod tests {
     use super::*;
     use crate::test_entry::entry;
     use agent_protocol::has_nodes_of;
-    use eventstore::Happened;
+    use eventstore::EventKind;
     use eventstore_disk::{Store, StoreConfig};
     use raft_storage::FileDirectory;
     use seams::{SystemClock, SystemEntropy};
     use std::sync::Arc;
 
     fn founding(level: u32) -> Vec<Entry> {
-        let act = Act::Found {
+        let act = Command::Bootstrap {
             cluster: Uuid::from_u128(7 << 64),
             level,
         };
-        let nodes = ["there", "lost"].map(|node| Act::OpenSession {
+        let nodes = ["there", "lost"].map(|node| Command::OpenSession {
             node: node.into(),
             server: "server-2".into(),
         });
-        let lost = Act::LoseSession {
+        let lost = Command::LoseSession {
             node: "lost".into(),
             epoch: 3,
         };
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn it_goes_on_far_above_with_the_same_nodes() {
-        let asked = Asked {
+        let asked = RecoveryOptions {
             gap: 1_000,
             even_if_fenced: false,
             user: "operator".to_owned(),
@@ -195,9 +195,9 @@ mod tests {
                 events.extend(state.apply(Position { term: 2, index }, &entry).events);
             }
             let happened = |at: usize| &events[raised as usize + at].0.envelope.happened;
-            assert!(matches!(happened(0), Happened::Restored { at: 4, .. }));
+            assert!(matches!(happened(0), EventKind::Restored { at: 4, .. }));
             assert!(
-                matches!(happened(1), Happened::SessionOpened { node, .. } if &**node == "there")
+                matches!(happened(1), EventKind::SessionOpened { node, .. } if &**node == "there")
             );
             assert_eq!(events.len(), raised as usize + 2);
 
@@ -209,7 +209,7 @@ mod tests {
             assert_eq!((session.epoch, session.lost), (next.revision + 1, None));
             assert_eq!(view.session("lost"), None);
         }
-        let wide = Asked {
+        let wide = RecoveryOptions {
             gap: u64::MAX,
             ..asked.clone()
         };
@@ -220,7 +220,7 @@ mod tests {
     /// Also where the log has to be raised first to the level that can say so.
     #[test]
     fn no_revision_that_may_have_been_given_out_is_taken_for_known() {
-        let asked = Asked {
+        let asked = RecoveryOptions {
             gap: 1_000,
             even_if_fenced: false,
             user: "operator".to_owned(),

@@ -35,7 +35,7 @@ const MAX_CONFLICTS: usize = 50;
 /// Changes of one event, which is folded in one go: others' writes wait behind it no longer than behind an entry that is full of single ones.
 pub const MAX_CHANGES: usize = 900;
 /// Their bytes. The other half of a proposal is for its expectations, and for what exchanges addresses and has to go together.
-const MAX_BYTES: usize = Proposal::MOST_BYTES / 2;
+const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
 /// Lines that wait for a slow reader; then the restore waits too.
 const MAX_QUEUED_LINES: usize = 4;
 /// An empty line says that it goes on, where there is nothing else to say for so long.
@@ -364,7 +364,7 @@ fn next_event(steps: &mut VecDeque<Step>, restored: &BTreeSet<Key>) -> Vec<Step>
     let expectations = event.iter_mut().flat_map(|step| &mut step.expectations);
     for expectation in expectations {
         if expectation.is == Expected::Absent && restored.contains(&expectation.key) {
-            expectation.is = Expected::Living;
+            expectation.is = Expected::NotTerminating;
         }
     }
     event

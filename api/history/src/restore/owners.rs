@@ -42,7 +42,7 @@ pub(super) fn references(
         if !may_own(&owner) {
             continue;
         }
-        match view.get(&owner.key).filter(|live| live.living()) {
+        match view.get(&owner.key).filter(|live| !live.is_terminating()) {
             Some(live) => {
                 let mut reference = reference.clone();
                 reference["uid"] = json!(live.uid());

@@ -77,7 +77,7 @@ impl Planner<'_> {
         let mut past = scope.objects(self.inputs.past, kind)?;
         let mut live = scope.objects(&Moment::now(view.clone()), kind)?;
         // An object that was terminating was no longer desired.
-        past.retain(|key, object| object.living() && !restored.contains(key));
+        past.retain(|key, object| !object.is_terminating() && !restored.contains(key));
         live.retain(|key, _| !restored.contains(key));
         let mut claim_updates = Vec::new();
         for (key, current) in live {
@@ -114,7 +114,7 @@ impl Planner<'_> {
         if new == old {
             return Ok(None);
         }
-        if !current.living() {
+        if current.is_terminating() {
             self.skip(
                 key,
                 "the object is being deleted; restore again after it is gone",
@@ -211,7 +211,7 @@ impl Planner<'_> {
         let key = &current.key;
         // The contents of a terminating namespace are deleted anyway.
         let before = Overlay::new(self.inputs.view.clone());
-        if !current.living() || namespace_problem(&before, key).is_some() {
+        if current.is_terminating() || namespace_problem(&before, key).is_some() {
             return;
         }
         if has_controller(&current.to_value()) {
@@ -276,7 +276,7 @@ impl Planner<'_> {
         let is_restorable = |owner: &Owner| {
             let hooks = owner.kind.strategy.restore();
             owner.kind.nature == Nature::Desired
-                && matches!(past.get(&owner.key), Ok(Some(was)) if was.living() && !hooks.has_completed(&was.to_value()))
+                && matches!(past.get(&owner.key), Ok(Some(was)) if !was.is_terminating() && !hooks.has_completed(&was.to_value()))
         };
         let references = owners::references(catalog, was, view, |_| true, is_restorable);
         let wait = |owner| {
@@ -311,7 +311,7 @@ fn namespace_problem(cluster: &Overlay, key: &Key) -> Option<&'static str> {
         return None;
     }
     match cluster.get(&Key::namespace_object(key.namespace.clone())) {
-        Some(namespace) if namespace.living() => None,
+        Some(namespace) if !namespace.is_terminating() => None,
         Some(_) => Some("its namespace is being deleted"),
         None => Some("its namespace does not exist; restore or create the namespace first"),
     }

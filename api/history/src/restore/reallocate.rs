@@ -3,7 +3,7 @@
 //! The release and the new claim go into one event, so that no claim ever has two holders, and so that two objects can swap theirs.
 
 use super::step::{Plan, Skipped, Step};
-use eventstore::{Change, Key, What};
+use eventstore::{Change, Key, Mutation};
 use kinds::write::claims::is_claim;
 use std::collections::BTreeSet;
 
@@ -12,13 +12,13 @@ const MAX_SWAP_BYTES: usize = 2 << 20;
 
 /// The claims that a step releases.
 fn released(step: &Step) -> impl Iterator<Item = &Key> {
-    let removed = |change: &&Change| matches!(change.what, What::Remove);
+    let removed = |change: &&Change| matches!(change.what, Mutation::Remove);
     claims(step).filter(removed).map(|change| &change.key)
 }
 
 /// The claims that a step takes.
 fn taken(step: &Step) -> impl Iterator<Item = &Key> {
-    let put = |change: &&Change| matches!(change.what, What::Put { .. });
+    let put = |change: &&Change| matches!(change.what, Mutation::Put { .. });
     claims(step).filter(put).map(|change| &change.key)
 }
 
@@ -61,8 +61,9 @@ pub(super) fn mark_swaps(plan: &mut Plan) {
 pub(super) fn changes(steps: &[Step]) -> Vec<Change> {
     let all_taken: BTreeSet<&Key> = steps.iter().flat_map(taken).collect();
     let changes = steps.iter().flat_map(|step| &step.changes);
-    let passed_on =
-        |change: &Change| matches!(change.what, What::Remove) && all_taken.contains(&change.key);
+    let passed_on = |change: &Change| {
+        matches!(change.what, Mutation::Remove) && all_taken.contains(&change.key)
+    };
     changes
         .filter(|change| !passed_on(change))
         .cloned()

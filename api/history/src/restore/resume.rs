@@ -103,7 +103,7 @@ fn objects(event: &Event) -> BTreeMap<&Key, (Version<'_>, Version<'_>)> {
 fn show(key: &Key, before: Version, after: Version, report: &mut Report) {
     let value = |version: Version| version.map_or(Value::Null, |object| object.to_value());
     let (old, new) = (value(before), value(after));
-    let living = after.is_some_and(|object| object.living());
+    let living = after.is_some_and(|object| !object.is_terminating());
     let action = match (before.is_some(), living) {
         (true, true) => Action::Update,
         (true, false) => Action::Delete,

@@ -46,7 +46,7 @@ fn check_active(request: &Attributes, cluster: &Overlay) -> Checked<Expectation>
     let Some(namespace) = cluster.get(&key) else {
         return Err(StatusError::not_found("", "namespaces", name));
     };
-    if !namespace.living() {
+    if namespace.is_terminating() {
         let mut error = request.forbidden(&format!(
             "unable to create new content in namespace {name} because it is being terminated"
         ));
@@ -59,7 +59,7 @@ fn check_active(request: &Attributes, cluster: &Overlay) -> Checked<Expectation>
     }
     // A namespace that only the overlay has is created by the same proposal.
     let is = match cluster.base().get(&key) {
-        Some(_) => Expected::Living,
+        Some(_) => Expected::NotTerminating,
         None => Expected::Absent,
     };
     Ok(Expectation { key, is })

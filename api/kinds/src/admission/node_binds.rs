@@ -5,7 +5,7 @@
 
 use super::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
 use crate::kind::Checked;
-use eventstore::{Body, Change, Key, What};
+use eventstore::{Body, Change, Key, Mutation};
 use serde_json::{Map, Value};
 use types::json::text;
 use types::write::NODE_BINDS;
@@ -33,7 +33,7 @@ impl Plugin for NodeBinds {
         {
             effects.changes.push(Change {
                 key: Key::new(NODE_BINDS, "", node),
-                what: What::Put {
+                what: Mutation::Put {
                     body: Body::of_claim(node, &Map::new()),
                     delete_grace_s: None,
                 },

@@ -2,7 +2,7 @@
 //!
 //! The writes of one round, or of one restore, are admitted over one overlay, so that each sees those before it.
 
-use eventstore::{Change, Expectation, Expected, Key, Object, Salt, Stamps, View, What};
+use eventstore::{Change, Expectation, Expected, Key, Mutation, Object, Salt, Stamps, View};
 use imbl::OrdMap;
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl Overlay {
             (Expected::Absent, Some(_)) => false,
             (Expected::Revision(revision), Some(object)) => object.revision() == *revision,
             (Expected::Uid(uid), Some(object)) => object.uid() == *uid,
-            (Expected::Living, Some(object)) => object.living(),
+            (Expected::NotTerminating, Some(object)) => !object.is_terminating(),
         }
     }
 
@@ -85,9 +85,9 @@ impl Overlay {
         let key = &change.key;
         let object = match &change.what {
             // The previous holder releases a claim that another object has taken over already.
-            What::Remove if key.hidden() && self.pending.contains_key(key) => return,
-            What::Remove => None,
-            What::Put { body, .. } => {
+            Mutation::Remove if key.hidden() && self.pending.contains_key(key) => return,
+            Mutation::Remove => None,
+            Mutation::Put { body, .. } => {
                 let new = Stamps {
                     uid: Default::default(),
                     revision: 0,

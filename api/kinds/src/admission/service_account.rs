@@ -54,7 +54,7 @@ impl Plugin for ServiceAccount {
         let account = account_key(request, object);
         let namespace = cluster.get(&Key::namespace_object(account.namespace.clone()));
         account.name == DEFAULT_ACCOUNT
-            && namespace.is_some_and(|namespace| namespace.living())
+            && namespace.is_some_and(|namespace| !namespace.is_terminating())
             && cluster.get(&account).is_none()
     }
 }

@@ -11,7 +11,7 @@ use crate::kind::{Checked, Claim, Kind, Want};
 use crate::resources::core::service::{
     address_refused, address_taken, port_out_of_range, port_taken,
 };
-use eventstore::{Body, Change, Expectation, Expected, Key, Object, View, What};
+use eventstore::{Body, Change, Expectation, Expected, Key, Mutation, Object, View};
 use serde_json::{Map, Value, json};
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -57,7 +57,7 @@ pub(super) fn release(view: &View, owner: &Key, claims: &[Claim], effects: &mut 
             });
             effects.changes.push(Change {
                 key,
-                what: What::Remove,
+                what: Mutation::Remove,
             });
         }
     }
@@ -192,7 +192,7 @@ impl Allocator<'_> {
         effects.expectations.push(self.cluster.unchanged(&key));
         effects.changes.push(Change {
             key,
-            what: What::Put {
+            what: Mutation::Put {
                 body,
                 delete_grace_s: None,
             },

@@ -7,7 +7,7 @@ use crate::error::StatusError;
 use crate::kind::{Checked, Subresource};
 use crate::patch::managed;
 use crate::resources::strategy;
-use eventstore::{Body, Change, Deletion, What};
+use eventstore::{Body, Change, Deletion, Mutation};
 use serde_json::Value;
 use types::deletion::{self, DeleteOptions, Outcome};
 use types::json::text;
@@ -51,15 +51,15 @@ impl Pending {
         if let Some(existing) = cluster.base().get(&self.key).or(cluster.get(&self.key)) {
             let (group, plural, name) = (&self.kind.group, &self.kind.plural, &self.key.name);
             let generated = self.has_generated_name;
-            return Err(
-                Stage::Precondition.refuses(match (generated, existing.living()) {
+            return Err(Stage::Precondition.refuses(
+                match (generated, !existing.is_terminating()) {
                     (true, _) => StatusError::generate_name_conflict(group, plural, name, 1),
                     (false, true) => StatusError::already_exists(group, plural, name),
                     (false, false) => {
                         StatusError::already_exists_and_is_being_deleted(group, plural, name)
                     }
-                }),
-            );
+                },
+            ));
         }
         self.allocate(env, cluster, None)?;
         if env.origin != Origin::Restore {
@@ -165,14 +165,14 @@ impl Pending {
         }
     }
 
-    fn steps(&self, effect: Effect) -> Checked<Vec<What>> {
+    fn steps(&self, effect: Effect) -> Checked<Vec<Mutation>> {
         let put = |delete_grace_s| {
             let body = match self.kind.version() == self.kind.storage_version {
                 true => Body::cut(&self.object),
                 false => Body::cut(&self.kind.to_storage(self.object.clone())?),
             };
             let body = body.map_err(|error| StatusError::internal(&error.to_string()))?;
-            Ok::<_, StatusError>(What::Put {
+            Ok::<_, StatusError>(Mutation::Put {
                 body,
                 delete_grace_s,
             })
@@ -181,8 +181,8 @@ impl Pending {
             Effect::Unchanged => Vec::new(),
             Effect::Stored => vec![put(None)?],
             Effect::Marked { grace_s } => vec![put(Some(grace_s))?],
-            Effect::Removed { marked: true } => vec![put(Some(0))?, What::Remove],
-            Effect::Removed { marked: false } => vec![What::Remove],
+            Effect::Removed { marked: true } => vec![put(Some(0))?, Mutation::Remove],
+            Effect::Removed { marked: false } => vec![Mutation::Remove],
         })
     }
 }

@@ -5,8 +5,8 @@ use crate::admission::{Attributes, Chain, Effects, Plugin, Random};
 use crate::catalog::Catalog;
 use crate::kind::Checked;
 use eventstore::{
-    Act, Actor, Body, Cause, Change, Entry, Expected, Intent, Key, Outcome, Position, Proposal,
-    ProposalId, Salt, State, Time, What,
+    Actor, Body, Cause, Change, Command, Entry, Expected, Intent, Key, Mutation, Outcome, Position,
+    Proposal, ProposalId, Salt, State, Time,
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -37,9 +37,9 @@ impl Cluster {
             state: State::default(),
             env,
         };
-        let found = Act::Found {
+        let found = Command::Bootstrap {
             cluster: Default::default(),
-            level: eventstore::LEVEL,
+            level: eventstore::MAX_SUPPORTED_VERSION,
         };
         assert!(cluster.apply(Vec::new(), found));
         cluster.store(Key::namespace_object("default"), &named("default"));
@@ -47,7 +47,7 @@ impl Cluster {
         cluster
     }
 
-    fn apply(&mut self, expectations: Vec<eventstore::Expectation>, act: Act) -> bool {
+    fn apply(&mut self, expectations: Vec<eventstore::Expectation>, act: Command) -> bool {
         let index = self.state.view().position.index + 1;
         let id = ProposalId {
             uuid: Default::default(),
@@ -73,11 +73,11 @@ impl Cluster {
 
     /// Stores an object without the write path, as an earlier release may have.
     fn store(&mut self, key: Key, object: &Value) {
-        let what = What::Put {
+        let what = Mutation::Put {
             body: Body::cut(object).unwrap(),
             delete_grace_s: None,
         };
-        assert!(self.apply(Vec::new(), Act::Objects(vec![Change { key, what }])));
+        assert!(self.apply(Vec::new(), Command::Objects(vec![Change { key, what }])));
     }
 
     fn overlay(&self) -> Overlay {
@@ -98,18 +98,18 @@ impl Cluster {
             .prepare(self.overlay(), writes)
             .map_err(|refusal| refusal.stage)?;
         let describe = |change: &Change| match &change.what {
-            What::Put {
+            Mutation::Put {
                 delete_grace_s: None,
                 ..
             } => format!("put {}", change.key),
-            What::Put {
+            Mutation::Put {
                 delete_grace_s: Some(grace_s),
                 ..
             } => format!("mark {} {grace_s}", change.key),
-            What::Remove => format!("remove {}", change.key),
+            Mutation::Remove => format!("remove {}", change.key),
         };
         let changes = prepared.changes.iter().map(describe).collect();
-        assert!(self.apply(prepared.expectations, Act::Objects(prepared.changes)));
+        assert!(self.apply(prepared.expectations, Command::Objects(prepared.changes)));
         Ok(changes)
     }
 
@@ -169,7 +169,7 @@ fn a_create_expects_its_key_absent_and_its_namespace_active() {
         expected,
         [
             (key("pods", "a"), Expected::Absent),
-            (namespace, Expected::Living)
+            (namespace, Expected::NotTerminating)
         ]
     );
 }

@@ -2,7 +2,7 @@
 
 use super::{Effect, Environment, Pending, Refusal, Write, Written};
 use crate::admission::{Effects, Overlay};
-use eventstore::{Change, Expectation, Key, Object, What};
+use eventstore::{Change, Expectation, Key, Mutation, Object};
 use std::sync::Arc;
 
 pub struct Transaction<'a> {
@@ -111,7 +111,7 @@ impl<'a> Transaction<'a> {
         let earlier = self.position(key).map(|at| &mut self.effects.changes[at]);
         if let Some(Change {
             what:
-                earlier @ What::Put {
+                earlier @ Mutation::Put {
                     delete_grace_s: None,
                     ..
                 },

@@ -6,7 +6,7 @@ use super::record::{self, Record, Wanted};
 use super::stored;
 use crate::{Replica, log_version};
 use eventstore::{Actor, Cause, Intent};
-use raft::{ChangeError, MemberStanding, Standing};
+use raft::{ChangeError, MemberProgress, ReplicationStatus};
 use seams::Peer;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -22,15 +22,16 @@ pub async fn run(replica: Replica) {
     loop {
         sleep(LOOK_EVERY).await;
         // The records of one that is fenced are not the majority's, whom it may lead for a moment.
-        let standing = replica.node().standing();
-        let Some(standing) = standing.filter(|_| replica.fenced().is_none()) else {
+        let replication_status = replica.node().replication_status();
+        let Some(replication_status) = replication_status.filter(|_| replica.fenced().is_none())
+        else {
             continue;
         };
         let records = record::all(&replica.view());
         let gone = |id| replica.node().is_gone(id);
         let before = std::mem::replace(
             &mut unread,
-            cannot_read(&replica, &records, &standing).await,
+            cannot_read(&replica, &records, &replication_status).await,
         );
         for (id, why) in unread
             .iter()
@@ -38,7 +39,9 @@ pub async fn run(replica: Replica) {
         {
             tracing::warn!(id, why, "cannot promote a learner yet");
         }
-        let step = decide(&records, &standing, gone, |id| !unread.contains_key(&id));
+        let step = decide(&records, &replication_status, gone, |id| {
+            !unread.contains_key(&id)
+        });
         let Some(step) = step else {
             // Two majorities would be needed until it is done.
             match timeout(STEP_TIMEOUT, replica.node().finish_change()).await {
@@ -76,10 +79,10 @@ enum Step {
 async fn cannot_read(
     replica: &Replica,
     records: &[Record],
-    standing: &Standing,
+    replication_status: &ReplicationStatus,
 ) -> BTreeMap<u64, String> {
     let waits = |record: &&Record| {
-        record.wanted == Wanted::Voter && standing.may_promote(record.id).is_ok()
+        record.wanted == Wanted::Voter && replication_status.may_promote(record.id).is_ok()
     };
     let mut cannot = BTreeMap::new();
     for record in records.iter().filter(waits) {
@@ -98,15 +101,15 @@ async fn cannot_read(
 /// The first thing that is to be done and may be.
 fn decide(
     records: &[Record],
-    standing: &Standing,
+    replication_status: &ReplicationStatus,
     gone: impl Fn(u64) -> bool,
     reads: impl Fn(u64) -> bool,
 ) -> Option<Step> {
     records.iter().find_map(|record| {
         let id = record.id;
-        match (record.wanted, standing.member(id)) {
-            (Wanted::Gone, Some(_)) if standing.may_remove(id).is_err() => None,
-            (Wanted::Gone, Some(_)) if standing.leader == id => Some(Step::HandOver),
+        match (record.wanted, replication_status.member(id)) {
+            (Wanted::Gone, Some(_)) if replication_status.may_remove(id).is_err() => None,
+            (Wanted::Gone, Some(_)) if replication_status.leader == id => Some(Step::HandOver),
             (Wanted::Gone, Some(_)) => Some(Step::Remove(id)),
             (Wanted::Gone, None) => None,
             (_, None) if record.joined.is_none() => None,
@@ -117,7 +120,8 @@ fn decide(
                 address: record.address.clone(),
             })),
             (Wanted::Voter, Some(member)) if !member.voter => {
-                (standing.may_promote(id).is_ok() && reads(id)).then_some(Step::Promote(id))
+                (replication_status.may_promote(id).is_ok() && reads(id))
+                    .then_some(Step::Promote(id))
             }
             (Wanted::Voter | Wanted::Learner, Some(_)) => None,
         }
@@ -126,17 +130,21 @@ fn decide(
 
 /// Whether a member may be sent away when those have gone that are to go already; why not. Of two that may go each while the other stays, both
 /// would be let go otherwise, and whoever is left would go as soon as another votes.
-pub fn may_remove(records: &[Record], standing: &Standing, id: u64) -> Result<(), String> {
-    let goes_before = |member: &MemberStanding| {
+pub fn may_remove(
+    records: &[Record],
+    replication_status: &ReplicationStatus,
+    id: u64,
+) -> Result<(), String> {
+    let goes_before = |member: &MemberProgress| {
         let mut records = records.iter();
         let leaves = records.any(|record| record.id == member.id && !record.is_wanted());
         leaves && member.id != id
     };
-    let members = standing.members.iter().cloned();
+    let members = replication_status.members.iter().cloned();
     let (gone, members): (Vec<_>, Vec<_>) = members.partition(goes_before);
-    let left = Standing {
+    let left = ReplicationStatus {
         members,
-        ..*standing
+        ..*replication_status
     };
     left.may_remove(id).map_err(|why| {
         let gone: Vec<&str> = gone.iter().map(|member| member.name.as_str()).collect();
@@ -207,10 +215,10 @@ mod tests {
     }
 
     /// `1v 2v 3l`: voters and learners; 1 leads, `-` does not answer, `!` can't read the log.
-    fn standing(text: &str) -> Standing {
+    fn replication_status(text: &str) -> ReplicationStatus {
         let member = |word: &str| {
             let id = word[..1].parse().unwrap();
-            MemberStanding {
+            MemberProgress {
                 id,
                 name: format!("server-{id}"),
                 address: format!("host-{id}:6443"),
@@ -219,7 +227,7 @@ mod tests {
                 answers: !word.contains('-'),
             }
         };
-        Standing {
+        ReplicationStatus {
             leader: 1,
             last_log: 100,
             members: text.split_whitespace().map(member).collect(),
@@ -265,7 +273,7 @@ mod tests {
             let gone = |id: u64| left.contains(&id.to_string());
             let reads = |id: u64| !members.contains(&format!("{id}l!"));
             assert_eq!(
-                decide(&records(wanted), &standing(members), gone, reads),
+                decide(&records(wanted), &replication_status(members), gone, reads),
                 step,
                 "{wanted}; {members}"
             );
@@ -294,7 +302,7 @@ mod tests {
             ("3gone", "1v 2v 3v-", 2, ""),
         ];
         for (wanted, members, id, expected) in rows {
-            let said = may_remove(&records(wanted), &standing(members), id);
+            let said = may_remove(&records(wanted), &replication_status(members), id);
             let said = said.err().unwrap_or_default();
             let right = said.is_empty() == expected.is_empty() && said.contains(expected);
             assert!(right, "{wanted}; {members}, server {id}: {said:?}");

@@ -1,7 +1,9 @@
 //! Reads and writes the hidden objects that record members, tokens and issued certificates.
 
 use crate::{Draft, ProposeError, Replica, Request, Unavailable};
-use eventstore::{Body, Change, Event, Expectation, Expected, Key, Object, Rejection, View, What};
+use eventstore::{
+    Body, Change, Event, Expectation, Expected, Key, Mutation, Object, Rejection, View,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -21,7 +23,7 @@ pub fn put(key: Key, kind: &str, spec: &impl Serialize) -> Change {
         "metadata": {"name": &*key.name}, "spec": spec,
     });
     let body = Body::cut(&object).expect("a record has a name");
-    let what = What::Put {
+    let what = Mutation::Put {
         body,
         delete_grace_s: None,
     };
@@ -29,7 +31,7 @@ pub fn put(key: Key, kind: &str, spec: &impl Serialize) -> Change {
 }
 
 pub fn remove(key: Key) -> Change {
-    let what = What::Remove;
+    let what = Mutation::Remove;
     Change { key, what }
 }
 

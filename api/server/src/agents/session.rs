@@ -9,7 +9,7 @@ use agent_protocol::proto::{
     AgentMessage, Fenced, HeartbeatAck, Hello, ServerMessage, Welcome, agent_message,
     server_message,
 };
-use eventstore::{Act, Actor, Cause, Intent};
+use eventstore::{Actor, Cause, Command, Intent};
 use futures::{Stream, StreamExt};
 use replica::{Draft, ProposeError};
 use std::collections::BTreeMap;
@@ -140,7 +140,7 @@ impl Hub {
         let actor = Actor::Server {
             name: replica.name().into(),
         };
-        let act = Act::OpenSession {
+        let act = Command::OpenSession {
             node: hello.node_name.as_str().into(),
             server: replica.name().into(),
         };

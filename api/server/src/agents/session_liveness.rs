@@ -5,7 +5,7 @@
 
 use super::Hub;
 use super::session::SESSION_TIMEOUT;
-use eventstore::{Act, Actor, Cause, Intent, ProposalId, Text};
+use eventstore::{Actor, Cause, Command, Intent, ProposalId, Text};
 use replica::Draft;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -208,7 +208,7 @@ impl Hub {
             let draft = Draft {
                 intent: Intent::Session,
                 expectations: Vec::new(),
-                act: Act::LoseSession { node, epoch },
+                act: Command::LoseSession { node, epoch },
             };
             proposals.push(eventstore::Proposal {
                 id: ProposalId {

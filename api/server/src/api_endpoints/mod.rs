@@ -10,7 +10,7 @@ use crate::config::Config;
 use addresses::Resolver;
 use apiserver::registry::{Plan, Registry};
 use eventstore::{Intent, Key, View};
-use raft::MemberStanding;
+use raft::MemberProgress;
 use replica::Replica;
 use slices::Servers;
 use std::time::Duration;
@@ -44,26 +44,26 @@ pub async fn run(registry: Registry, config: Config) {
 
 /// None: this server does not lead a founded cluster with a majority, or has not looked up every name yet.
 async fn servers(replica: &Replica, resolver: &mut Resolver) -> Option<Servers> {
-    let standing = replica.node().settled_standing().await?;
+    let replication_status = replica.node().settled_replication_status().await?;
     replica
         .view()
         .get(&Key::namespace_object(slices::NAMESPACE))?;
-    if !standing.has_majority() || replica.fenced().is_some() {
+    if !replication_status.has_majority() || replica.fenced().is_some() {
         return None;
     }
     let diverged = replica.comparisons().read().differing_members;
-    let serves = |member: &MemberStanding| {
+    let serves = |member: &MemberProgress| {
         member.answers
-            && member.lag(standing.last_log) <= MOST_LAG
+            && member.lag(replication_status.last_log) <= MOST_LAG
             && !diverged.contains(&member.name)
     };
-    let advertised = standing
+    let advertised = replication_status
         .members
         .iter()
         .map(|member| member.address.as_str());
     let resolved = resolver.resolve(advertised.collect())?;
     let mut servers = Servers::new();
-    for member in &standing.members {
+    for member in &replication_status.members {
         if let Some((port, ip)) = resolved.get(&member.address) {
             let live = servers.entry(*port).or_default();
             live.extend(ip.filter(|_| member.voter && serves(member)));

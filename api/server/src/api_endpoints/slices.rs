@@ -46,7 +46,7 @@ pub(super) fn writes(view: &View, servers: &Servers) -> Vec<(Key, Operation)> {
             .extend(updated(key, stored, *port, live).map(|slice| (key.clone(), operation(slice))));
     }
     for stale in view.list(RESOURCE, Some(NAMESPACE)) {
-        if !wanted.contains_key(&stale.key) && stale.living() && is_managed(stale) {
+        if !wanted.contains_key(&stale.key) && !stale.is_terminating() && is_managed(stale) {
             writes.push((
                 stale.key.clone(),
                 Operation::Delete(DeleteOptions::default()),
@@ -90,9 +90,9 @@ fn updated(
 mod tests {
     use super::*;
     use eventstore::{
-        Act, Actor, Cause, Entry, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
+        Actor, Cause, Command, Entry, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
     };
-    use eventstore::{Body, Change, Intent, What};
+    use eventstore::{Body, Change, Intent, Mutation};
     use kinds::admission::{Chain, Random};
     use kinds::catalog::Catalog;
     use kinds::write::{Environment, Origin, Overlay, Transaction, Write};
@@ -166,21 +166,21 @@ mod tests {
     #[test]
     fn slices_follow_the_servers_and_are_written_only_on_change() {
         let mut state = State::default();
-        let act = Act::Found {
+        let act = Command::Bootstrap {
             cluster: Uuid::from_u128(1),
-            level: eventstore::LEVEL,
+            level: eventstore::MAX_SUPPORTED_VERSION,
         };
         apply(
             &mut state,
             Draft {
-                intent: Intent::Found,
+                intent: Intent::Bootstrap,
                 expectations: Vec::new(),
                 act,
             },
         );
         let namespace = Change {
             key: Key::namespace_object(NAMESPACE),
-            what: What::Put {
+            what: Mutation::Put {
                 body: Body::cut(&json!({"metadata": {"name": NAMESPACE}})).unwrap(),
                 delete_grace_s: None,
             },

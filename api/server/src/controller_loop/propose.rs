@@ -1,7 +1,7 @@
 //! Appends the leader's proposals to the log, and waits for their outcomes.
 
 use super::admission::{Admitted, actor};
-use eventstore::{Act, Cause, Expectation, Intent, Outcome, Proposal, ProposalId, Round};
+use eventstore::{Cause, Command, Expectation, Intent, Outcome, Proposal, ProposalId, Round};
 use replica::Replica;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -23,7 +23,7 @@ impl Proposer<'_> {
             Cause::default(),
             Intent::Round,
             Vec::new(),
-            Act::Round(round),
+            Command::Round(round),
         )
     }
 
@@ -38,7 +38,7 @@ impl Proposer<'_> {
                     cause,
                     draft.intent,
                     draft.expectations,
-                    Act::Objects(draft.changes),
+                    Command::Objects(draft.changes),
                 )
             })
             .collect()
@@ -87,7 +87,7 @@ impl Proposer<'_> {
         cause: Cause,
         intent: Intent,
         expectations: Vec<Expectation>,
-        act: Act,
+        act: Command,
     ) -> Proposal {
         let ids = self.replica.ids();
         Proposal {

@@ -57,7 +57,7 @@ pub(super) async fn serve(
     let (limits, address) = (listener.limits, client.caller.address);
     let (peer, replica) = (client.peer.clone(), listener.services.replica.clone());
     // Peers mostly call Raft, whose tasks run on this strand.
-    let strand = peer.as_ref().map(|_| listener.services.strand.clone());
+    let task_group = peer.as_ref().map(|_| listener.services.task_group.clone());
     let activity = Activity::new();
     let builder = builder(&limits, client.is_anonymous());
     let requests = activity.clone();
@@ -121,9 +121,9 @@ pub(super) async fn serve(
         }
     };
     let serving = sending.run(until_closed.boxed());
-    match strand {
+    match task_group {
         // A panic has been logged already.
-        Some(strand) => drop(strand.spawn(serving).await),
+        Some(task_group) => drop(task_group.spawn(serving).await),
         None => serving.await,
     }
 }

@@ -14,7 +14,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use raft_grpc::{PEER_PATH_PREFIX, PeerService};
 use replica::Replica;
-use seams::Strand;
+use seams::TaskGroup;
 use std::convert::Infallible;
 use tower::ServiceExt;
 
@@ -29,7 +29,7 @@ pub(crate) struct Services {
     pub hub: Hub,
     pub log: Log,
     pub peers: PeerService,
-    pub strand: Strand,
+    pub task_group: TaskGroup,
 }
 
 /// Boxed by service, because hyper moves a request's future and the API's is large.

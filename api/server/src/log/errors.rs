@@ -30,7 +30,7 @@ pub(super) fn propose(error: ProposeError, id: Uuid, key: &str) -> Status {
     let mut status = match error {
         // Only a deletion expects anything.
         ProposeError::Rejected(Rejection::Expectation {
-            expected: Expected::Living,
+            expected: Expected::NotTerminating,
             ..
         }) => no_such_key(key),
         ProposeError::Rejected(Rejection::TooOld { .. }) => {
@@ -40,7 +40,7 @@ pub(super) fn propose(error: ProposeError, id: Uuid, key: &str) -> Status {
         ProposeError::TooBusy { .. } => Status::resource_exhausted(
             "too many pending proposals; nothing was changed, try again later",
         ),
-        ProposeError::NoRoom(why) => Status::resource_exhausted(why),
+        ProposeError::NoSpace(why) => Status::resource_exhausted(why),
         ProposeError::TooLarge { bytes, most } => Status::invalid_argument(format!(
             "the change is {bytes} bytes, over the limit of {most}"
         )),
@@ -77,7 +77,7 @@ mod tests {
                 "nothing was changed",
             ),
             (
-                ProposeError::NoRoom("the disks are full".into()),
+                ProposeError::NoSpace("the disks are full".into()),
                 Code::ResourceExhausted,
                 "the disks are full",
             ),
@@ -97,7 +97,7 @@ mod tests {
                 "9 bytes",
             ),
             (
-                rejected(Expected::Living),
+                rejected(Expected::NotTerminating),
                 Code::NotFound,
                 "key \"a\" not found",
             ),

@@ -9,7 +9,7 @@ use apiserver::filters::actor::master;
 use apiserver::request::Caller;
 use apiserver::request::headers::text;
 use apiserver::request::limits::REQUEST_TIMEOUT;
-use eventstore::{Actor, Change, Expectation, Expected, Intent, What};
+use eventstore::{Actor, Change, Expectation, Expected, Intent, Mutation};
 use replica::{AUDIT_ID, Draft, Replica};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -77,7 +77,7 @@ impl Methods for Log {
             Some(_) => Intent::Update,
             None => Intent::Create,
         };
-        let what = What::Put {
+        let what = Mutation::Put {
             body: body(value),
             delete_grace_s: None,
         };
@@ -113,11 +113,11 @@ impl Methods for Log {
         // The log says whether it is there: this server may lag.
         let there = Expectation {
             key: key.clone(),
-            is: Expected::Living,
+            is: Expected::NotTerminating,
         };
         let change = Change {
             key,
-            what: What::Remove,
+            what: Mutation::Remove,
         };
         let revision = self.propose(call, intent, vec![there], change).await?;
         Ok(Response::new(DeleteResponse { revision }))

@@ -17,7 +17,7 @@ use eventstore::{Intent, View};
 use futures::future::BoxFuture;
 use history::audit;
 use kinds::error::StatusError;
-use raft::Standing;
+use raft::ReplicationStatus;
 use replica::membership::reconcile;
 use replica::membership::record::{self, Invitation, Lead, Record, Wanted};
 use replica::{Replica, log_version};
@@ -144,29 +144,33 @@ async fn find_member(call: &RequestContext, text: &str) -> Result<Named, StatusE
 
 async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
     let replica = call.replica();
-    let standing = replication_status(call).await?;
+    let replication_status = replication_status(call).await?;
     let view = replica
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
-    Ok(listed(&standing, &view))
+    Ok(listed(&replication_status, &view))
 }
 
-async fn replication_status(call: &RequestContext) -> Result<Standing, StatusError> {
-    let standing = call.replica().replication_status(call.deadline).await;
-    standing.map_err(|error| unavailable(&error))
+async fn replication_status(call: &RequestContext) -> Result<ReplicationStatus, StatusError> {
+    let replication_status = call.replica().replication_status(call.deadline).await;
+    replication_status.map_err(|error| unavailable(&error))
 }
 
 /// The members as the leader knows them, and who is invited.
-fn listed(standing: &Standing, view: &View) -> Reply {
+fn listed(replication_status: &ReplicationStatus, view: &View) -> Reply {
     let records = record::all(view);
     let wanted = |id: u64| records.iter().find(|record| record.id == id);
-    let mut items: Vec<Value> = standing
+    let mut items: Vec<Value> = replication_status
         .members
         .iter()
         .map(|member| {
             let leaving = wanted(member.id).is_some_and(|record| !record.is_wanted());
-            let role = match (member.id == standing.leader, member.voter, leaving) {
+            let role = match (
+                member.id == replication_status.leader,
+                member.voter,
+                leaving,
+            ) {
                 (_, _, true) => "leaving",
                 (true, _, _) => "leader",
                 (_, true, _) => "voter",
@@ -174,13 +178,13 @@ fn listed(standing: &Standing, view: &View) -> Reply {
             };
             json!({
                 "id": member.id, "name": member.name, "address": member.address, "role": role,
-                "answers": member.answers, "lag": member.lag(standing.last_log),
+                "answers": member.answers, "lag": member.lag(replication_status.last_log),
             })
         })
         .collect();
     let invited = records
         .iter()
-        .filter(|record| record.is_wanted() && standing.member(record.id).is_none());
+        .filter(|record| record.is_wanted() && replication_status.member(record.id).is_none());
     items.extend(invited.map(|record| {
         let expires = record
             .invitation
@@ -191,7 +195,9 @@ fn listed(standing: &Standing, view: &View) -> Reply {
             "role": if record.joined.is_some() { "joining" } else { "invited" }, "expires": expires,
         })
     }));
-    let leader = standing.member(standing.leader).map(|member| &member.name);
+    let leader = replication_status
+        .member(replication_status.leader)
+        .map(|member| &member.name);
     Reply::json(200, &json!({"leader": leader, "members": items}))
 }
 
@@ -341,15 +347,17 @@ async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError
     act(
         call,
         text,
-        |standing, _, named| standing.may_promote(named.record.id),
+        |replication_status, _, named| replication_status.may_promote(named.record.id),
         |record| Record {
             wanted: Wanted::Voter,
             ..record
         },
     )
     .await?;
-    until(call, |standing| {
-        standing.member(id).is_some_and(|member| member.voter)
+    until(call, |replication_status| {
+        replication_status
+            .member(id)
+            .is_some_and(|member| member.voter)
     })
     .await
 }
@@ -359,8 +367,8 @@ async fn remove(call: &RequestContext, text: &str) -> Result<Reply, StatusError>
     act(
         call,
         text,
-        |standing, view, named| match named.member {
-            true => reconcile::may_remove(&record::all(view), standing, named.record.id),
+        |replication_status, view, named| match named.member {
+            true => reconcile::may_remove(&record::all(view), replication_status, named.record.id),
             false => Ok(()),
         },
         |record| Record {
@@ -369,7 +377,10 @@ async fn remove(call: &RequestContext, text: &str) -> Result<Reply, StatusError>
         },
     )
     .await?;
-    until(call, |standing| standing.member(id).is_none()).await
+    until(call, |replication_status| {
+        replication_status.member(id).is_none()
+    })
+    .await
 }
 
 #[derive(Deserialize, Default)]
@@ -385,35 +396,39 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
     } else {
         body(call)?
     };
-    let standing = replication_status(call).await?;
+    let replication_status = replication_status(call).await?;
     let at = replica.now().to_string();
     let (text, lead, to) = match &asked.to {
         Some(text) => {
             let named = find_member(call, text).await?;
-            if named.record.id == standing.leader {
+            if named.record.id == replication_status.leader {
                 return list(call).await;
             }
             let to = named.record.id;
             (text.clone(), Lead::Take { at }, Some(to))
         }
         None => {
-            let others = standing.members.iter();
+            let others = replication_status.members.iter();
             let other = others
-                .filter(|member| member.id != standing.leader)
-                .any(|member| standing.may_lead(member.id).is_ok());
+                .filter(|member| member.id != replication_status.leader)
+                .any(|member| replication_status.may_lead(member.id).is_ok());
             if !other {
                 return Err(conflict(
                     "no other voter is reachable and able to become leader".to_owned(),
                 ));
             }
-            (standing.leader.to_string(), Lead::Leave { at }, None)
+            (
+                replication_status.leader.to_string(),
+                Lead::Leave { at },
+                None,
+            )
         }
     };
     act(
         call,
         &text,
-        |standing, _, _| match to {
-            Some(to) => standing.may_lead(to),
+        |replication_status, _, _| match to {
+            Some(to) => replication_status.may_lead(to),
             None => Ok(()),
         },
         |record| Record {
@@ -423,13 +438,13 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
     )
     .await?;
     replica
-        .transfer_leadership(standing.leader, to, call.deadline)
+        .transfer_leadership(replication_status.leader, to, call.deadline)
         .await
         .map_err(conflict)?;
-    let before = standing.leader;
-    until(call, |standing| match to {
-        Some(to) => standing.leader == to,
-        None => standing.leader != before,
+    let before = replication_status.leader;
+    until(call, |replication_status| match to {
+        Some(to) => replication_status.leader == to,
+        None => replication_status.leader != before,
     })
     .await
 }
@@ -438,15 +453,19 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
 async fn act(
     call: &RequestContext,
     text: &str,
-    may: impl Fn(&Standing, &View, &Named) -> Result<(), String>,
+    may: impl Fn(&ReplicationStatus, &View, &Named) -> Result<(), String>,
     change: impl Fn(Record) -> Record,
 ) -> Result<(), StatusError> {
     let replica = call.replica();
-    let standing = replication_status(call).await?;
-    let members: Vec<u64> = standing.members.iter().map(|member| member.id).collect();
+    let replication_status = replication_status(call).await?;
+    let members: Vec<u64> = replication_status
+        .members
+        .iter()
+        .map(|member| member.id)
+        .collect();
     let plan = |view: &View| {
         let named = named(replica, view, text)?;
-        may(&standing, view, &named).map_err(conflict)?;
+        may(&replication_status, view, &named).map_err(conflict)?;
         let changed = change(named.record.clone());
         // Asked for before, and perhaps not carried out yet.
         Ok((record::get(view, changed.id).as_ref() != Some(&changed)).then_some(changed))
@@ -461,13 +480,13 @@ async fn act(
 /// Answers with the list of the members once it is so, as the leader says: a server that is removed hears of it last.
 async fn until(
     call: &RequestContext,
-    done: impl Fn(&Standing) -> bool,
+    done: impl Fn(&ReplicationStatus) -> bool,
 ) -> Result<Reply, StatusError> {
     let waited = async {
         loop {
-            let standing = replication_status(call).await?;
-            if done(&standing) {
-                return Ok(listed(&standing, &call.replica().view()));
+            let replication_status = replication_status(call).await?;
+            if done(&replication_status) {
+                return Ok(listed(&replication_status, &call.replica().view()));
             }
             sleep(LOOK_EVERY).await;
         }

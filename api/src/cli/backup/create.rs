@@ -53,7 +53,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let done = work.await;
     bar.finish_and_clear();
     let (written, merged) = done?;
-    if let Some(why) = &written.unseen {
+    if let Some(why) = &written.unchecked {
         output::eprint_line(&format!(
             "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
         ));

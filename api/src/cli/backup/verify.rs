@@ -66,7 +66,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .collect();
     let newest = report.sound.last();
     let answer = json!({
-        "ok": report.wrong.is_empty(), "cluster": cluster, "stretches": stretches, "gaps": gaps, "brokenOff": report.broken_off,
+        "ok": report.wrong.is_empty(), "cluster": cluster, "stretches": stretches, "gaps": gaps, "brokenOff": report.incomplete,
         "wrong": report.wrong, "needless": report.needless, "last": newest.map(|newest| newest.chain.last()),
         "digest": newest.map(|newest| newest.digest.to_string()),
     });
@@ -97,11 +97,11 @@ fn text(cluster: Uuid, report: &Report) -> String {
     });
     let gaps = report.gaps.iter();
     let gaps = gaps.map(|gap| format!("Gap: {gap} are not in this backup.\n"));
-    let broken_off = match report.broken_off {
+    let incomplete = match report.incomplete {
         0 => String::new(),
         pages => format!("{pages} pages belong to incomplete base snapshots and are not needed.\n"),
     };
     let wrong = report.wrong.iter().chain(&report.needless);
     let wrong = wrong.map(|wrong| format!("{wrong}\n"));
-    sound.chain(gaps).chain([broken_off]).chain(wrong).collect()
+    sound.chain(gaps).chain([incomplete]).chain(wrong).collect()
 }

@@ -97,9 +97,9 @@ pub async fn config(args: Args) -> Result<Config> {
         archive: tunables.archive,
         queue: QueueLimits::default(),
         disk_reserve: tunables.disk_reserve,
-        most_level: tunables.max_level.unwrap_or(Config::MOST_LEVEL),
+        max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),
         election_timeout_ms: tunables.election_timeout,
-        most_outcomes: Config::MOST_OUTCOMES,
+        max_outcomes: Config::MAX_OUTCOMES,
     };
     if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {
         tracing::warn!(

@@ -58,7 +58,7 @@ pub struct TunableArgs {
     #[arg(long)]
     pub no_load_balancer: bool,
     /// For tests: the highest log format version (level) to support
-    #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MOST_LEVEL)))]
+    #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MAX_SUPPORTED_VERSION)))]
     pub max_level: Option<u32>,
 }
 

@@ -9,7 +9,7 @@ use crate::store::open;
 use crate::store::write::Writer;
 use crate::{StoreConfig, StoreError};
 use bytes::Bytes;
-use eventstore::{Applied, Horizons, LEVEL, ReplayError, State, Text, View};
+use eventstore::{Applied, Horizons, MAX_SUPPORTED_VERSION, ReplayError, State, Text, View};
 use seams::{Batch, Directory, Synced};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -215,9 +215,9 @@ impl Loader {
 }
 
 fn check_level(level: u32) -> Result<(), LoadError> {
-    if level > LEVEL {
+    if level > MAX_SUPPORTED_VERSION {
         return Err(LoadError::Wrong(format!(
-            "the archive has log format version {level}, but this binary supports versions up to {LEVEL}: use a newer release of reckon"
+            "the archive has log format version {level}, but this binary supports versions up to {MAX_SUPPORTED_VERSION}: use a newer release of reckon"
         )));
     }
     Ok(())

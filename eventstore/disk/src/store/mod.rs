@@ -178,7 +178,7 @@ impl Store {
             // All that was kept up to now is written.
             state
                 .outcomes_mut()
-                .cool(self.0.config.most_outcomes, coming);
+                .cool(self.0.config.max_outcomes, coming);
             state.outcomes().away_for(first_sent)
         };
         if let Some(away) = away {
@@ -247,7 +247,7 @@ impl Store {
     }
 
     /// Writes the shutdown snapshot, which speeds up the next start. Nothing may be applied afterwards.
-    pub fn leave_living(&self) -> Result<(), StoreError> {
+    pub fn write_shutdown_snapshot(&self) -> Result<(), StoreError> {
         self.writer().cool_all()?;
         self.flush()?;
         shutdown_snapshot::write(&*self.0.directory, &self.view())

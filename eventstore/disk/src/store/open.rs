@@ -11,7 +11,9 @@ use crate::history::shutdown_snapshot::ShutdownSnapshot;
 use crate::outcomes::records;
 use crate::store::write::Writer;
 use crate::{StoreConfig, StoreError};
-use eventstore::{Key, LevelTooHigh, Object, Outcomes, Retention, Session, State, Text, View};
+use eventstore::{
+    Key, Object, Outcomes, Retention, Session, State, Text, UnsupportedVersion, View,
+};
 use seams::{Directory, Order, Range};
 use serde::de::DeserializeOwned;
 use std::cmp::Reverse;
@@ -54,9 +56,9 @@ pub(crate) fn open(
         }
         None => return Err(history.corrupt("store metadata", "record is missing")),
     };
-    let (level, knows) = (meta.level, config.most_level);
+    let (level, knows) = (meta.level, config.max_supported_version);
     if level > knows {
-        return Err(LevelTooHigh { level, knows }.into());
+        return Err(UnsupportedVersion { level, knows }.into());
     }
     let stats: BTreeMap<Text, ResourceStats> =
         named(&history, &layout::all_resources(), "statistics of resource")?;

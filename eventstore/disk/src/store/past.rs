@@ -8,7 +8,7 @@ use crate::history::layout::Name;
 use crate::history::past::{Bounds, Version, object_of};
 use crate::history::published::Published;
 use crate::{ReadError, Store, StoreError};
-use eventstore::{Envelope, Event, Happened, Key, Object, Text, Time};
+use eventstore::{Envelope, Event, EventKind, Key, Object, Text, Time};
 use seams::blocking;
 use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::Arc;
@@ -133,12 +133,12 @@ impl Store {
             return Ok(());
         };
         let first = match event.happened {
-            Happened::Restored { .. } if revision < event.last => {
+            EventKind::Restored { .. } if revision < event.last => {
                 let before = holding(event.first - 1)?;
                 let raised = before.filter(|before| raised_for(before, &event));
                 raised.map_or(event.first, |raised| raised.first)
             }
-            Happened::LevelRaised { .. } => match holding(event.last + 1)? {
+            EventKind::VersionRaised { .. } => match holding(event.last + 1)? {
                 Some(next) if raised_for(&event, &next) => event.first,
                 _ => return Ok(()),
             },
@@ -166,7 +166,7 @@ impl Store {
             return Ok(None);
         };
         let raised = events.next().is_some_and(|behind| raised_for(next, behind));
-        let restored = raised || matches!(next.happened, Happened::Restored { .. });
+        let restored = raised || matches!(next.happened, EventKind::Restored { .. });
         Ok((restored && last.time < time).then_some(last.time))
     }
 
@@ -271,8 +271,8 @@ impl Store {
 /// Whether the log was raised to the level that can say the next event, a restore, by that restore: it stands where the cluster before may
 /// have gone on, too.
 fn raised_for(event: &Envelope, next: &Envelope) -> bool {
-    matches!(event.happened, Happened::LevelRaised { .. })
-        && matches!(next.happened, Happened::Restored { .. })
+    matches!(event.happened, EventKind::VersionRaised { .. })
+        && matches!(next.happened, EventKind::Restored { .. })
         && event.id.uuid == next.id.uuid
 }
 

@@ -26,8 +26,8 @@ pub struct Status {
     pub objects: usize,
     /// Events since the beginning.
     pub events: u64,
-    pub ring_events: usize,
-    pub ring_bytes: usize,
+    pub watch_cache_events: usize,
+    pub watch_cache_bytes: usize,
     /// Watches open now, and callers that wait for an outcome.
     pub watches: u64,
     pub expected: usize,
@@ -66,7 +66,7 @@ impl Store {
         let published = self.published();
         let view = &published.view;
         let watches = &self.0.watches;
-        let (ring_events, ring_bytes) = watches.cache.held();
+        let (watch_cache_events, watch_cache_bytes) = watches.cache.held();
         let counters = &self.0.counters;
         let horizons = view.retention.resources();
         Status {
@@ -83,8 +83,8 @@ impl Store {
                 .collect(),
             objects: view.resources().map(|resource| view.count(resource)).sum(),
             events: published.events,
-            ring_events,
-            ring_bytes,
+            watch_cache_events,
+            watch_cache_bytes,
             watches: watches.cursors.load(Relaxed),
             expected: self.0.outcomes.waiting(),
             entries: counters.entries.load(Relaxed),

@@ -13,7 +13,7 @@ use crate::history::record::{Meta, Versioned, unseal_coded};
 use crate::outcomes::records;
 use crate::{Store, StoreError};
 use bytes::Bytes;
-use eventstore::{ChangeRecord, Digest, Happened, Key, Object};
+use eventstore::{ChangeRecord, Digest, EventKind, Key, Object};
 use seams::{Reader, blocking};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -215,7 +215,7 @@ impl Published {
         let records = recorded.envelope.happened.changes();
         let numbers = match &recorded.envelope.happened {
             // It passes over what another cluster may have given out.
-            Happened::Restored { gap, .. } => (*gap).max(1),
+            EventKind::Restored { gap, .. } => (*gap).max(1),
             _ => records.len().max(1) as u64,
         };
         if last - first + 1 != numbers {

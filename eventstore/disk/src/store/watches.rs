@@ -21,7 +21,7 @@ impl Store {
 
     /// Runs the dispatcher, which wakes watches in small batches between writes. Without it all watches are woken at once.
     /// `logged_after` tells whether this server's log has entries after an index.
-    pub async fn pace_watches(&self, logged_after: impl Fn(u64) -> bool) {
+    pub async fn dispatch_watches(&self, logged_after: impl Fn(u64) -> bool) {
         let writing = || self.0.outcomes.waiting() > 0 || logged_after(self.position().index);
         self.0.watches.cache.dispatcher.run(writing).await;
     }

@@ -11,7 +11,7 @@ use crate::history::record::{
 };
 use crate::store::publish::Replaced;
 use bytes::Bytes;
-use eventstore::{Applied, Event, Happened, Position, Text, View};
+use eventstore::{Applied, Event, EventKind, Position, Text, View};
 use seams::{Batch, Range, Synced};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -92,7 +92,7 @@ impl Writer {
         for applied in applied {
             for (event, encoded) in &applied.events {
                 retention |= moves_retention(&event.envelope.happened);
-                if matches!(event.envelope.happened, Happened::Restored { .. }) {
+                if matches!(event.envelope.happened, EventKind::Restored { .. }) {
                     sessions.clear();
                     let Range { from, to } = layout::all_sessions();
                     batch.delete_range(from, to.unwrap_or_default());
@@ -207,23 +207,23 @@ impl Writer {
 }
 
 /// The node whose session an event opens or ends.
-fn session_of(happened: &Happened) -> Option<&Text> {
+fn session_of(happened: &EventKind) -> Option<&Text> {
     match happened {
-        Happened::SessionOpened { node, .. } | Happened::SessionLost { node, .. } => Some(node),
-        Happened::Founded { .. }
-        | Happened::Objects(_)
-        | Happened::Round(_)
-        | Happened::LevelRaised { .. }
-        | Happened::Pruned(_)
-        | Happened::Held { .. }
-        | Happened::Released { .. }
-        | Happened::Restored { .. } => None,
+        EventKind::SessionOpened { node, .. } | EventKind::SessionLost { node, .. } => Some(node),
+        EventKind::Bootstrapped { .. }
+        | EventKind::Objects(_)
+        | EventKind::Round(_)
+        | EventKind::VersionRaised { .. }
+        | EventKind::Pruned(_)
+        | EventKind::Held { .. }
+        | EventKind::Released { .. }
+        | EventKind::Restored { .. } => None,
     }
 }
 
-fn moves_retention(happened: &Happened) -> bool {
+fn moves_retention(happened: &EventKind) -> bool {
     matches!(
         happened,
-        Happened::Pruned(_) | Happened::Held { .. } | Happened::Released { .. }
+        EventKind::Pruned(_) | EventKind::Held { .. } | EventKind::Released { .. }
     )
 }

@@ -4,7 +4,7 @@ use super::block::Block;
 use super::cache::{Next, WatchCache};
 use crate::history::published::Latest;
 use crate::{ReadError, StoreConfig, StoreError};
-use eventstore::{Happened, Text};
+use eventstore::{EventKind, Text};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -28,7 +28,11 @@ pub(crate) struct Source {
 impl Source {
     pub fn new(published: Arc<Latest>, config: &StoreConfig) -> Self {
         Self {
-            cache: WatchCache::new(config.ring_events, config.ring_bytes, &published.get().view),
+            cache: WatchCache::new(
+                config.watch_cache_events,
+                config.watch_cache_bytes,
+                &published.get().view,
+            ),
             published,
             cursors: AtomicU64::new(0),
             max_cursors: config.max_waiters,
@@ -82,7 +86,7 @@ impl Source {
     }
 }
 
-fn touches(happened: &Happened, resource: &str) -> bool {
+fn touches(happened: &EventKind, resource: &str) -> bool {
     happened
         .changes()
         .iter()

@@ -2,7 +2,7 @@
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
-use eventstore::{Act, Horizons, Key, Proposal, Text};
+use eventstore::{Command, Horizons, Key, Proposal, Text};
 use eventstore_disk::backup::{Base, FileError, LoadError, Loader, Merge, Segment};
 use eventstore_disk::{ReadError, Store, StoreConfig, WatchRequest};
 use seams::Directory;
@@ -96,7 +96,7 @@ fn some() -> (tempfile::TempDir, Arc<dyn Directory>, Kept, Files) {
     for number in 2..=40 {
         kept.take(change(number));
     }
-    kept.take(proposal(41, Act::RaiseLevel { level: 2 }));
+    kept.take(proposal(41, Command::RaiseVersion { level: 2 }));
     let files = Files::of(&kept.store, 2_000);
     assert!(files.segments.len() > 3 && files.base.is_empty());
     (folder, directory, kept, files)
@@ -209,13 +209,13 @@ fn segments_become_one() {
 #[test]
 fn it_goes_on_as_another_cluster() {
     let (_folder, directory, mut kept, _) = some();
-    let session = Act::OpenSession {
+    let session = Command::OpenSession {
         node: "n1".into(),
         server: "server-1".into(),
     };
     kept.take(of(proposal(50, session), server()));
     let before = kept.store.view();
-    let restored = |at| Act::Restored {
+    let restored = |at| Command::Restored {
         cluster: uuid::Uuid::from_u128(99),
         gap: 1_000,
         at,
@@ -287,14 +287,14 @@ fn nothing_begins_inside_an_event() {
 #[test]
 fn what_was_held_is_held() {
     let (_folder, directory, mut kept, _) = some();
-    let hold = |name: &str, revision| Act::Hold {
+    let hold = |name: &str, revision| Command::Hold {
         name: name.into(),
         revision,
     };
     kept.take(proposal(60, hold("audit", 20)));
     kept.take(proposal(61, hold("over", 15)));
     let over = "over".into();
-    kept.take(proposal(62, Act::Release { name: over }));
+    kept.take(proposal(62, Command::Release { name: over }));
     let check = |name: &str, files: &Files| {
         let view = files.load(&directory, name).unwrap().view();
         let holds: Vec<_> = view.retention.holds().collect();
@@ -304,7 +304,10 @@ fn what_was_held_is_held() {
     // A resource alone, and then all, as far as it is held.
     let maps = vec![("configmaps".into(), 10)];
     for (number, all, resources, bases) in [(63, 0, maps, 0), (64, 30, vec![], 1)] {
-        kept.take(proposal(number, Act::Prune(Horizons { all, resources })));
+        kept.take(proposal(
+            number,
+            Command::Prune(Horizons { all, resources }),
+        ));
         let files = Files::of(&kept.store, 2_000);
         assert_eq!(files.base.len(), bases);
         check(&format!("pruned-{number}"), &files);
@@ -475,7 +478,7 @@ fn what_was_pruned_before_it_was_archived() {
         all: 20,
         resources: vec![("apps/deployments".into(), newest)],
     };
-    kept.take(proposal(71, Act::Prune(asked)));
+    kept.take(proposal(71, Command::Prune(asked)));
     while kept.store.prune(8).unwrap().more {}
     kept.take(change(72));
 
@@ -529,7 +532,7 @@ fn what_is_left_out_is_not_loaded_from_the_base_either() {
         }
     };
     put_again(&mut kept, 50..=60);
-    let pruned = |all, resources| Act::Prune(Horizons { all, resources });
+    let pruned = |all, resources| Command::Prune(Horizons { all, resources });
     let horizon = kept.store.view().revision - 3;
     kept.take(proposal(61, pruned(horizon, Vec::new())));
     let mut files = Files::of(&kept.store, 2_000);
@@ -559,7 +562,7 @@ fn a_base_alone_is_a_database() {
         all: 20,
         resources: Vec::new(),
     };
-    kept.take(proposal(42, Act::Prune(asked)));
+    kept.take(proposal(42, Command::Prune(asked)));
     let mut files = Files::of(&kept.store, 2_000);
     files.segments.clear();
     let alone = files.load(&directory, "alone").unwrap();

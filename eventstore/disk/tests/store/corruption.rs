@@ -2,14 +2,14 @@
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
-use eventstore::{Act, Key, Position};
+use eventstore::{Command, Key, Position};
 use eventstore_disk::{Store, StoreConfig, VerifyError, WatchRequest};
 use seams::{Batch, Disk, DiskOptions, Order, Range, Synced};
 use std::path::Path;
 
 /// Revisions: 1 the founding, 2 and 3 the map `a`, 4 a session, 5 and 6 the maps `b` and `c`, 7 `a` again, 8 `c` gone.
 fn history(kept: &mut Kept) {
-    let open = Act::OpenSession {
+    let open = Command::OpenSession {
         node: "n1".into(),
         server: "server-1".into(),
     };
@@ -52,7 +52,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
     let (faults, faulty) = faulty(folder.path());
     // So many births make no key set, and the smallest ring keeps one group.
     let config = StoreConfig {
-        ring_events: 1,
+        watch_cache_events: 1,
         ..all_records()
     };
     let mut kept = Kept::open(&faulty, config.clone());

@@ -2,7 +2,7 @@
 
 use crate::folder::{Kept, crash_image, directory, faulty};
 use crate::language::*;
-use eventstore::{Entry, LEVEL, LevelTooHigh, Position, Proposal};
+use eventstore::{Entry, MAX_SUPPORTED_VERSION, Position, Proposal, UnsupportedVersion};
 use eventstore_disk::{Store, StoreConfig, StoreError, WatchRequest};
 use seams::DiskError;
 use std::sync::atomic::Ordering::SeqCst;
@@ -91,7 +91,7 @@ fn outcomes_sessions_and_positions_survive_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
     let mut kept = Kept::open(&directory, StoreConfig::default());
-    let open = eventstore::Act::OpenSession {
+    let open = eventstore::Command::OpenSession {
         node: "n1".into(),
         server: "server-1".into(),
     };
@@ -187,7 +187,12 @@ fn what_must_not_be_applied_is_refused_before_anything_is() {
         })
     };
     let raise = of(
-        proposal(9, eventstore::Act::RaiseLevel { level: LEVEL + 1 }),
+        proposal(
+            9,
+            eventstore::Command::RaiseVersion {
+                level: MAX_SUPPORTED_VERSION + 1,
+            },
+        ),
         server(),
     );
     let at = |term, index| Position { term, index };
@@ -209,7 +214,7 @@ fn what_must_not_be_applied_is_refused_before_anything_is() {
         let error = kept.store.apply(group, b"").unwrap_err();
         let fits = match name {
             "a higher level" => {
-                matches!(error, StoreError::Level(LevelTooHigh { level, .. }) if level == LEVEL + 1)
+                matches!(error, StoreError::Level(UnsupportedVersion { level, .. }) if level == MAX_SUPPORTED_VERSION + 1)
             }
             _ => matches!(error, StoreError::OutOfOrder { .. }),
         };

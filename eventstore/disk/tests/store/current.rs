@@ -2,7 +2,7 @@
 
 use crate::folder::{Kept, directory};
 use crate::language::*;
-use eventstore::{Act, Horizons, Object};
+use eventstore::{Command, Horizons, Object};
 use eventstore_disk::StoreConfig;
 use seams::{Batch, Directory, DiskOptions, Order, Range, Synced};
 use std::sync::Arc;
@@ -89,7 +89,10 @@ fn what_events_are_needed_for_is_written_before_they_go() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
     let mut kept = Kept::open(&directory, keeping_warm(1_000));
-    kept.take(of(proposal(200, Act::RaiseLevel { level: 2 }), server()));
+    kept.take(of(
+        proposal(200, Command::RaiseVersion { level: 2 }),
+        server(),
+    ));
     for number in 0..30 {
         let name = format!("map-{}", number % 10);
         kept.take(objects(2 + number, vec![put(&map(&name), "")]));
@@ -99,7 +102,7 @@ fn what_events_are_needed_for_is_written_before_they_go() {
         all,
         resources: Vec::new(),
     };
-    kept.take(of(proposal(100, Act::Prune(horizons)), server()));
+    kept.take(of(proposal(100, Command::Prune(horizons)), server()));
     while kept.store.prune(7).unwrap().more {}
     let before = living(&kept);
     let kept = reopened(kept, &directory, 1_000, |_| {});

@@ -3,7 +3,7 @@
 use crate::backup::Files;
 use crate::folder::{Kept, directory};
 use crate::language::*;
-use eventstore::{Act, Change, Horizons, Key, Object, Proposal, Text, Time, What};
+use eventstore::{Change, Command, Horizons, Key, Mutation, Object, Proposal, Text, Time};
 use eventstore_disk::{Pruned, ReadError, Store, StoreConfig, Watch, WatchRequest};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -156,16 +156,16 @@ fn proposal_of(number: u128, changes: &[Put], store: &Store) -> Proposal {
             &serde_json::json!({"metadata": {"name": &*key.name}, "value": number.to_string()}),
         );
         let what = if removes {
-            What::Remove
+            Mutation::Remove
         } else {
-            What::Put {
+            Mutation::Put {
                 body: body.unwrap(),
                 delete_grace_s: None,
             }
         };
         all.push(Change { key, what });
     }
-    proposal(number, Act::Objects(all))
+    proposal(number, Command::Objects(all))
 }
 
 fn drain(watch: &mut Watch, batch: usize, store: &Store, model: &Model) -> Vec<(Key, u64, bool)> {
@@ -207,7 +207,7 @@ fn run(script: &Script) {
     let folder = tempfile::tempdir().unwrap();
     // A small ring, key sets often, and few changes without their records, so that all ways are gone.
     let config = StoreConfig {
-        ring_events: 7,
+        watch_cache_events: 7,
         few_births: 5,
         max_warm: 7,
         ..StoreConfig::default()
@@ -291,7 +291,7 @@ fn pruned(
     config: StoreConfig,
 ) {
     let newest = kept.store.view().revision;
-    let raise = proposal(1_000_000, Act::RaiseLevel { level: 2 });
+    let raise = proposal(1_000_000, Command::RaiseVersion { level: 2 });
     model.add(&kept.apply(vec![vec![raise]]));
     for (number, (all, own)) in script.prunes.into_iter().enumerate() {
         let part = |part: u8| newest * u64::from(part) / 255;
@@ -299,7 +299,7 @@ fn pruned(
             all: part(all),
             resources: vec![(resource(1).into(), part(own))],
         };
-        let prune = proposal(1_000_001 + number as u128, Act::Prune(asked));
+        let prune = proposal(1_000_001 + number as u128, Command::Prune(asked));
         model.add(&kept.apply(vec![vec![prune]]));
         // Half of it, a crash that loses some of that half, and all of it.
         let half = kept.store.prune(script.prune_events).unwrap();

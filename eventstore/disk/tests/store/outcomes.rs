@@ -150,7 +150,7 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
     let folder = tempfile::tempdir().unwrap();
     let (faults, faulty) = faulty(folder.path());
     let config = StoreConfig {
-        most_outcomes: 4,
+        max_outcomes: 4,
         ..StoreConfig::default()
     };
     let mut kept = Kept::open(&faulty, config.clone());
@@ -228,7 +228,7 @@ fn what_is_kept_and_forgotten_is_so_wherever_it_lies() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
     let config = StoreConfig {
-        most_outcomes: 1_000,
+        max_outcomes: 1_000,
         ..StoreConfig::default()
     };
     let mut kept = Kept::open(&directory, config.clone());
@@ -246,8 +246,8 @@ fn what_is_kept_and_forgotten_is_so_wherever_it_lies() {
         (draw >> 33) % most
     };
     let (mut repeated, mut refused, mut forgotten) = (0, 0, 0);
-    while number < Outcomes::MOST as u64 + 30_000 {
-        let full = number > Outcomes::MOST as u64 - 2_000;
+    while number < Outcomes::MAX_RETAINED as u64 + 30_000 {
+        let full = number > Outcomes::MAX_RETAINED as u64 - 2_000;
         let mut entries = Vec::new();
         for _ in 0..=below(3) {
             let many = if full {

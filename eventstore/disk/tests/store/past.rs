@@ -2,7 +2,7 @@
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
-use eventstore::{Act, Change, Key};
+use eventstore::{Change, Command, Key};
 use eventstore_disk::{ReadError, StoreConfig};
 use std::ops::Bound;
 
@@ -140,26 +140,26 @@ async fn many_objects_of_the_past_are_looked_for_by_several() {
 /// What the cluster before did behind the last event that is known, until another one was made of it, nobody knows here.
 #[test]
 fn a_time_that_a_restore_lost_is_told() {
-    let restored = Act::Restored {
+    let restored = Command::Restored {
         cluster: uuid::Uuid::from_u128(99),
         gap: 1_000,
         at: 1,
     };
-    let raised = Act::RaiseLevel { level: 2 };
+    let raised = Command::RaiseVersion { level: 2 };
     // What follows the last event that is known, 4 s later; whether what was between the two is lost.
     for (follows, is_lost) in [
         (vec![restored.clone()], true),
         // The restore had to raise the log's level first.
         (vec![raised.clone(), restored], true),
         (vec![raised], false),
-        (vec![Act::Objects(vec![put(&map("b"), "1")])], false),
+        (vec![Command::Objects(vec![put(&map("b"), "1")])], false),
         (vec![], false),
     ] {
         let folder = tempfile::tempdir().unwrap();
         let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-        let raises = |act: &Act| matches!(act, Act::RaiseLevel { .. });
+        let raises = |act: &Command| matches!(act, Command::RaiseVersion { .. });
         if !follows.iter().any(raises) {
-            kept.take(proposal(2, Act::RaiseLevel { level: 2 }));
+            kept.take(proposal(2, Command::RaiseVersion { level: 2 }));
         }
         let known = kept.take(objects(3, vec![put(&map("a"), "1")]));
         kept.clock = START.plus_ms(4_000);

@@ -2,7 +2,7 @@
 
 use crate::folder::{Kept, directory};
 use crate::language::*;
-use eventstore::{Act, Actor, Horizons, Proposal};
+use eventstore::{Actor, Command, Horizons, Proposal};
 use eventstore_disk::{Pruned, ReadError, StoreConfig};
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use std::time::Duration;
 const CHANGES: usize = 1_000;
 const EVENTS: u128 = 8;
 /// As many as the server asks for.
-const MOST_EVENTS: usize = 256;
+const MAX_EVENTS: usize = 256;
 
 /// Two records for each change, the replaced version and what else there may be of it; a step ends with the event that fills it.
 const RECORDS_MAX: u64 = 2 * (2_000 + CHANGES as u64);
@@ -19,7 +19,7 @@ const RECORDS_MAX: u64 = 2 * (2_000 + CHANGES as u64);
 fn check_steps(kept: &Kept, events: u64) {
     let (mut steps, mut gone) = (0, 0);
     loop {
-        let pruned = kept.store.prune(MOST_EVENTS).unwrap();
+        let pruned = kept.store.prune(MAX_EVENTS).unwrap();
         assert!(pruned.records <= RECORDS_MAX, "{pruned:?}");
         (steps, gone) = (steps + 1, gone + pruned.events);
         if !pruned.more {
@@ -28,7 +28,7 @@ fn check_steps(kept: &Kept, events: u64) {
     }
     assert!(steps >= EVENTS / 3, "all in {steps} steps");
     assert_eq!(gone, events);
-    assert_eq!(kept.store.prune(MOST_EVENTS).unwrap(), Pruned::default());
+    assert_eq!(kept.store.prune(MAX_EVENTS).unwrap(), Pruned::default());
     kept.store
         .verify(kept.store.horizon()..=u64::MAX, |_| {})
         .unwrap();
@@ -39,7 +39,10 @@ fn a_step_ends_where_events_have_many_changes() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
     let mut kept = Kept::open(&directory, StoreConfig::default());
-    kept.take(of(proposal(200, Act::RaiseLevel { level: 2 }), server()));
+    kept.take(of(
+        proposal(200, Command::RaiseVersion { level: 2 }),
+        server(),
+    ));
     let mut newest = 0;
     for number in 0..EVENTS {
         let changes =
@@ -53,13 +56,13 @@ fn a_step_ends_where_events_have_many_changes() {
         all: 0,
         resources: vec![("configmaps".into(), newest)],
     };
-    kept.take(proposal(100, Act::Prune(asked)));
+    kept.take(proposal(100, Command::Prune(asked)));
     check_steps(&kept, founded + EVENTS as u64 - 1);
     let asked = Horizons {
         all: newest,
         resources: Vec::new(),
     };
-    kept.take(proposal(101, Act::Prune(asked)));
+    kept.take(proposal(101, Command::Prune(asked)));
     check_steps(&kept, founded + EVENTS as u64 - 1);
     let after: Vec<_> = kept.store.view().objects().cloned().collect();
     assert_eq!(after, before);
@@ -106,7 +109,10 @@ fn the_room_of_pruned_events_is_given_back_and_no_other_is_written_again() {
     let mut config = StoreConfig::default();
     config.disk.write_buffer_bytes = BUFFER_BYTES;
     let mut kept = Kept::open(&directory, config.clone());
-    kept.take(of(proposal(200, Act::RaiseLevel { level: 2 }), server()));
+    kept.take(of(
+        proposal(200, Command::RaiseVersion { level: 2 }),
+        server(),
+    ));
     let mut number = 200;
     let mut prune = |kept: &mut Kept, left: u64| {
         number += 1;
@@ -114,8 +120,8 @@ fn the_room_of_pruned_events_is_given_back_and_no_other_is_written_again() {
             all: kept.store.view().revision - left,
             resources: Vec::new(),
         };
-        kept.take(proposal(number, Act::Prune(asked)));
-        while kept.store.prune(MOST_EVENTS).unwrap().more {}
+        kept.take(proposal(number, Command::Prune(asked)));
+        while kept.store.prune(MAX_EVENTS).unwrap().more {}
     };
     let mut most = 0;
     for from in (0..EVENTS).step_by(STEP as usize) {
@@ -134,7 +140,7 @@ fn the_room_of_pruned_events_is_given_back_and_no_other_is_written_again() {
     // What earlier steps have forgotten goes with the next. RocksDB removes no file while an older one is being written.
     let mut left = most;
     for _ in 0..100 {
-        kept.store.prune(MOST_EVENTS).unwrap();
+        kept.store.prune(MAX_EVENTS).unwrap();
         left = table_bytes(folder.path());
         if left < FEW_BYTES {
             break;

@@ -110,7 +110,7 @@ fn what_a_stop_leaves_is_read_in_the_place_of_history() {
     ];
     for (what, damage, versions, damages) in cases {
         kept.store.flush().unwrap();
-        kept.store.leave_living().unwrap();
+        kept.store.write_shutdown_snapshot().unwrap();
         damage();
         let before: Vec<_> = kept.store.view().objects().cloned().collect();
         drop(kept);
@@ -134,7 +134,7 @@ fn what_a_stop_leaves_is_read_in_the_place_of_history() {
     }
 
     // What changed after it was left is read from history.
-    kept.store.leave_living().unwrap();
+    kept.store.write_shutdown_snapshot().unwrap();
     kept.take(write(LIVING.into(), number));
     kept.store.flush().unwrap();
     let before: Vec<_> = kept.store.view().objects().cloned().collect();
@@ -154,11 +154,11 @@ fn one_that_was_left_before_it_applied_anything_is_opened_again() {
     for _ in 0..2 {
         let store = Store::open(directory.clone(), "state", StoreConfig::default()).unwrap();
         assert_eq!(store.view().position, Position::default());
-        store.leave_living().unwrap();
+        store.write_shutdown_snapshot().unwrap();
     }
     let mut kept = Kept::open(&directory, StoreConfig::default());
     kept.take(write(1, 1));
-    kept.store.leave_living().unwrap();
+    kept.store.write_shutdown_snapshot().unwrap();
     drop(kept);
     let kept = Kept::open(&directory, StoreConfig::default());
     assert_eq!(kept.store.view().objects().count(), 1);

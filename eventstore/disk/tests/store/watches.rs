@@ -2,7 +2,7 @@
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
-use eventstore::{Act, Horizons, Key};
+use eventstore::{Command, Horizons, Key};
 use eventstore_disk::{ChangeKind, ReadError, StoreConfig, StoreError, Watch, WatchRequest};
 use seams::Directory;
 use std::sync::Arc;
@@ -111,7 +111,7 @@ async fn giving_up_waiting_loses_nothing() {
 async fn a_slow_watch_falls_back_to_the_disk_and_a_quiet_one_does_not() {
     let folder = tempfile::tempdir().unwrap();
     let config = StoreConfig {
-        ring_events: 10,
+        watch_cache_events: 10,
         ..StoreConfig::default()
     };
     let mut kept = Kept::open(&directory(folder.path()), config);
@@ -140,7 +140,7 @@ async fn a_slow_watch_falls_back_to_the_disk_and_a_quiet_one_does_not() {
     }
     let status = kept.store.status();
     assert!(
-        status.ring_events <= 10 && status.watches == 3,
+        status.watch_cache_events <= 10 && status.watches == 3,
         "{status:?}"
     );
     kept.take(objects(9, vec![put(&node("n1"), "2")]));
@@ -179,7 +179,7 @@ async fn a_slow_watch_falls_back_to_the_disk_and_a_quiet_one_does_not() {
 /// A store with so many events of two changes each, from revision 2 on, none of which its ring holds.
 fn behind_the_ring(directory: &Arc<dyn Directory>, events: u128) -> Kept {
     let config = StoreConfig {
-        ring_events: 1,
+        watch_cache_events: 1,
         ..StoreConfig::default()
     };
     let mut kept = Kept::open(directory, config);
@@ -188,7 +188,7 @@ fn behind_the_ring(directory: &Arc<dyn Directory>, events: u128) -> Kept {
         vec![objects(2 + number, changes)]
     };
     kept.apply((0..events).map(entry).collect());
-    assert_eq!(kept.store.status().ring_events, 0);
+    assert_eq!(kept.store.status().watch_cache_events, 0);
     kept
 }
 
@@ -270,12 +270,15 @@ async fn what_was_read_before_the_horizon_moved_is_refused_behind_it() {
         assert!(delivered(watch, 21).await.into_iter().eq(2..=21));
     }
     assert_eq!(kept.store.status().history_reads, 1);
-    kept.take(of(proposal(200, Act::RaiseLevel { level: 2 }), server()));
+    kept.take(of(
+        proposal(200, Command::RaiseVersion { level: 2 }),
+        server(),
+    ));
     let asked = Horizons {
         all: 21,
         resources: Vec::new(),
     };
-    kept.take(proposal(201, Act::Prune(asked)));
+    kept.take(proposal(201, Command::Prune(asked)));
     let error = late.next().await.unwrap_err();
     assert!(
         matches!(
@@ -312,7 +315,7 @@ async fn damage_is_told_to_each_watch_and_not_kept() {
 async fn the_ring_is_bounded_by_bytes_too() {
     let folder = tempfile::tempdir().unwrap();
     let config = StoreConfig {
-        ring_bytes: 100_000,
+        watch_cache_bytes: 100_000,
         ..StoreConfig::default()
     };
     let mut kept = Kept::open(&directory(folder.path()), config);
@@ -320,12 +323,12 @@ async fn the_ring_is_bounded_by_bytes_too() {
     let mut watch = kept.store.watch(maps(1)).unwrap();
     for number in 0..100 {
         kept.take(objects(2 + number, vec![put(&map("a"), &value)]));
-        assert!(kept.store.status().ring_bytes <= 100_000);
+        assert!(kept.store.status().watch_cache_bytes <= 100_000);
     }
-    assert!(kept.store.status().ring_events > 1);
+    assert!(kept.store.status().watch_cache_events > 1);
     // One group that alone is larger than the ring passes through it, and is read from the disk.
     kept.take(objects(200, vec![put(&map("b"), &"x".repeat(200_000))]));
-    assert_eq!(kept.store.status().ring_events, 0);
+    assert_eq!(kept.store.status().watch_cache_events, 0);
     let mut seen = 0;
     while seen < 101 {
         seen += watch.next_batch(1_000).await.unwrap().changes.len();
@@ -446,7 +449,7 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
     let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
     let pacing = paced.then(|| {
         let store = kept.store.clone();
-        tokio::spawn(async move { store.pace_watches(|_| false).await })
+        tokio::spawn(async move { store.dispatch_watches(|_| false).await })
     });
     let served = Arc::new(AtomicUsize::new(0));
     for _ in 0..WATCHES {

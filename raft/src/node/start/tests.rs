@@ -5,7 +5,7 @@ use std::path::Path;
 
 use raft_storage::FileDirectory;
 use seams::{
-    Batch, Directory, MemoryHub, Strand, Synced, SystemClock, SystemEntropy, ThreadRuntime,
+    Batch, Directory, MemoryHub, Synced, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime,
 };
 
 use super::*;
@@ -20,7 +20,7 @@ fn start(folder: &Path) -> String {
         clock: Arc::new(SystemClock),
         runtime: Arc::new(ThreadRuntime),
         entropy: Arc::new(SystemEntropy),
-        strand: Strand::new(),
+        task_group: TaskGroup::new(),
     };
     let opened = open_log(&NodeConfig::new(1, "test"), &seams);
     opened

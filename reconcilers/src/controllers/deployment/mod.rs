@@ -29,7 +29,7 @@ pub const NAME: &str = "deployment-controller";
 const REPLICA_SETS: Ownership = Ownership {
     owners: resource::DEPLOYMENTS,
     dependents: resource::REPLICA_SETS,
-    adoptable: |set| set.object.living() && set.decode(decode::replica_set).is_ok(),
+    adoptable: |set| !set.object.is_terminating() && set.decode(decode::replica_set).is_ok(),
 };
 
 #[derive(Debug)]
@@ -129,7 +129,7 @@ fn decide(
         };
     }
     let mut rollout = Rollout::read(world, cached, spec, &claim.held, now);
-    if cached.object.living() {
+    if !cached.object.is_terminating() {
         rollout.plan();
     } else {
         status::count(&mut rollout);
@@ -294,7 +294,7 @@ impl<'a> Rollout<'a> {
             version
                 .cached
                 .as_ref()
-                .is_some_and(|cached| cached.object.living())
+                .is_some_and(|cached| !cached.object.is_terminating())
         });
         let mut living: Vec<&Version> = living.collect();
         living.sort_by_key(|version| (version.revision, version.made_at));

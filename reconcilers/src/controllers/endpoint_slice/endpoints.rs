@@ -57,7 +57,7 @@ fn endpoint(
     pod: &Pod,
     address: &str,
 ) -> Value {
-    let terminating = !cached.object.living();
+    let terminating = cached.object.is_terminating();
     let ready = spec.publish_not_ready_addresses == Some(true) || (pod.ready && !terminating);
     let mut endpoint = json!({
         "addresses": [address],

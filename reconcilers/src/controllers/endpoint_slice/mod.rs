@@ -108,7 +108,7 @@ impl Reconciler for EndpointSlices {
 fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Decision {
     if spec.selector.as_ref().is_none_or(BTreeMap::is_empty)
         || spec.type_.as_deref() == Some("ExternalName")
-        || !service.object.living()
+        || service.object.is_terminating()
         || !world.namespace_is_active(&service.object.key.namespace)
     {
         return Decision::nothing();
@@ -116,7 +116,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Dec
     let existing: Vec<&Arc<CachedObject>> = world
         .controlled(service.object.uid(), resource::ENDPOINT_SLICES)
         .filter(|slice| {
-            slice.object.living()
+            !slice.object.is_terminating()
                 && slice
                     .meta
                     .labels

@@ -56,7 +56,7 @@ fn is_simulated(cached: &CachedObject) -> bool {
 fn address(cached: &CachedObject) -> Option<IpAddr> {
     let node = cached.node()?;
     let eligible = node.ready.as_deref() == Some("True")
-        && cached.object.living()
+        && !cached.object.is_terminating()
         && !cached.meta.labels.contains_key(EXCLUDE_LABEL);
     let mut addresses = node.external_ips.iter().chain(&node.internal_ips).copied();
     addresses

@@ -105,7 +105,10 @@ impl Reconciler for NodeIpam {
                 None => Decision::nothing(),
             };
         }
-        let Some(cluster) = self.cluster_cidr.filter(|_| cached.object.living()) else {
+        let Some(cluster) = self
+            .cluster_cidr
+            .filter(|_| !cached.object.is_terminating())
+        else {
             return Decision::nothing();
         };
         let free = round.get_or_insert_with(|| FreeCidrs::read(world, cluster, self.service_cidr));

@@ -118,7 +118,7 @@ fn decide_set(
     let replicas = i64::from(spec.replicas.unwrap_or(1));
     let mut counted = status::count(spec, &active, &others, now);
     let mut decision = Decision::nothing();
-    if cached.object.living() {
+    if !cached.object.is_terminating() {
         let missing = replicas - active.len() as i64;
         if missing > 0 {
             decision.drafts = create_pods(world, cached, missing as usize, now);

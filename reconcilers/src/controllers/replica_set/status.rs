@@ -34,7 +34,7 @@ pub(super) fn count(spec: &ReplicaSetSpec, active: &[Held], others: &[Held], now
     }
     counted.terminating = others
         .iter()
-        .filter(|held| !held.cached.object.living() && !held.pod.finished())
+        .filter(|held| held.cached.object.is_terminating() && !held.pod.finished())
         .count() as i64;
     counted
 }

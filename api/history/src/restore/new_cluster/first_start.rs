@@ -1,7 +1,7 @@
 //! The first start of a server on a restored data directory, and the marker file that tells a finished restore from an interrupted one.
 
 use eventstore_disk::{Store, StoreConfig};
-use raft::WhoseDisk;
+use raft::DiskIdentity;
 use seams::{Directory, Entropy, Peer};
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ pub(super) const UNFINISHED: &[u8] = b"unfinished";
 
 /// Why a server can't begin on what is there.
 #[derive(Debug, thiserror::Error)]
-pub enum BeginError {
+pub enum FirstStartError {
     #[error(
         "a restored cluster must start with a single server; list only this server in --initial-cluster, then join the others"
     )]
@@ -29,7 +29,7 @@ pub enum BeginError {
     Store(#[from] eventstore_disk::StoreError),
 }
 
-impl BeginError {
+impl FirstStartError {
     /// What is on the disk is not what was written there.
     pub fn is_corrupt(&self) -> bool {
         match self {
@@ -48,25 +48,25 @@ pub fn begin(
     cluster: &str,
     members: &[Peer],
     entropy: &dyn Entropy,
-) -> Result<(), BeginError> {
+) -> Result<(), FirstStartError> {
     let marker = directory.read_file(MARKER)?.unwrap_or_default();
     if marker == UNFINISHED {
-        return Err(BeginError::BrokeOff);
+        return Err(FirstStartError::BrokeOff);
     }
     let database = replica::current_database(&**directory)?;
     if marker.is_empty() {
-        let used = WhoseDisk::read(&**directory)?.is_some();
+        let used = DiskIdentity::read(&**directory)?.is_some();
         // A server that ended in its very first start has left an empty one.
         if !used && directory.exists(&database)? {
             let store = Store::open(directory.clone(), &database, StoreConfig::default())?;
             if store.view().revision > 0 {
-                return Err(BeginError::BrokeOff);
+                return Err(FirstStartError::BrokeOff);
             }
         }
         return Ok(());
     }
     let [me] = members else {
-        return Err(BeginError::NotAlone);
+        return Err(FirstStartError::NotAlone);
     };
     let position = {
         let store = Store::open(directory.clone(), &database, StoreConfig::default())?;

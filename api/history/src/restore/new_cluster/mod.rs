@@ -8,18 +8,18 @@ mod past;
 mod plan;
 mod writer;
 
-pub use first_start::{BeginError, begin};
+pub use first_start::{FirstStartError, begin};
 
 use crate::archive::{Archive, ArchiveError, Chain, Chains, Moment, load, select_cluster};
 use crate::local_proposal::new_id;
-use eventstore::{Act, Intent, MOST_GAP, Proposal, Time, encode};
+use eventstore::{Command, Intent, MAX_GAP, Proposal, Time, encode};
 use eventstore_disk::{Store, StoreConfig};
 use first_start::{MARKER, UNFINISHED};
 use kinds::catalog::Catalog;
 use kinds::kind::Context;
 use past::{as_of, base_at, revision_of};
 use plan::PastObjects;
-use raft::WhoseDisk;
+use raft::DiskIdentity;
 use raft_storage::FileDirectory;
 use seams::{Clock, Directory, Entropy, SystemClock, SystemEntropy};
 use serde::Serialize;
@@ -30,13 +30,13 @@ use writer::Writer;
 
 /// Changes of one event, and their bytes: far below what a proposal may have.
 const MAX_CHANGES: usize = 900;
-const MAX_BYTES: usize = Proposal::MOST_BYTES / 2;
+const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
 /// Plans: each brings back what the one before was waited for by, and owners own owners a few deep.
 const MAX_PLANS: usize = 20;
 
 /// What is asked for.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct RestoreOptions {
     pub cluster: Option<Uuid>,
     /// A revision or a time; None: the end.
     pub at: Option<String>,
@@ -70,7 +70,7 @@ pub struct Restored {
 }
 
 /// Where it is made, and what it is stamped and named by.
-pub struct Outside<'a> {
+pub struct RestoreSeams<'a> {
     pub directory: Arc<dyn Directory>,
     pub clock: &'a dyn Clock,
     pub entropy: &'a dyn Entropy,
@@ -80,7 +80,7 @@ pub struct Outside<'a> {
 pub async fn restore(
     archive: &Archive,
     data_dir: &Path,
-    asked: &Asked,
+    asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
     let chains = Chains::of(archive, select_cluster(archive, asked.cluster).await?).await?;
@@ -90,7 +90,7 @@ pub async fn restore(
     let directory: Arc<dyn Directory> =
         Arc::new(FileDirectory::open(data_dir).map_err(|error| refused(error.to_string()))?);
     must_be_unused(&*directory, data_dir)?;
-    let outside = Outside {
+    let outside = RestoreSeams {
         directory,
         clock: &SystemClock,
         entropy: &SystemEntropy,
@@ -100,9 +100,9 @@ pub async fn restore(
 
 /// The same in an empty directory that need not be of the file system.
 pub async fn restore_in(
-    outside: &Outside<'_>,
+    outside: &RestoreSeams<'_>,
     archive: &Archive,
-    asked: &Asked,
+    asked: &RestoreOptions,
 ) -> Result<Restored, ArchiveError> {
     let chains = Chains::of(archive, select_cluster(archive, asked.cluster).await?).await?;
     restore_from_chains(archive, &chains, outside, asked, |_, _| {}).await
@@ -111,8 +111,8 @@ pub async fn restore_in(
 async fn restore_from_chains(
     archive: &Archive,
     chains: &Chains,
-    outside: &Outside<'_>,
-    asked: &Asked,
+    outside: &RestoreSeams<'_>,
+    asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
     let moment = Moment::parse(asked.at.as_deref())?;
@@ -151,11 +151,14 @@ async fn restore_from_chains(
         let intent = Intent::Reconcile {
             what: "raise the log's level to 2".into(),
         };
-        writer.take(intent, Act::RaiseLevel { level: 2 })?;
+        writer.take(intent, Command::RaiseVersion { level: 2 })?;
         // It is no part of what is restored.
         writer.before = 0;
     }
-    let passed_over = writer.take(Intent::Restore { at }, Act::Restored { cluster, gap, at })?;
+    let passed_over = writer.take(
+        Intent::Restore { at },
+        Command::Restored { cluster, gap, at },
+    )?;
     renew_holds(&mut writer)?;
     apply_plans(&mut writer, &then)?;
     store.flush().map_err(|error| refused(error.to_string()))?;
@@ -188,14 +191,18 @@ async fn restore_from_chains(
 }
 
 /// Revisions to pass over behind a stretch: whichever is loaded, the old cluster has given out what any of them has.
-fn revision_gap(chain: &Chain, chains: &Chains, asked: &Asked) -> Result<u64, ArchiveError> {
+fn revision_gap(
+    chain: &Chain,
+    chains: &Chains,
+    asked: &RestoreOptions,
+) -> Result<u64, ArchiveError> {
     let known = chains.highest.saturating_sub(chain.last());
     let gap = asked.gap.saturating_add(known);
-    if gap > MOST_GAP {
+    if gap > MAX_GAP {
         return Err(refused(format!(
             "a gap of {} revisions is too large; the maximum is {}",
             asked.gap,
-            MOST_GAP.saturating_sub(known)
+            MAX_GAP.saturating_sub(known)
         )));
     }
     Ok(gap)
@@ -208,7 +215,7 @@ fn renew_holds(writer: &mut Writer) -> Result<(), ArchiveError> {
     let early = retention.holds().filter(|(_, held)| *held < revision);
     for (name, _) in early {
         let name = name.clone();
-        writer.take(Intent::Hold, Act::Hold { name, revision })?;
+        writer.take(Intent::Hold, Command::Hold { name, revision })?;
     }
     Ok(())
 }
@@ -218,7 +225,7 @@ fn refused(why: String) -> ArchiveError {
 }
 
 fn must_be_unused(directory: &dyn Directory, path: &Path) -> Result<(), ArchiveError> {
-    let used = WhoseDisk::read(directory)
+    let used = DiskIdentity::read(directory)
         .map_err(|error| refused(error.to_string()))?
         .is_some();
     let database =

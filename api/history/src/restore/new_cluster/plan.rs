@@ -8,7 +8,7 @@ mod tests;
 
 use crate::restore::desired::recreated;
 use crate::restore::owners::{self, Owner, has_controller, is_owned};
-use eventstore::{Body, Change, Key, Object, View, What};
+use eventstore::{Body, Change, Key, Mutation, Object, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{Context, Kind, Nature};
@@ -52,7 +52,7 @@ pub(super) fn plan(
         kept.insert(&object.key);
     }
     let removed = view.objects().filter(|object| !kept.contains(&object.key));
-    steps.extend(removed.map(|object| vec![change(&object.key, What::Remove)]));
+    steps.extend(removed.map(|object| vec![change(&object.key, Mutation::Remove)]));
     Ok(steps)
 }
 
@@ -104,16 +104,16 @@ impl Planner<'_> {
         let kind = self.catalog.by_resource(&key.resource);
         let runs_on_node = kind.is_some_and(|kind| kind.strategy.restore().runs_on_node());
         let needs_new_uid = match self.view.get(key) {
-            Some(current) if current.living() && current.body() == body => return None,
-            Some(current) => runs_on_node || !current.living(),
+            Some(current) if !current.is_terminating() && current.body() == body => return None,
+            Some(current) => runs_on_node || current.is_terminating(),
             None => false,
         };
-        let put = What::Put {
+        let put = Mutation::Put {
             body,
             delete_grace_s: None,
         };
         let steps = needs_new_uid
-            .then_some(What::Remove)
+            .then_some(Mutation::Remove)
             .into_iter()
             .chain([put]);
         Some(steps.map(|what| change(key, what)).collect())
@@ -135,12 +135,12 @@ fn is_restored(kind: &Kind, object: &Object, value: &Value) -> bool {
     let hooks = kind.strategy.restore();
     let left_to_controller = hooks.runs_on_node() && has_controller(value);
     kind.nature == Nature::Desired
-        && object.living()
+        && !object.is_terminating()
         && !left_to_controller
         && !hooks.has_completed(value)
 }
 
-fn change(key: &Key, what: What) -> Change {
+fn change(key: &Key, what: Mutation) -> Change {
     let key = key.clone();
     Change { key, what }
 }

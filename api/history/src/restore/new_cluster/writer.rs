@@ -1,10 +1,10 @@
 //! Applies a restore's proposals directly to the store, which has no Raft log yet.
 
-use super::{Outside, refused};
+use super::{RestoreSeams, refused};
 use crate::archive::ArchiveError;
 use crate::local_proposal::{operator_actor, random};
 use eventstore::{
-    Act, Cause, Change, Entry, Intent, Outcome, Position, Proposal, ProposalId, Salt, Time,
+    Cause, Change, Command, Entry, Intent, Outcome, Position, Proposal, ProposalId, Salt, Time,
 };
 use eventstore_disk::Store;
 
@@ -17,7 +17,7 @@ pub(super) struct Revisions {
 /// Takes proposals where there is no log: the store is nobody's yet, and is written behind what the old cluster's log had.
 pub(super) struct Writer<'a> {
     pub store: &'a Store,
-    pub outside: &'a Outside<'a>,
+    pub outside: &'a RestoreSeams<'a>,
     pub user: &'a str,
     pub at: u64,
     /// Of all its events; each is an attempt of its own, and names the one before as its cause.
@@ -31,10 +31,10 @@ pub(super) struct Writer<'a> {
 impl Writer<'_> {
     pub fn objects(&mut self, changes: Vec<Change>) -> Result<(), ArchiveError> {
         let intent = Intent::Restore { at: self.at };
-        self.take(intent, Act::Objects(changes)).map(drop)
+        self.take(intent, Command::Objects(changes)).map(drop)
     }
 
-    pub fn take(&mut self, intent: Intent, act: Act) -> Result<Revisions, ArchiveError> {
+    pub fn take(&mut self, intent: Intent, act: Command) -> Result<Revisions, ArchiveError> {
         let view = self.store.view();
         let salt = Salt(random(self.outside.entropy));
         let proposal = Proposal {

@@ -54,7 +54,7 @@ impl Writer {
         let finish = async |status: Option<&Value>| {
             let decide = |current: Option<&Object>| {
                 let object = current
-                    .filter(|object| self.is_own(object, &report.uid) && !object.living())?;
+                    .filter(|object| self.is_own(object, &report.uid) && object.is_terminating())?;
                 let (pod, delete) = (
                     object.to_value(),
                     Operation::Delete(DeleteOptions::immediately()),

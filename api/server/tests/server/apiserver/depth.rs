@@ -4,7 +4,7 @@ use crate::harness::{MAPS, Server, caller, deep_managed_fields, server};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use eventstore::json::{MAX_DEPTH, RESERVED_KEY};
-use eventstore::{Actor, Body, Cause, Change, Intent, Key, What};
+use eventstore::{Actor, Body, Cause, Change, Intent, Key, Mutation};
 use http::Request;
 use http_body_util::Full;
 use replica::Draft;
@@ -35,7 +35,7 @@ async fn store(server: &Server, name: &str, rest: &str) {
         format!(r#","finalizers":["example.com/hold"],"labels":{{"app":"{name}"}},{rest}}}}}"#);
     let change = Change {
         key: Key::new("configmaps", "default", name),
-        what: What::Put {
+        what: Mutation::Put {
             body: Body {
                 head: head.into(),
                 tail: tail.into(),

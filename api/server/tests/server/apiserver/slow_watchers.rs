@@ -77,10 +77,14 @@ async fn a_slow_watcher_slows_nobody_and_misses_nothing() {
     let after = server.replica().store().status();
     // What they have not read is not kept for them: far more was written than is in memory, and that is bounded.
     let written = (ROUNDS.1 - ROUNDS.0) as usize * WRITERS * BYTES;
-    let most = StoreConfig::default().ring_bytes;
+    let most = StoreConfig::default().watch_cache_bytes;
     assert!(written > 4 * most, "{written}");
-    assert!(after.ring_bytes <= most, "{} bytes", after.ring_bytes);
-    assert!(after.ring_events < (after.events - before.events) as usize);
+    assert!(
+        after.watch_cache_bytes <= most,
+        "{} bytes",
+        after.watch_cache_bytes
+    );
+    assert!(after.watch_cache_events < (after.events - before.events) as usize);
 
     // Each gets every change, in order, the most of them from history.
     let count = (ROUNDS.1 - ROUNDS.0) as usize * WRITERS;

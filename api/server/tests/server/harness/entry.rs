@@ -1,9 +1,9 @@
 //! Builds log entries for tests that apply them to a store directly.
 
-use eventstore::{Act, Actor, Cause, Entry, Intent, Proposal, ProposalId, Salt, Time};
+use eventstore::{Actor, Cause, Command, Entry, Intent, Proposal, ProposalId, Salt, Time};
 
 /// What a server's log may have at an index: one act.
-pub(crate) fn entry(index: u64, act: Act) -> Entry {
+pub(crate) fn entry(index: u64, act: Command) -> Entry {
     let proposal = Proposal {
         id: ProposalId {
             uuid: uuid::Uuid::from_u128(u128::from(index)),

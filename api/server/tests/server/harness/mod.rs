@@ -16,7 +16,9 @@ use http_body_util::{BodyExt, Full};
 use raft_storage::FileDirectory;
 use replica::config::{DiskReserve, HistoryRetention};
 use replica::{QueueLimits, Replica};
-use seams::{Clock, MemoryHub, Runtime, Seams, Strand, SystemClock, SystemEntropy, ThreadRuntime};
+use seams::{
+    Clock, MemoryHub, Runtime, Seams, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime,
+};
 use serde_json::{Value, json};
 use server::config::{Config, Joined, Member};
 use server::controller_loop::BrokenDecisions;
@@ -174,9 +176,9 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         archive: setup.archive,
         queue: setup.queue,
         disk_reserve: setup.disk_reserve,
-        most_level: eventstore::LEVEL,
+        max_supported_version: eventstore::MAX_SUPPORTED_VERSION,
         election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
-        most_outcomes: 100,
+        max_outcomes: 100,
     }
 }
 
@@ -198,7 +200,7 @@ pub(crate) fn start(place: Place) -> BoxFuture<'static, Server> {
             clock: setup.clock,
             runtime: setup.runtime,
             entropy: Arc::new(SystemEntropy),
-            strand: Strand::new(),
+            task_group: TaskGroup::new(),
         };
         let parts = Parts::start(&config, seams, ca_pem, None).await.unwrap();
         Server {

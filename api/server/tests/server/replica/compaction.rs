@@ -1,7 +1,7 @@
 //! What keeps a server from removing what is past, and what it does then.
 
 use crate::harness::{MAPS, Server, Setup, server_with};
-use eventstore::{Act, Actor, Cause, Horizons, Intent};
+use eventstore::{Actor, Cause, Command, Horizons, Intent};
 use replica::Draft;
 use replica::compaction::{look, propose};
 use replica::config::{HistoryRetention, Retain};
@@ -251,7 +251,7 @@ async fn revisions_that_were_passed_over_do_not_count() {
     let draft = Draft {
         intent: Intent::Restore { at },
         expectations: Vec::new(),
-        act: Act::Restored {
+        act: Command::Restored {
             cluster: uuid::Uuid::from_u128(99),
             gap: 1_000_000,
             at,

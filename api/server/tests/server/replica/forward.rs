@@ -3,7 +3,7 @@
 use crate::harness::cluster;
 use async_trait::async_trait;
 use bytes::Bytes;
-use eventstore::{Act, Actor, Cause, Intent};
+use eventstore::{Actor, Cause, Command, Intent};
 use eventstore::{Proposal, decode, encode};
 use replica::forward::{
     FORWARD_TIMEOUT, ForwardResult, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, MessageId,
@@ -53,7 +53,7 @@ async fn a_leader_of_an_earlier_release_is_asked_for_each_alone() {
             let actor = Actor::Server {
                 name: "test".into(),
             };
-            let act = Act::Hold {
+            let act = Command::Hold {
                 name: format!("{earlier}-{number}").into(),
                 revision: 1,
             };
@@ -95,7 +95,7 @@ async fn a_message_that_comes_again_is_not_read() {
             first_sent: leader.store().position().index,
             salt: leader.ids().salt(),
             expectations: Vec::new(),
-            act: Act::Hold {
+            act: Command::Hold {
                 name: name.into(),
                 revision: 1,
             },

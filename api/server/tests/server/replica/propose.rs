@@ -2,8 +2,8 @@
 
 use crate::harness::{MAPS, Server, server};
 use apiserver::response::propose_error;
-use eventstore::{Act, Entry, Horizons, Outcomes};
 use eventstore::{Actor, Cause, Event, Intent, Proposal, ProposalId, Rejection};
+use eventstore::{Command, Entry, Horizons, Outcomes};
 use replica::{Draft, ProposeError, Replica, current_database};
 use serde_json::json;
 use std::fs;
@@ -24,7 +24,7 @@ fn horizon(all: u64) -> Draft {
     Draft {
         intent: Intent::Prune,
         expectations: Vec::new(),
-        act: Act::Prune(horizons),
+        act: Command::Prune(horizons),
     }
 }
 
@@ -58,14 +58,14 @@ fn hold(name: &str) -> Draft {
     Draft {
         intent: Intent::Hold,
         expectations: Vec::new(),
-        act: Act::Hold { name, revision },
+        act: Command::Hold { name, revision },
     }
 }
 
 /// So many proposals, none of which does anything, that no outcome from before is kept.
 async fn forget_outcomes(replica: &Replica) {
     let (term, _) = replica.node().led().unwrap();
-    for _ in 0..=Outcomes::MOST / Entry::MOST_PROPOSALS {
+    for _ in 0..=Outcomes::MAX_RETAINED / Entry::MAX_PROPOSALS {
         let first_sent = replica.store().position().index;
         let proposal = |_| Proposal {
             id: ProposalId {
@@ -80,11 +80,11 @@ async fn forget_outcomes(replica: &Replica) {
             first_sent,
             salt: replica.ids().salt(),
             expectations: Vec::new(),
-            act: Act::Release {
+            act: Command::Release {
                 name: "nobody".into(),
             },
         };
-        let proposals = (0..Entry::MOST_PROPOSALS).map(proposal).collect();
+        let proposals = (0..Entry::MAX_PROPOSALS).map(proposal).collect();
         replica.queue().append_all(proposals, term).await.unwrap();
     }
 }

@@ -2,16 +2,16 @@
 
 use super::*;
 use crate::test_entry::entry;
-use eventstore::{Act, LEVEL, Position, State};
+use eventstore::{Command, MAX_SUPPORTED_VERSION, Position, State};
 use serde_json::json;
 use uuid::Uuid;
 
 /// The state after these acts, one proposal each.
-fn after(acts: Vec<Act>) -> State {
+fn after(acts: Vec<Command>) -> State {
     let mut state = State::default();
-    let found = Act::Found {
+    let found = Command::Bootstrap {
         cluster: Uuid::from_u128(1),
-        level: LEVEL,
+        level: MAX_SUPPORTED_VERSION,
     };
     for act in [found].into_iter().chain(acts) {
         take(&mut state, act);
@@ -19,7 +19,7 @@ fn after(acts: Vec<Act>) -> State {
     state
 }
 
-fn take(state: &mut State, act: Act) {
+fn take(state: &mut State, act: Command) {
     let index = state.view().position.index + 1;
     let applied = state.apply(Position { term: 1, index }, &entry(index, act));
     assert_eq!(applied.events.len(), 1, "{applied:?}");
@@ -41,14 +41,14 @@ fn context() -> Context {
 }
 
 /// An object as it lies in the state.
-fn object(resource: &str, namespace: &str, name: &str, mut object: Value) -> Act {
+fn object(resource: &str, namespace: &str, name: &str, mut object: Value) -> Command {
     object["metadata"]["name"] = json!(name);
     if !namespace.is_empty() {
         object["metadata"]["namespace"] = json!(namespace);
     }
-    Act::Objects(vec![Change {
+    Command::Objects(vec![Change {
         key: Key::new(resource, namespace, name),
-        what: What::Put {
+        what: Mutation::Put {
             body: Body::cut(&object).unwrap(),
             delete_grace_s: None,
         },
@@ -152,7 +152,7 @@ fn nothing_comes_back_that_was_only_observed() {
             break;
         }
         for step in steps {
-            take(&mut state, Act::Objects(step));
+            take(&mut state, Command::Objects(step));
         }
     }
     let there: Vec<String> = all(&state).keys().map(Key::to_string).collect();
@@ -196,14 +196,14 @@ fn nothing_comes_back_that_was_only_observed() {
     );
 }
 
-fn put(name: &str, value: &'static [u8]) -> Act {
+fn put(name: &str, value: &'static [u8]) -> Command {
     let body = Body {
         head: bytes::Bytes::new(),
         tail: value.into(),
     };
-    Act::Objects(vec![Change {
+    Command::Objects(vec![Change {
         key: Key::new(keys::KEY_VALUES, "", name),
-        what: What::Put {
+        what: Mutation::Put {
             body,
             delete_grace_s: None,
         },
@@ -218,12 +218,12 @@ fn values_of_the_plain_log_come_back_as_they_were() {
     acts.extend([put("was", b"other"), put("came", b"later")]);
     let now = after(acts);
     let mut steps = plan(&Catalog::builtin(), &then, now.view(), &context()).unwrap();
-    let Act::Objects(back) = put("was", b"\xff{") else {
+    let Command::Objects(back) = put("was", b"\xff{") else {
         unreachable!("a put is of objects");
     };
     let gone = vec![Change {
         key: Key::new(keys::KEY_VALUES, "", "came"),
-        what: What::Remove,
+        what: Mutation::Remove,
     }];
     steps.sort_by_key(|step| step[0].key.clone());
     assert_eq!(steps, [gone, back]);

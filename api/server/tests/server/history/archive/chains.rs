@@ -1,7 +1,7 @@
 //! Archives that were broken off for longer than history was kept: any moment that is there can be restored, and no other is taken for it.
 
 use super::*;
-use history::archive::{Chains, Gap, OfStore, verify};
+use history::archive::{Chains, Gap, StoreSource, verify};
 use serde_json::Value;
 use std::path::PathBuf;
 use tempfile::TempDir;
@@ -92,8 +92,8 @@ impl Scene {
         }
     }
 
-    pub fn source(&self) -> OfStore {
-        OfStore {
+    pub fn source(&self) -> StoreSource {
+        StoreSource {
             store: self.server.replica().store().clone(),
             segment_bytes: 2_000,
         }
@@ -147,7 +147,7 @@ impl Scene {
             .recorded(ends + 1..=made.revision, 1)
             .unwrap()
             .remove(0);
-        let Happened::Restored { digest, at, .. } = &first.envelope.happened else {
+        let EventKind::Restored { digest, at, .. } = &first.envelope.happened else {
             panic!("{first:?}");
         };
         assert_eq!(
@@ -309,7 +309,7 @@ async fn a_stretch_that_adjoins_the_next() {
         scene.write(&number.to_string()).await;
     }
     // An event a file.
-    let source = |scene: &Scene| OfStore {
+    let source = |scene: &Scene| StoreSource {
         segment_bytes: 1,
         ..scene.source()
     };
@@ -367,7 +367,7 @@ async fn what_a_restore_passed_over_is_no_moment() {
     let (made, store) = scene.restored(None).await.unwrap();
     let place = scene.folder.path().join("second");
     let second = Archive::begin(&format!("file://{}", place.display())).unwrap();
-    let source = OfStore {
+    let source = StoreSource {
         store,
         segment_bytes: 2_000,
     };

@@ -2,9 +2,9 @@
 
 use super::chains::Scene;
 use super::*;
-use eventstore::{Act, Body, Cause, Change, Digest, Intent, Key, What};
+use eventstore::{Body, Cause, Change, Command, Digest, Intent, Key, Mutation};
 use eventstore_disk::backup::{Merge, Segment, SegmentHead};
-use history::archive::{Chains, OfStore, SegmentName, verify};
+use history::archive::{Chains, SegmentName, StoreSource, verify};
 use replica::Draft;
 use std::fs;
 use std::path::Path;
@@ -225,7 +225,7 @@ async fn what_is_behind_a_missing_or_damaged_file() {
 
 /// The pages of a base up to one, where whoever writes it is stopped.
 struct Stopped {
-    of: OfStore,
+    of: StoreSource,
     pages: AtomicUsize,
 }
 
@@ -283,7 +283,7 @@ async fn a_base_that_was_stopped_is_no_base_until_it_is_written_on() {
         .unwrap_err();
     assert_eq!(error.to_string(), "stopped");
     let chains = scene.chains().await;
-    assert_eq!((chains.all.len(), chains.broken_off.len()), (1, 2));
+    assert_eq!((chains.all.len(), chains.incomplete.len()), (1, 2));
     assert_eq!(wrong(&scene).await, Vec::<String>::new());
     let horizon = scene.server.replica().store().horizon();
     assert!(chains.highest >= horizon && horizon > end);
@@ -304,7 +304,7 @@ async fn a_base_that_was_stopped_is_no_base_until_it_is_written_on() {
     scene.archive().await;
     assert_eq!(wrong(&scene).await, Vec::<String>::new());
     let chains = scene.chains().await;
-    assert_eq!((chains.all.len(), chains.broken_off.len()), (2, 0));
+    assert_eq!((chains.all.len(), chains.incomplete.len()), (2, 0));
     let base = chains.all[1].base.as_ref().unwrap();
     assert!(
         base.pages.len() > 2 && base.without.contains("events"),
@@ -377,7 +377,7 @@ async fn a_base_of_a_large_event() {
     let replica = scene.server.replica();
     let change = |number: u32| Change {
         key: Key::new("configmaps", "default", format!("one-of-many-{number:04}")),
-        what: What::Put {
+        what: Mutation::Put {
             body: Body::cut(&json!({
                 "apiVersion": "v1", "kind": "ConfigMap",
                 "metadata": {"name": format!("one-of-many-{number:04}"), "namespace": "default"},
@@ -389,7 +389,7 @@ async fn a_base_of_a_large_event() {
     let draft = Draft {
         intent: Intent::Restore { at: 1 },
         expectations: Vec::new(),
-        act: Act::Objects((0..900).map(change).collect()),
+        act: Command::Objects((0..900).map(change).collect()),
     };
     let actor = Actor::Server {
         name: replica.name().into(),

@@ -6,7 +6,7 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use history::archive::opener::Opener;
 use history::archive::write::find_end;
-use history::archive::{Chains, OfStore, SegmentName, load, merge, verify};
+use history::archive::{Chains, SegmentName, StoreSource, load, merge, verify};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
@@ -405,7 +405,7 @@ async fn the_end_is_found_without_listing_all() {
         let path = format!("{MAPS}/often");
         assert_eq!(scene.server.json("PATCH", &path, patch).await.0, 200);
     }
-    let one_each = OfStore {
+    let one_each = StoreSource {
         segment_bytes: 1,
         ..scene.source()
     };

@@ -11,12 +11,12 @@ mod repair;
 use crate::harness::{Server, cluster, server};
 use async_trait::async_trait;
 use bytes::Bytes;
-use eventstore::{Actor, Happened, Time};
+use eventstore::{Actor, EventKind, Time};
 use eventstore_disk::backup::Continue;
 use eventstore_disk::{ReadError, Store, StoreConfig};
 use history::archive::write::{Next, Source, write};
-use history::archive::{Archive, ArchiveError, OfStore, SEGMENT_BYTES};
-use history::restore::new_cluster::{Asked, Restored, restore};
+use history::archive::{Archive, ArchiveError, SEGMENT_BYTES, StoreSource};
+use history::restore::new_cluster::{RestoreOptions, Restored, restore};
 use raft_storage::FileDirectory;
 use replica::config::{HistoryRetention, Retain};
 use replica::{compaction, pins};
@@ -155,7 +155,7 @@ async fn restored(
     at: Option<&str>,
     gap: u64,
 ) -> Result<(Restored, Store), String> {
-    let asked = Asked {
+    let asked = RestoreOptions {
         cluster: None,
         at: at.map(str::to_owned),
         gap,
@@ -255,7 +255,7 @@ async fn a_hold_goes_along() {
         let place = folder.path().join(generation.to_string());
         let archive =
             Archive::begin(&format!("file://{}", place.join("backup").display())).unwrap();
-        let source = OfStore {
+        let source = StoreSource {
             store,
             segment_bytes: SEGMENT_BYTES,
         };
@@ -301,7 +301,7 @@ async fn the_new_cluster_says_what_it_was_made_of() {
     };
     assert_eq!(
         restored.envelope.happened,
-        Happened::Restored {
+        EventKind::Restored {
             before: made.before,
             digest,
             cluster: made.cluster,

@@ -4,7 +4,7 @@ use super::merge::{failing, with_cold};
 use super::*;
 use crate::harness::entry::entry;
 use apiserver::registry::read_at::Moment;
-use eventstore::{Act, Body, Change, Key, LEVEL, MOST_GAP, Position, What};
+use eventstore::{Body, Change, Command, Key, MAX_GAP, MAX_SUPPORTED_VERSION, Mutation, Position};
 use history::archive::{Chains, load};
 use history::restore::new_cluster::begin;
 use object_store::memory::InMemory;
@@ -21,14 +21,14 @@ fn founded(folder: &Path, level: u32) -> Store {
     let store = Store::open(directory, "state", StoreConfig::default()).unwrap();
     let cluster = Uuid::from_u128(7);
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "default"}});
-    let put = What::Put {
+    let put = Mutation::Put {
         body: Body::cut(&map).unwrap(),
         delete_grace_s: None,
     };
     let key = Key::new("configmaps", "default", "a");
     let acts = [
-        Act::Found { cluster, level },
-        Act::Objects(vec![Change { key, what: put }]),
+        Command::Bootstrap { cluster, level },
+        Command::Objects(vec![Change { key, what: put }]),
     ];
     for (index, act) in (1..).zip(acts) {
         let position = Position { term: 1, index };
@@ -43,7 +43,7 @@ fn founded(folder: &Path, level: u32) -> Store {
 async fn archived(folder: &Path, level: u32) -> Archive {
     let url = format!("file://{}", folder.join("backups").display());
     let archive = Archive::begin(&url).unwrap();
-    let source = OfStore {
+    let source = StoreSource {
         store: founded(folder, level),
         segment_bytes: SEGMENT_BYTES,
     };
@@ -56,8 +56,8 @@ async fn archived(folder: &Path, level: u32) -> Archive {
 async fn a_server_begins_alone_on_what_is_whole() {
     let folder = tempfile::tempdir().unwrap();
     let place = |name: &str| folder.path().join(name);
-    let archive = archived(folder.path(), LEVEL).await;
-    let asked = Asked {
+    let archive = archived(folder.path(), MAX_SUPPORTED_VERSION).await;
+    let asked = RestoreOptions {
         cluster: None,
         at: None,
         gap: 10,
@@ -113,8 +113,8 @@ async fn a_store_that_fails_for_a_while_is_waited_for() {
     let folder = tempfile::tempdir().unwrap();
     let files = Arc::new(InMemory::new());
     let (archive, fails) = failing(&files);
-    let source = OfStore {
-        store: founded(folder.path(), LEVEL),
+    let source = StoreSource {
+        store: founded(folder.path(), MAX_SUPPORTED_VERSION),
         segment_bytes: 1,
     };
     let written = write(&archive, &source, None, |_| {}).await.unwrap();
@@ -148,19 +148,19 @@ async fn a_store_that_fails_for_a_while_is_waited_for() {
 #[tokio::test(flavor = "multi_thread")]
 async fn too_wide_a_gap_is_refused_before_anything_is_made() {
     let folder = tempfile::tempdir().unwrap();
-    let archive = archived(folder.path(), LEVEL).await;
+    let archive = archived(folder.path(), MAX_SUPPORTED_VERSION).await;
     let place = folder.path().join("new");
-    let error = restored(&archive, &place, None, MOST_GAP + 1).await.err();
+    let error = restored(&archive, &place, None, MAX_GAP + 1).await.err();
     let expected = "a gap of 1099511627777 revisions is too large; the maximum is 1099511627776";
     assert_eq!(error.as_deref(), Some(expected));
     assert!(!place.exists());
-    restored(&archive, &place, None, MOST_GAP).await.unwrap();
+    restored(&archive, &place, None, MAX_GAP).await.unwrap();
 }
 
 /// Also where the log has to be raised first to the level that can say so.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_revision_that_may_have_been_given_out_is_taken_for_known() {
-    for level in 1..=LEVEL {
+    for level in 1..=MAX_SUPPORTED_VERSION {
         let folder = tempfile::tempdir().unwrap();
         let archive = archived(folder.path(), level).await;
         let made = restored(&archive, &folder.path().join("new"), None, 1_000).await;

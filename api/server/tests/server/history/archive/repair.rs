@@ -14,7 +14,7 @@ async fn archived_anew(scene: &Scene) -> Written {
     if before.exists() {
         fs::remove_dir_all(before).unwrap();
     }
-    let source = OfStore {
+    let source = StoreSource {
         segment_bytes: 1,
         ..scene.source()
     };
@@ -55,7 +55,7 @@ async fn what_is_gone_is_archived_again() {
             last = Some(scene.write(row).await);
         }
         // Some events a file: what is written again reaches into what is there.
-        let source = OfStore {
+        let source = StoreSource {
             segment_bytes: 4_000,
             ..scene.source()
         };
@@ -178,12 +178,12 @@ async fn an_old_file_that_cannot_be_read() {
     let written = write(&archive, &scene.source(), None, |_| {}).await;
     let written = written.unwrap();
     assert!(written.revision >= was.revision && written.files < 4);
-    let why = written.unseen.clone().unwrap_or_default();
+    let why = written.unchecked.clone().unwrap_or_default();
     assert!(why.contains("cold storage"), "{why}");
     // That is told once.
     let again = write(&archive, &scene.source(), Some(&written), |_| {}).await;
     let again = again.unwrap();
-    assert_eq!((again.files, again.unseen), (0, None));
+    assert_eq!((again.files, again.unchecked), (0, None));
     scene.written.push(written.revision);
     scene.digests.push(written.digest.to_string());
     is_whole(&scene, &scene.archive).await;

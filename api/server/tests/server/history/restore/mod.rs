@@ -9,7 +9,7 @@ mod skipped;
 mod write_path;
 
 use crate::harness::{Server, server};
-use eventstore::{Act, Actor, Cause, Intent};
+use eventstore::{Actor, Cause, Command, Intent};
 use replica::Draft;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,7 @@ use super::{furnished, gone, items, map, newest, put, restore};
 use crate::harness::webhook::Mock;
 use crate::harness::{MAPS, Server, server};
 use apiserver::registry::Phase;
-use eventstore::{Actor, Body, Cause, Change, Intent, Key, What};
+use eventstore::{Actor, Body, Cause, Change, Intent, Key, Mutation};
 use kinds::error::StatusError;
 use replica::Draft;
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ async fn invalid_past_object_is_skipped_and_the_rest_is_restored() {
     let invalid = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "invalid", "namespace": "default"}, "data": {"a b": "1"}});
     let change = Change {
         key: Key::new("configmaps", "default", "invalid"),
-        what: What::Put {
+        what: Mutation::Put {
             body: Body::cut(&invalid).unwrap(),
             delete_grace_s: None,
         },

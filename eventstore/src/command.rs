@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Act {
+pub enum Command {
     /// The first event of a cluster: its id and the log's level.
-    Found {
+    Bootstrap {
         cluster: Uuid,
         level: u32,
     },
@@ -26,7 +26,7 @@ pub enum Act {
         epoch: u64,
     },
     /// The log's level goes up: every member can read the new one.
-    RaiseLevel {
+    RaiseVersion {
         level: u32,
     },
     /// History before these revisions may go.
@@ -50,16 +50,16 @@ pub enum Act {
     },
 }
 
-impl Act {
+impl Command {
     /// The changes to objects, in order; of what changes none, none.
     pub fn changes(&self) -> &[Change] {
         match self {
             Self::Objects(changes) => changes,
-            Self::Found { .. }
+            Self::Bootstrap { .. }
             | Self::Round(_)
             | Self::OpenSession { .. }
             | Self::LoseSession { .. }
-            | Self::RaiseLevel { .. }
+            | Self::RaiseVersion { .. }
             | Self::Prune(_)
             | Self::Hold { .. }
             | Self::Release { .. }
@@ -70,8 +70,8 @@ impl Act {
     /// Of all bodies in it.
     pub fn body_bytes(&self) -> usize {
         let bodies = self.changes().iter().map(|change| match &change.what {
-            What::Put { body, .. } => body.len(),
-            What::Remove => 0,
+            Mutation::Put { body, .. } => body.len(),
+            Mutation::Remove => 0,
         });
         bodies.sum()
     }
@@ -79,12 +79,12 @@ impl Act {
     /// The level of the log from which on it can be said.
     pub fn level(&self) -> u32 {
         match self {
-            Self::Found { .. }
+            Self::Bootstrap { .. }
             | Self::Objects(_)
             | Self::Round(_)
             | Self::OpenSession { .. }
             | Self::LoseSession { .. }
-            | Self::RaiseLevel { .. } => 1,
+            | Self::RaiseVersion { .. } => 1,
             Self::Prune(_) | Self::Hold { .. } | Self::Release { .. } | Self::Restored { .. } => 2,
         }
     }
@@ -94,11 +94,11 @@ impl Act {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     pub key: Key,
-    pub what: What,
+    pub what: Mutation,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum What {
+pub enum Mutation {
     /// The object as it is to be. `delete_grace_s`: it is also being deleted; apply stamps deletionTimestamp = the entry's clock + grace,
     /// keeps one that is already there, and only ever shortens it. A Put without it keeps a deletion that is stamped.
     /// `Deletion::WITHOUT_GRACE`: from now, and the object says no grace.
