@@ -1,0 +1,28 @@
+//! The structure that docs/architecture.md describes: packages depend on each other in one direction, and so do their folders.
+
+#![allow(
+    clippy::unwrap_used,
+    reason = "clippy does not count the functions of an integration test as test code"
+)]
+
+mod folders;
+mod module_tree;
+mod packages;
+
+use serde_json::Value;
+use std::process::Command;
+
+/// The workspace's packages, as `cargo metadata` lists them.
+fn workspace_packages() -> Vec<Value> {
+    let output = Command::new(env!("CARGO"))
+        .args(["metadata", "--no-deps", "--offline", "--format-version=1"])
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let mut metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
+    serde_json::from_value(metadata["packages"].take()).unwrap()
+}

@@ -1,0 +1,112 @@
+//! Each package may depend only on the packages of ours that its row names.
+
+use std::collections::BTreeSet;
+
+/// Names are without `reckon-`. A row names only rows above it, so the table has no cycle. Tests may use more.
+const LAYERS: &[(&str, &str)] = &[
+    ("base2histogram", ""),
+    ("seams", ""),
+    ("raft-storage", "seams"),
+    ("raft-grpc", "seams"),
+    ("raft", "seams"),
+    ("eventstore", ""),
+    ("eventstore-disk", "eventstore seams"),
+    ("types", ""),
+    ("kinds", "eventstore types"),
+    ("reconcilers", "eventstore types"),
+    ("agent-protocol", ""),
+    ("agent-network", "types"),
+    ("agent-dns", "agent-network"),
+    ("agent-streaming", "agent-protocol"),
+    (
+        "agent",
+        "agent-dns agent-network agent-protocol agent-streaming types",
+    ),
+    ("replica", "eventstore eventstore-disk raft seams"),
+    (
+        "apiserver",
+        "agent-protocol eventstore eventstore-disk kinds replica seams types",
+    ),
+    (
+        "history",
+        "apiserver eventstore eventstore-disk kinds raft raft-storage replica seams types",
+    ),
+    (
+        "server",
+        "agent-protocol apiserver eventstore eventstore-disk history kinds raft raft-grpc raft-storage reconcilers replica seams types",
+    ),
+    (
+        "simulations",
+        "agent apiserver eventstore eventstore-disk history kinds raft reconcilers replica seams server types",
+    ),
+    ("benchmarks", ""),
+    (
+        "reckon",
+        "agent eventstore eventstore-disk history raft-storage replica seams server simulations",
+    ),
+];
+
+/// Libraries that only these packages may name.
+const CONFINED: &[(&str, &str)] = &[
+    ("rocksdb", "raft-storage"),
+    ("openraft", "raft"),
+    ("object_store", "history"),
+    (
+        "tonic",
+        "raft-grpc agent-protocol agent-streaming agent server simulations benchmarks",
+    ),
+];
+
+fn short(name: &str) -> &str {
+    name.strip_prefix("reckon-").unwrap_or(name)
+}
+
+fn row<'a>(table: &[(&str, &'a str)], name: &str) -> Option<Vec<&'a str>> {
+    let (_, names) = table.iter().find(|(own, _)| *own == name)?;
+    Some(names.split_whitespace().collect())
+}
+
+#[test]
+fn rows_name_only_lower_layers() {
+    for (index, (name, allowed)) in LAYERS.iter().enumerate() {
+        for lower in allowed.split_whitespace() {
+            assert!(
+                row(&LAYERS[..index], lower).is_some(),
+                "{lower} is not below {name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn dependencies_point_one_way() {
+    let packages = super::workspace_packages();
+    let names = packages
+        .iter()
+        .map(|package| short(package["name"].as_str().unwrap()));
+    let rows: BTreeSet<_> = LAYERS.iter().map(|(name, _)| *name).collect();
+    assert_eq!(
+        names.collect::<BTreeSet<_>>(),
+        rows,
+        "every package has a row"
+    );
+    let mut wrong = Vec::new();
+    for package in &packages {
+        let name = short(package["name"].as_str().unwrap());
+        let dependencies = package["dependencies"].as_array().unwrap();
+        for dependency in dependencies
+            .iter()
+            .filter(|dependency| dependency["kind"].is_null())
+        {
+            let on = short(dependency["name"].as_str().unwrap());
+            let is_allowed = match dependency["path"].is_string() {
+                true => row(LAYERS, name).unwrap().contains(&on),
+                false => row(CONFINED, on).is_none_or(|users| users.contains(&name)),
+            };
+            if !is_allowed {
+                wrong.push(format!("{name} must not depend on {on}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
