@@ -7,6 +7,7 @@ mod cli;
 mod client;
 mod exit_code;
 mod files;
+mod input;
 mod kubeconfig;
 mod output;
 mod owner;
@@ -21,7 +22,7 @@ fn main() -> ExitCode {
     match cli::parse().and_then(cli::run) {
         Ok(code) => code,
         Err(error) => {
-            output::eprint_line(&format!("error: {error:#}"));
+            output::eprint_line(&output::escape_lines(&format!("error: {error:#}")));
             ExitCode::FAILURE
         }
     }

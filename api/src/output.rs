@@ -60,7 +60,7 @@ pub fn yaml(value: &impl Serialize) -> Result<String> {
     serde_saphyr::to_string_with_options(value, options).context("failed to encode YAML")
 }
 
-/// Columns as kubectl prints them: a header in capitals, three blanks between.
+/// Columns as kubectl prints them: a header in capitals, three blanks between. Cells are escaped.
 pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut table = Table::new();
     table
@@ -68,7 +68,7 @@ pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
         .set_content_arrangement(ContentArrangement::Disabled)
         .set_header(header.to_vec());
     for row in rows {
-        table.add_row(row);
+        table.add_row(row.iter().map(|cell| escape(cell)));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 3));
@@ -77,6 +77,33 @@ pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
         .lines()
         .map(|line| line.trim_end().to_string() + "\n")
         .collect()
+}
+
+/// Makes users' text safe to print as part of one line. Control characters could erase or forge lines on a terminal, and bidirectional
+/// ones could reorder them. Backslashes are left alone, so escaping twice changes nothing.
+pub fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '\n' | '\r' | '\t' => escaped.extend(c.escape_default()),
+            _ if c.is_control() => escaped.push_str(&format!("\\x{:02x}", u32::from(c))),
+            // Unicode's Bidi_Control property, and the line and paragraph separators.
+            '\u{61c}'
+            | '\u{200e}'
+            | '\u{200f}'
+            | '\u{2028}'..='\u{202e}'
+            | '\u{2066}'..='\u{2069}' => {
+                escaped.push_str(&format!("\\u{:04x}", u32::from(c)));
+            }
+            _ => escaped.push(c),
+        }
+    }
+    escaped
+}
+
+/// Like `escape`, for text whose newlines are Reckon's own.
+pub fn escape_lines(text: &str) -> String {
+    text.split('\n').map(escape).collect::<Vec<_>>().join("\n")
 }
 
 /// Quotes `text` as one shell word, if it needs quoting.
@@ -88,5 +115,25 @@ pub fn shell_quote(text: &str) -> String {
         text.to_string()
     } else {
         format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_and_bidirectional_characters_are_escaped() {
+        for (text, expected) in [
+            (r"naïve → שלום \n", r"naïve → שלום \n"),
+            ("a\x1b[2K\r\n\tb", r"a\x1b[2K\r\n\tb"),
+            ("\0\x7f\u{9b}", r"\x00\x7f\x9b"),
+            ("\u{202e}\u{2066}\u{61c}", r"\u202e\u2066\u061c"),
+        ] {
+            assert_eq!(escape(text), expected);
+            assert_eq!(escape(expected), expected);
+        }
+        assert_eq!(escape_lines("a\r\nb\n"), "a\\r\nb\n");
+        assert_eq!(table(&["A"], vec![vec!["x\ny".into()]]), "A\nx\\ny\n");
     }
 }

@@ -10,6 +10,7 @@ mod config_file;
 mod demo_image;
 mod diff;
 mod duration;
+mod event_text;
 mod history;
 mod hold;
 mod join;

@@ -68,7 +68,7 @@ fn walk(path: &str, before: &Value, after: &Value, most: usize, lines: &mut Vec<
 }
 
 /// A key with dots in it stands in brackets, so that the path can be read back.
-fn below(path: &str, key: &str) -> String {
+pub(crate) fn below(path: &str, key: &str) -> String {
     match (path.is_empty(), key.contains('.')) {
         (_, true) => format!("{path}[{key:?}]"),
         (true, false) => key.to_owned(),

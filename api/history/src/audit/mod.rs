@@ -6,6 +6,7 @@ pub(crate) mod diff;
 mod event_json;
 pub(crate) mod history;
 pub(crate) mod holds;
+pub mod mask;
 mod query;
 pub mod verify;
 pub(crate) mod why;

@@ -25,6 +25,7 @@ pub struct Hooks {
     pub begin_delete: fn(&mut Value),
     pub delete_grace: fn(&Value, Option<i64>) -> Option<i64>,
     pub field: fn(&Value, &str) -> Option<String>,
+    pub sensitive_fields: &'static [&'static str],
     pub restore: &'static dyn RestoreHooks,
 }
 
@@ -46,6 +47,7 @@ impl Hooks {
         begin_delete: |_| {},
         delete_grace: |_, _| None,
         field: |_, _| None,
+        sensitive_fields: &[],
         restore: &DefaultRestore,
     };
 }
@@ -109,6 +111,10 @@ impl Strategy for Hooks {
 
     fn field(&self, object: &Value, name: &str) -> Option<String> {
         (self.field)(object, name)
+    }
+
+    fn sensitive_fields(&self) -> &[&str] {
+        self.sensitive_fields
     }
 
     fn restore(&self) -> &dyn RestoreHooks {

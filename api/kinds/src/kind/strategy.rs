@@ -88,6 +88,11 @@ pub trait Strategy: Send + Sync {
         None
     }
 
+    /// The top-level fields whose values are masked when history is shown.
+    fn sensitive_fields(&self) -> &[&str] {
+        &[]
+    }
+
     /// What a restore does differently for this resource.
     fn restore(&self) -> &dyn RestoreHooks {
         &DefaultRestore

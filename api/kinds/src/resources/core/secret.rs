@@ -27,6 +27,7 @@ pub static KIND: KindRow = KindRow {
         validate_update,
         cells,
         field,
+        sensitive_fields: &["data", "stringData"],
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT

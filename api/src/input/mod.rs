@@ -1,0 +1,5 @@
+//! Parsers for what people type on the command line. docs/input.md lists the formats.
+
+pub mod duration;
+pub mod object;
+pub mod time;

@@ -1,0 +1,240 @@
+//! The grammar of moments. It is pure: the current time and the local zone are an argument.
+
+use anyhow::{Context, Result, bail};
+use chrono::{
+    DateTime, Datelike, FixedOffset, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta,
+    TimeZone,
+};
+
+use crate::input::duration;
+
+/// The words that `10 minutes ago` may use, and the duration unit of each.
+const UNIT_WORDS: [(&str, &str); 7] = [
+    ("second", "s"),
+    ("sec", "s"),
+    ("minute", "m"),
+    ("min", "m"),
+    ("hour", "h"),
+    ("day", "d"),
+    ("week", "w"),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Parsed {
+    /// A revision, or possibly Unix seconds.
+    Number(u64),
+    Now,
+    /// Servers take the text as it is.
+    Rfc3339,
+    /// A time that does not depend on the local zone.
+    Instant(DateTime<FixedOffset>),
+    /// A time without an offset, taken in the local zone.
+    Local(DateTime<FixedOffset>),
+}
+
+pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed> {
+    let text = text.trim();
+    if let Ok(number) = text.parse() {
+        return Ok(Parsed::Number(number));
+    }
+    if DateTime::parse_from_rfc3339(text).is_ok() {
+        return Ok(Parsed::Rfc3339);
+    }
+    let lower = text.to_ascii_lowercase();
+    if lower == "now" {
+        return Ok(Parsed::Now);
+    }
+    let invalid = || {
+        format!(
+            "'{text}' is not a revision or a time: use a value such as 1207, 10m, '2h ago', yesterday, '2026-11-21 08:00' or \
+             2026-11-21T08:00:00Z"
+        )
+    };
+    let instant = unix(&lower)
+        .or_else(|| now.fixed_offset().checked_sub_signed(ago(&lower)?))
+        // `kubectl describe` prints this form.
+        .or_else(|| DateTime::parse_from_rfc2822(text).ok());
+    if let Some(time) = instant {
+        // RFC 3339 has four digits for the year.
+        let time = Some(time).filter(|time| (0..=9999).contains(&time.year()));
+        return time.map(Parsed::Instant).with_context(invalid);
+    }
+    if let Some((rest, offset)) = split_offset(&lower) {
+        let today = now.with_timezone(&offset).date_naive();
+        let time =
+            wall_clock(rest, today).and_then(|time| time.and_local_timezone(offset).single());
+        return time.map(Parsed::Instant).with_context(invalid);
+    }
+    let time = wall_clock(&lower, now.date_naive()).with_context(invalid)?;
+    match now.timezone().from_local_datetime(&time) {
+        LocalResult::Single(time) => Ok(Parsed::Local(time.fixed_offset())),
+        LocalResult::Ambiguous(one, other) => bail!(
+            "'{text}' occurs twice in the local time zone, because the clocks changed: use {} or {}",
+            one.fixed_offset().to_rfc3339(),
+            other.fixed_offset().to_rfc3339()
+        ),
+        LocalResult::None => bail!(
+            "'{text}' does not exist in the local time zone, because the clocks changed: add a UTC offset"
+        ),
+    }
+}
+
+/// `@1798283540` or `@1798283540.25`, as `date -d` takes them.
+fn unix(text: &str) -> Option<DateTime<FixedOffset>> {
+    let time = NaiveDateTime::parse_from_str(text.strip_prefix('@')?, "%s%.f").ok()?;
+    Some(time.and_utc().fixed_offset())
+}
+
+/// `10m`, `-10m`, `10m ago` or `10 minutes ago`.
+fn ago(text: &str) -> Option<TimeDelta> {
+    let text = text
+        .strip_suffix(" ago")
+        .or(text.strip_prefix('-'))
+        .unwrap_or(text);
+    let words = text.split_whitespace().map(|word| {
+        let singular = word.strip_suffix('s').unwrap_or(word);
+        let unit = UNIT_WORDS.iter().find(|(name, _)| *name == singular);
+        unit.map_or(word, |(_, unit)| unit)
+    });
+    let words: Vec<&str> = words.collect();
+    // `1 30m` must not become `130m`.
+    let joins_numbers = |pair: &[&str]| {
+        !pair[0].ends_with(char::is_alphabetic) && !pair[1].starts_with(char::is_alphabetic)
+    };
+    if words.windows(2).any(joins_numbers) {
+        return None;
+    }
+    let nanos = duration::nanos(&words.concat()).ok()?;
+    TimeDelta::try_milliseconds(i64::try_from(nanos / 1_000_000).ok()?)
+}
+
+/// Splits off a trailing `z`, `utc`, `+01`, `+0100` or `+01:00`. Go prints both an offset and a name: `+0000 UTC`.
+fn split_offset(text: &str) -> Option<(&str, FixedOffset)> {
+    let before_name = text.strip_suffix(" utc").or(text.strip_suffix('z'));
+    let text = before_name.unwrap_or(text);
+    let numeric = || {
+        let (rest, offset) = text.split_at(text.rfind(['+', '-'])?);
+        // The hyphens of a date are not signs.
+        if offset.starts_with('-') && !rest.contains(':') && !rest.ends_with(' ') {
+            return None;
+        }
+        let offset = match offset.len() {
+            3 => format!("{offset}00"),
+            5 if !offset.contains(':') => offset.to_owned(),
+            6 if offset.contains(':') => offset.to_owned(),
+            _ => return None,
+        };
+        Some((rest.trim_end(), offset.parse().ok()?))
+    };
+    numeric().or_else(|| Some((before_name?, FixedOffset::east_opt(0)?)))
+}
+
+/// A day, a clock time, or both. A day alone is its midnight, and a clock time alone is today's.
+fn wall_clock(text: &str, today: NaiveDate) -> Option<NaiveDateTime> {
+    let clock = |text: &str| {
+        let formats = ["%H:%M:%S%.f", "%H:%M"].iter();
+        formats
+            .map(|format| NaiveTime::parse_from_str(text, format))
+            .find_map(Result::ok)
+    };
+    let (day, rest) = if let Some(rest) = text.strip_prefix("today") {
+        (today, rest)
+    } else if let Some(rest) = text.strip_prefix("yesterday") {
+        (today.pred_opt()?, rest)
+    } else if let Some(time) = clock(text) {
+        return Some(today.and_time(time));
+    } else {
+        let (day, rest) = NaiveDate::parse_and_remainder(text, "%Y-%m-%d").ok()?;
+        // `26-12-25` is a mistake, not a day in the year 26.
+        (Some(day).filter(|day| day.year() >= 1000)?, rest)
+    };
+    match rest {
+        "" => Some(day.and_time(NaiveTime::MIN)),
+        _ => Some(day.and_time(clock(rest.strip_prefix([' ', 't'])?)?)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(text: &str) -> String {
+        let now = DateTime::parse_from_rfc3339("2026-12-26T01:30:00+02:00").unwrap();
+        match parse(text, &now) {
+            Ok(Parsed::Instant(time)) => time.to_rfc3339(),
+            Ok(Parsed::Local(time)) => format!("local {}", time.to_rfc3339()),
+            Ok(other) => format!("{other:?}"),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    #[test]
+    fn moments() {
+        for (text, expected) in [
+            ("1207", "Number(1207)"),
+            ("Now", "Now"),
+            ("2026-12-26T11:00:00.123456Z", "Rfc3339"),
+            ("2026-12-26 11:00:00+05:45", "Rfc3339"),
+            ("10m", "2026-12-26T01:20:00+02:00"),
+            ("10m ago", "2026-12-26T01:20:00+02:00"),
+            ("10 minutes ago", "2026-12-26T01:20:00+02:00"),
+            ("1 hour 5 min ago", "2026-12-26T00:25:00+02:00"),
+            ("-5m", "2026-12-26T01:25:00+02:00"),
+            ("1h30m", "2026-12-26T00:00:00+02:00"),
+            ("2w", "2026-12-12T01:30:00+02:00"),
+            ("@1798283540", "2026-12-26T11:12:20+00:00"),
+            ("@1798283540.25", "2026-12-26T11:12:20.250+00:00"),
+            ("today", "local 2026-12-26T00:00:00+02:00"),
+            ("yesterday", "local 2026-12-25T00:00:00+02:00"),
+            ("yesterday 14:05", "local 2026-12-25T14:05:00+02:00"),
+            ("01:15", "local 2026-12-26T01:15:00+02:00"),
+            ("2026-12-01", "local 2026-12-01T00:00:00+02:00"),
+            ("2026-12-01 11:00", "local 2026-12-01T11:00:00+02:00"),
+            ("2026-12-01T11:10:05", "local 2026-12-01T11:10:05+02:00"),
+            ("2026-12-01T11:10:05+0100", "2026-12-01T11:10:05+01:00"),
+            ("2026-12-01 11:10 -08", "2026-12-01T11:10:00-08:00"),
+            ("2026-12-01T11:10-03:30", "2026-12-01T11:10:00-03:30"),
+            ("2026-12-01 -0800", "2026-12-01T00:00:00-08:00"),
+            ("2026-12-01Z", "2026-12-01T00:00:00+00:00"),
+            ("2026-12-01 11:10:05 UTC", "2026-12-01T11:10:05+00:00"),
+            ("2026-12-01 11:10:05 +0000 UTC", "2026-12-01T11:10:05+00:00"),
+            (
+                "Tue, 01 Dec 2026 11:10:05 +0100",
+                "2026-12-01T11:10:05+01:00",
+            ),
+            // In UTC it is still the 25th.
+            ("23:00Z", "2026-12-25T23:00:00+00:00"),
+        ] {
+            assert_eq!(parsed(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_refused_with_examples() {
+        for text in [
+            "",
+            "soon",
+            "-5",
+            "+5m",
+            "10 ago",
+            "1 30m",
+            "25:00",
+            "26-12-25",
+            "2026-02-30",
+            "2026-12-01 11",
+            "2026-12-01 11:00+1",
+            "2026-12-01 11:00+9900",
+            "2026-12-01 11:00 CET",
+            "@",
+            "@1798283540000",
+            "99999y",
+            "é+é",
+        ] {
+            let error = parsed(text);
+            assert!(
+                error.contains("not a revision or a time"),
+                "{text}: {error}"
+            );
+        }
+    }
+}
