@@ -126,6 +126,16 @@ mod tests {
             ("server --init", "node-grace = 8", "--node-grace=8"),
             (
                 "server --init",
+                "node-grace = '1m30s'",
+                "--node-grace=1m30s",
+            ),
+            (
+                "server --init",
+                "snapshot-log-bytes = '64Mi'",
+                "--snapshot-log-bytes=64Mi",
+            ),
+            (
+                "server --init",
                 "tls-san = ['a', 'b']",
                 "--tls-san=a --tls-san=b",
             ),

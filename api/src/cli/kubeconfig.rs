@@ -8,8 +8,9 @@ use rcgen::{CertificateParams, KeyPair};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::Connection;
 use super::member::server_message;
-use super::{Connection, duration};
+use crate::input::duration;
 use crate::kubeconfig::{ALIAS, NamedUser};
 use crate::output::{self, Format};
 use crate::{address, kubeconfig};

@@ -9,7 +9,6 @@ mod completion;
 mod config_file;
 mod demo_image;
 mod diff;
-mod duration;
 mod event_text;
 mod history;
 mod hold;

@@ -8,8 +8,9 @@ use http::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::Connection;
 use super::member::server_message;
-use super::{Connection, duration};
+use crate::input::duration;
 use crate::output::{self, shell_quote};
 
 const PATH: &str = "/reckon/v1/tokens";

@@ -2,4 +2,5 @@
 
 pub mod duration;
 pub mod object;
+pub mod size;
 pub mod time;

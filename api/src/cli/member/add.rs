@@ -6,8 +6,8 @@ use anyhow::Result;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::super::duration;
 use super::{Connection, server_message};
+use crate::input::duration;
 use crate::output::{self, shell_quote};
 
 #[derive(clap::Args)]

@@ -5,7 +5,7 @@ use replica::config::{DiskReserve, Retain};
 use server::Config;
 use server::config::Snapshots;
 
-use crate::cli::duration;
+use crate::input::{duration, size};
 
 /// Each node gets a pod range of this prefix length.
 const NODE_PREFIX: u8 = 24;
@@ -19,7 +19,7 @@ pub struct TunableArgs {
     #[arg(long, value_name = "DURATION", default_value = "40s", value_parser = duration::seconds)]
     pub node_grace: u64,
     /// How long pods without their own toleration stay on a NotReady node before they are evicted
-    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(i64).range(0..))]
+    #[arg(long, value_name = "DURATION", default_value_t = 300, value_parser = toleration)]
     pub default_not_ready_toleration_seconds: i64,
     /// How much history to keep for all objects: a duration (90d), a number of revisions, or 'forever'
     #[arg(long, value_name = "DURATION|REVISIONS", default_value = "forever", value_parser = retain)]
@@ -32,23 +32,22 @@ pub struct TunableArgs {
     #[arg(long, value_name = "URL")]
     pub archive: Option<String>,
     /// How long a follower waits without hearing from the leader before it starts an election. Use at least three round trips between
-    /// servers, and the same value on every server. The heartbeat interval is derived from it
-    #[arg(long, value_name = "MILLISECONDS", default_value_t = Config::ELECTION_TIMEOUT_MS,
-        value_parser = clap::value_parser!(u64).range(Config::ELECTION_TIMEOUTS_MS))]
+    /// servers, and the same value on every server. The heartbeat interval is derived from it. A number without a unit is milliseconds
+    #[arg(long, value_name = "DURATION", default_value_t = Config::ELECTION_TIMEOUT_MS, value_parser = election_timeout)]
     pub election_timeout: u64,
     /// Take a snapshot after this many bytes of Raft log, so that the log can be truncated
-    #[arg(long, value_name = "BYTES", default_value_t = Snapshots::default().log_bytes)]
+    #[arg(long, value_name = "SIZE", default_value_t = Snapshots::default().log_bytes, value_parser = size::bytes)]
     pub snapshot_log_bytes: u64,
     /// The number of log entries to keep after a snapshot is taken; a server that lags further is sent the snapshot. With the default
     /// value, the leader keeps up to 512 MiB of log for a lagging server
     #[arg(long, value_name = "ENTRIES", default_value_t = Snapshots::default().keep_entries)]
     pub snapshot_keep_entries: u64,
     /// The maximum total size of the entries that --snapshot-keep-entries keeps
-    #[arg(long, value_name = "BYTES", default_value_t = Snapshots::default().keep_bytes)]
+    #[arg(long, value_name = "SIZE", default_value_t = Snapshots::default().keep_bytes, value_parser = size::bytes)]
     pub snapshot_keep_bytes: u64,
     /// The disk space to keep free. Below it, users' writes are rejected with HTTP 507 and everything else continues. Below a quarter of
     /// it, the server stops storing log entries until space is freed
-    #[arg(long, value_name = "PERCENT|BYTES", default_value = "5%", value_parser = reserve)]
+    #[arg(long, value_name = "PERCENT|SIZE", default_value = "5%", value_parser = reserve)]
     pub disk_reserve: DiskReserve,
     /// The IPv4 range for pod addresses; each node gets a /24 of it [default: 10.44.0.0/14; a joining server uses the cluster's range, and
     /// 'reckon up' skips ranges that this machine has routes for]
@@ -101,6 +100,18 @@ impl TunableArgs {
     }
 }
 
+fn toleration(text: &str) -> Result<i64, String> {
+    i64::try_from(duration::seconds(text)?)
+        .map_err(|_| format!("the duration '{text}' is too long"))
+}
+
+fn election_timeout(text: &str) -> Result<u64, String> {
+    let (least, most) = Config::ELECTION_TIMEOUTS_MS.into_inner();
+    Some(duration::millis(text)?)
+        .filter(|timeout| (least..=most).contains(timeout))
+        .ok_or_else(|| format!("the timeout must be between {least}ms and {most}ms"))
+}
+
 fn retain(text: &str) -> Result<Retain, String> {
     if text == "forever" {
         return Ok(Retain::Forever);
@@ -118,20 +129,14 @@ fn retain(text: &str) -> Result<Retain, String> {
 fn reserve(text: &str) -> Result<DiskReserve, String> {
     let wrong = || {
         format!(
-            "invalid disk reserve '{text}': expected a percentage of the disk (5%) or a size (1073741824, 1GiB, 500MiB)"
+            "invalid disk reserve '{text}': expected a percentage of the disk (5%) or a size (1073741824, 1Gi, 500MB)"
         )
     };
     if let Some(percent) = text.strip_suffix('%') {
         let percent = percent.parse().ok().filter(|percent| *percent <= 100);
         return percent.map(DiskReserve::Percent).ok_or_else(wrong);
     }
-    let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("TiB", 40)];
-    let unit = units
-        .iter()
-        .find_map(|(unit, shift)| Some((text.strip_suffix(unit)?, *shift)));
-    let (number, shift) = unit.unwrap_or((text, 0));
-    let number: u64 = number.parse().map_err(|_| wrong())?;
-    let bytes = number.checked_mul(1 << shift).ok_or_else(wrong)?;
+    let bytes = size::bytes(text).map_err(|_| wrong())?;
     Ok(DiskReserve::Bytes(bytes))
 }
 
@@ -171,6 +176,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn election_timeouts() {
+        for (text, expected) in [
+            ("600", Some(600)),
+            ("1s", Some(1_000)),
+            ("1", None),
+            ("2s", None),
+        ] {
+            assert_eq!(election_timeout(text).ok(), expected, "{text}");
+        }
+    }
+
+    #[test]
     fn retentions() {
         let check = |text: &str, expected: Option<Retain>| {
             assert_eq!(retain(text).ok(), expected, "{text}");
@@ -186,7 +203,7 @@ mod tests {
         check("", None);
         check("never", None);
         check("-1", None);
-        check("3w", None);
+        check("3w", Some(Retain::AgeS(21 * 86_400)));
     }
 
     #[test]
@@ -207,7 +224,7 @@ mod tests {
         check("2GiB", Some(DiskReserve::Bytes(2 << 30)));
         check("500MiB", Some(DiskReserve::Bytes(500 << 20)));
         check("18446744073709551615KiB", None);
-        check("2GB", None);
+        check("2GB", Some(DiskReserve::Bytes(2_000_000_000)));
         check("", None);
         check("some", None);
     }
