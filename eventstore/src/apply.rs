@@ -50,6 +50,7 @@ impl State {
                 Command::Bootstrap { level, .. } | Command::RaiseVersion { level } => Some(*level),
                 Command::Objects(_)
                 | Command::Round(_)
+                | Command::DigestedRound(..)
                 | Command::OpenSession { .. }
                 | Command::LoseSession { .. }
                 | Command::Prune(_)
@@ -234,6 +235,10 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded
         Command::Round(round) => {
             view.round = view.revision + 1;
             EventKind::Round(round.clone())
+        }
+        Command::DigestedRound(round, digest) => {
+            view.round = view.revision + 1;
+            EventKind::DigestedRound(round.clone(), digest.clone())
         }
         Command::OpenSession { node, server } => {
             let session = Session {

@@ -1,6 +1,6 @@
 //! What a proposal does when it is accepted. Closed: a new act is a compile error until apply, fold and disk handle it.
 
-use crate::{Body, Horizons, Key, Text, Time};
+use crate::{Body, Digest, Horizons, Key, Text, Time, VERSION_ROUND_DIGEST};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -48,6 +48,8 @@ pub enum Command {
         /// The revision whose desired state is restored.
         at: u64,
     },
+    /// Opens a round, and records what its reconcilers decided. It replaces `Round` from level 4 on.
+    DigestedRound(Round, RoundDigest),
 }
 
 impl Command {
@@ -63,7 +65,8 @@ impl Command {
             | Self::Prune(_)
             | Self::Hold { .. }
             | Self::Release { .. }
-            | Self::Restored { .. } => &[],
+            | Self::Restored { .. }
+            | Self::DigestedRound(..) => &[],
         }
     }
 
@@ -86,6 +89,7 @@ impl Command {
             | Self::LoseSession { .. }
             | Self::RaiseVersion { .. } => 1,
             Self::Prune(_) | Self::Hold { .. } | Self::Release { .. } | Self::Restored { .. } => 2,
+            Self::DigestedRound(..) => VERSION_ROUND_DIGEST,
         }
     }
 }
@@ -121,4 +125,21 @@ pub struct Round {
     pub decided: Vec<(Text, Key)>,
     /// The logic's version: another one may decide otherwise.
     pub logic: u32,
+}
+
+/// What a round's reconcilers decided, before admission. Replay compares with it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoundDigest {
+    /// Covers all decisions, in order.
+    pub all: Digest,
+    /// One for each entry of `Round::decided`.
+    pub decisions: Vec<DecisionRecord>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DecisionRecord {
+    /// The revision that enqueued the key; 0 for none.
+    pub woken_by: u64,
+    /// The start of this decision's own digest, so that a difference can name its key. 0 for an empty decision.
+    pub digest: u32,
 }

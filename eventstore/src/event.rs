@@ -5,7 +5,7 @@
 
 use crate::{
     Actor, Cause, Deletion, Digest, Horizons, Intent, Key, Object, Position, ProposalId, Round,
-    Text, Time,
+    RoundDigest, Text, Time,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -94,9 +94,19 @@ pub enum EventKind {
         gap: u64,
         at: u64,
     },
+    DigestedRound(Round, RoundDigest),
 }
 
 impl EventKind {
+    /// The round that this event opens, with its digest from level 4 on.
+    pub fn round(&self) -> Option<(&Round, Option<&RoundDigest>)> {
+        match self {
+            Self::Round(round) => Some((round, None)),
+            Self::DigestedRound(round, digest) => Some((round, Some(digest))),
+            _ => None,
+        }
+    }
+
     /// The changes to objects, in order; of what changes none, none.
     pub fn changes(&self) -> &[ChangeRecord] {
         match self {
@@ -109,7 +119,8 @@ impl EventKind {
             | Self::Pruned(_)
             | Self::Held { .. }
             | Self::Released { .. }
-            | Self::Restored { .. } => &[],
+            | Self::Restored { .. }
+            | Self::DigestedRound(..) => &[],
         }
     }
 }

@@ -25,7 +25,7 @@ mod time;
 pub use apply::{Applied, MAX_GAP, UnsupportedVersion, namespace_of};
 pub use body::{Body, BodyError};
 pub use codec::{CodecError, DECODE_LIMIT, decode, decode_shared, encode, encode_large};
-pub use command::{Change, Command, Mutation, Round};
+pub use command::{Change, Command, DecisionRecord, Mutation, Round, RoundDigest};
 pub use digest::{Digest, Salt};
 pub use entry::{Entry, Position};
 pub use event::{ChangeRecord, Envelope, Event, EventKind, Fold, Folded};
@@ -35,5 +35,7 @@ pub use outcome::{Forgotten, Kept, Outcome, Outcomes, Rejection};
 pub use proposal::{Actor, Cause, Expectation, Expected, Intent, Proposal, ProposalId};
 pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
-pub use state::{MAX_SUPPORTED_VERSION, Session, State, VERSION_LATE_GRACE, View};
+pub use state::{
+    MAX_SUPPORTED_VERSION, Session, State, VERSION_LATE_GRACE, VERSION_ROUND_DIGEST, View,
+};
 pub use time::Time;

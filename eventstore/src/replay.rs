@@ -54,7 +54,7 @@ impl State {
             EventKind::Bootstrapped { cluster, level } => {
                 (view.cluster, view.level) = (*cluster, *level);
             }
-            EventKind::Round(_) => view.round = envelope.last,
+            EventKind::Round(_) | EventKind::DigestedRound(..) => view.round = envelope.last,
             EventKind::SessionOpened { node, server } => {
                 let session = Session {
                     server: server.clone(),

@@ -317,6 +317,32 @@ fn acts() {
 }
 
 #[test]
+fn a_round_with_a_digest_needs_level_4() {
+    let mut log = Log::founded();
+    let digested = |number| {
+        let round = Round {
+            world: 1,
+            clock: START,
+            decided: vec![],
+            logic: 1,
+        };
+        proposal(
+            number,
+            Command::DigestedRound(round, RoundDigest::default()),
+        )
+    };
+    log.take(proposal(2, Command::RaiseVersion { level: 3 }));
+    assert!(log.apply(vec![digested(3)]).events.is_empty());
+    log.take(proposal(4, Command::RaiseVersion { level: 4 }));
+    let (event, _) = log.apply(vec![digested(5)]).events.remove(0);
+    assert!(matches!(
+        event.envelope.happened.round(),
+        Some((_, Some(_)))
+    ));
+    assert_eq!(log.state.view().round, event.revision());
+}
+
+#[test]
 fn a_proposal_of_this_round_names_it() {
     let mut log = Log::founded();
     let round = |number| {

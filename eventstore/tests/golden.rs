@@ -54,12 +54,6 @@ fn codec_format() -> u8 {
 
 fn acts() -> Vec<(&'static str, Command)> {
     let a = map("a");
-    let round = Round {
-        world: 7,
-        clock: START,
-        decided: vec![("deployment".into(), a.clone())],
-        logic: 3,
-    };
     vec![
         (
             "found",
@@ -72,7 +66,7 @@ fn acts() -> Vec<(&'static str, Command)> {
             "objects",
             Command::Objects(vec![put(&a, "1"), delete(&a, "2", 30), remove(&a)]),
         ),
-        ("round", Command::Round(round)),
+        ("round", Command::Round(round())),
         (
             "open-session",
             Command::OpenSession {
@@ -110,7 +104,30 @@ fn acts() -> Vec<(&'static str, Command)> {
                 at: 300,
             },
         ),
+        (
+            "digested-round",
+            Command::DigestedRound(round(), round_digest()),
+        ),
     ]
+}
+
+fn round() -> Round {
+    Round {
+        world: 7,
+        clock: START,
+        decided: vec![("deployment".into(), map("a"))],
+        logic: 3,
+    }
+}
+
+fn round_digest() -> RoundDigest {
+    RoundDigest {
+        all: Digest([7; 32]),
+        decisions: vec![DecisionRecord {
+            woken_by: 300,
+            digest: 70_000,
+        }],
+    }
 }
 
 fn horizons() -> Horizons {
@@ -340,6 +357,10 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
                 gap: 1_000_000,
                 at: 300,
             },
+        ),
+        (
+            "digested-round",
+            EventKind::DigestedRound(self::round(), round_digest()),
         ),
     ] {
         let envelope = envelopes[0].1.clone();

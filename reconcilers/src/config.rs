@@ -14,10 +14,15 @@ use crate::controllers::service_account::ServiceAccounts;
 use crate::controllers::taint_eviction::TaintEviction;
 use crate::runtime::{Reconciler, Reconcilers};
 use crate::scheduler::Scheduler;
+use crate::world::{Index, World};
+use eventstore::{Body, Change, Mutation, Object};
 use ipnet::Ipv4Net;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, json};
 
-/// Later an object, so that it has history too.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Stored as a hidden object, so that a round has no input but the log. A new field needs a default.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Config {
     /// How long a node that came through an agent may stay without a session before it counts as lost. The shell proposes
     /// `session lost` after it; reconcilers act on that event, and give lost nodes the same time again after a cluster-wide outage.
@@ -51,6 +56,33 @@ impl Default for Config {
             server_port: None,
         }
     }
+}
+
+impl Config {
+    /// Decodes the stored configuration. None if it is unreadable.
+    pub fn read(object: &Object) -> Option<Self> {
+        Self::deserialize(object.to_value().get("spec")?).ok()
+    }
+
+    /// The change that stores this configuration.
+    pub fn to_change(&self) -> Change {
+        let key = World::config_key();
+        let fields = Map::from_iter([("spec".to_owned(), json!(self))]);
+        let what = Mutation::Put {
+            body: Body::of_claim(&key.name, &fields),
+            delete_grace_s: None,
+        };
+        Change { key, what }
+    }
+}
+
+/// The indexes of every reconciler. A world that has them serves any configuration.
+pub fn all_indexes() -> Vec<Index> {
+    let everything = Config {
+        load_balancer: true,
+        ..Config::default()
+    };
+    all(&everything).indexes().to_vec()
 }
 
 /// Every reconciler, in the order that `WorkQueue` numbers them by.

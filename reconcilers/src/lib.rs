@@ -10,12 +10,13 @@ mod runtime;
 pub mod scheduler;
 mod world;
 
-pub use config::{Config, all};
+pub use config::{Config, all, all_indexes};
 pub use controllers::garbage_collector::ServedKind;
 pub use runtime::change;
 pub use runtime::{
-    Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, Refusal, RoundOutcome,
-    RoundState, Triggers, Verb, Waiting, WorkQueue, confirm, report_refusal, run_round,
+    Comparison, Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, Refusal,
+    Replayed, RoundOutcome, RoundState, Triggers, Verb, Waiting, WorkQueue, confirm, replay,
+    report_refusal, run_round,
 };
 pub use world::{
     CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Owner, Pod,

@@ -27,7 +27,8 @@
 
 mod testbed;
 
-use eventstore::Key;
+use eventstore::{Digest, Key};
+use reconcilers::LOGIC;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -39,16 +40,26 @@ fn scripts() {
     let mut paths: Vec<_> = std::fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
         .collect();
     paths.sort();
     assert!(paths.len() >= 8, "the scripts are gone");
     let update = std::env::var_os("UPDATE_GOLDEN").is_some();
     let mut wrong = Vec::new();
     let mut levelled = BTreeSet::new();
+    let mut decisions = String::new();
     for path in paths {
         let written = std::fs::read_to_string(&path).unwrap();
-        let (played, checked) = play(&written);
-        levelled.extend(checked);
+        let (played, bed) = play(&written);
+        levelled.extend(bed.levelled);
+        let name = path.file_stem().unwrap().to_string_lossy();
+        writeln!(
+            decisions,
+            "{name} {} {}",
+            commands_digest(&written),
+            short(bed.decisions)
+        )
+        .unwrap();
         if update {
             std::fs::write(&path, &played).unwrap();
         } else if played != written {
@@ -79,10 +90,50 @@ fn scripts() {
         "{}\nUPDATE_GOLDEN=1 writes them anew",
         wrong.join("\n")
     );
+    check_logic_version(&format!("{folder}/DECISIONS"), &decisions, update);
 }
 
-/// The script with its output as it is now, and the reconcilers that proposed something in it.
-fn play(script: &str) -> (String, BTreeSet<&'static str>) {
+/// Replay trusts that one logic version always makes the same decisions. The file holds that version, and for each script a digest of its
+/// commands and one of its decisions. Even UPDATE_GOLDEN accepts other decisions for the same commands only under a new version.
+fn check_logic_version(path: &str, decisions: &str, update: bool) {
+    let (pinned, header) = (
+        std::fs::read_to_string(path).unwrap(),
+        format!("LOGIC {LOGIC}\n"),
+    );
+    let same_logic = pinned.strip_prefix(&header).unwrap_or_default();
+    let by_script = same_logic.lines().filter_map(|line| line.rsplit_once(' '));
+    let by_script: BTreeMap<&str, &str> = by_script.collect();
+    for (script, digest) in decisions.lines().filter_map(|line| line.rsplit_once(' ')) {
+        assert!(
+            by_script.get(script).is_none_or(|pinned| *pinned == digest),
+            "the decisions of the script {script} have changed: raise LOGIC in src/runtime/round.rs, then run with UPDATE_GOLDEN=1"
+        );
+    }
+    let current = header + decisions;
+    if update {
+        std::fs::write(path, &current).unwrap();
+    } else {
+        assert_eq!(
+            pinned, current,
+            "{path} is out of date: run with UPDATE_GOLDEN=1"
+        );
+    }
+}
+
+/// Of a script without its output and comments.
+fn commands_digest(script: &str) -> String {
+    let blocks = script.split("\n\n");
+    let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "----"));
+    let commands = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    short(Digest::of(&Vec::from_iter(commands.map(str::as_bytes))))
+}
+
+fn short(digest: Digest) -> String {
+    digest.to_string()[..16].to_owned()
+}
+
+/// The script with its output as it is now, and the testbed after it.
+fn play(script: &str) -> (String, Bed) {
     let mut bed = Bed::new();
     // Scripts keep their objects in `default`, so it stands for an ordinary namespace.
     bed.admission.default_is_deletable = true;
@@ -107,7 +158,7 @@ fn play(script: &str) -> (String, BTreeSet<&'static str>) {
     }
     out.truncate(out.trim_end().len());
     out.push('\n');
-    (out, bed.levelled)
+    (out, bed)
 }
 
 fn run(bed: &mut Bed, line: &str, out: &mut String) {

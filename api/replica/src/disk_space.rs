@@ -179,6 +179,7 @@ fn is_rejected_when_low(proposal: &Proposal) -> bool {
         Command::Release { .. } => false,
         Command::Bootstrap { .. }
         | Command::Round(_)
+        | Command::DigestedRound(..)
         | Command::OpenSession { .. }
         | Command::LoseSession { .. }
         | Command::RaiseVersion { .. }

@@ -16,7 +16,8 @@ pub const NAME: &str = "generic-garbage-collector";
 const MAX_ORPHANS: usize = 500;
 
 /// A kind as owner references name it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct ServedKind {
     pub api_version: String,
     pub kind: String,

@@ -1,12 +1,14 @@
-//! What every controller runs on: the `Reconciler` trait, triggers, the work queue, the round, and the builders of writes.
+//! What every controller runs on: the `Reconciler` trait, triggers, the work queue, the round, its replay, and the builders of writes.
 //!
 //! Nothing here imports a controller.
 
 pub mod change;
+mod digest;
 pub mod events;
 mod reconciler;
 mod refusal;
 mod registry;
+mod replay;
 mod round;
 mod round_state;
 mod triggers;
@@ -17,6 +19,7 @@ mod work_queue;
 pub use reconciler::{Decision, Draft, Reconciler};
 pub use refusal::{Refusal, Verb, confirm, report_refusal};
 pub use registry::Reconcilers;
+pub use replay::{Comparison, Replayed, replay};
 pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
 pub use round_state::RoundState;
 pub use triggers::Triggers;

@@ -3,19 +3,21 @@
 //! A round is bounded in keys, proposals and bytes; keys that do not fit keep their position. A panic is caught for its key, because it
 //! would otherwise crash each leader in turn. A round reads nothing but its arguments, so that it can be replayed.
 
+use super::digest::Digester;
 use super::refusal::truncated;
 use super::work_queue::WorkItem;
 use crate::runtime::events::record_event_once;
 use crate::runtime::{Decision, Draft, Reconciler, Reconcilers, RoundState, Waiting, WorkQueue};
 use crate::world::{World, resource};
-use eventstore::{Intent, Key, Time};
+use eventstore::{DecisionRecord, Intent, Key, RoundDigest, Time};
 use serde_json::Value;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use types::events::{EventSpec, Severity};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
-pub const LOGIC: u32 = 4;
+/// `tests/scripts/DECISIONS` pins the scripts' decisions to it.
+pub const LOGIC: u32 = 5;
 
 /// What one round may take. The first key past a limit is not decided.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +41,8 @@ impl Default for Limits {
 pub struct RoundOutcome {
     /// Each key decided, in order, whether or not anything came of it: what replay needs.
     pub decided: Vec<(&'static str, Key)>,
+    /// Of the decisions, for the round's event.
+    pub digest: RoundDigest,
     /// The drafts of one decision are consecutive.
     pub drafts: Vec<Decided>,
     /// What is being waited on, by key: replaces what an earlier round said of a key in `decided`. The shell forgets those whose object is
@@ -70,6 +74,7 @@ pub fn run_round(
     queue.begin_round(reconcilers, now);
     let mut outcome = RoundOutcome::default();
     let mut state = RoundState::default();
+    let mut digester = Digester::default();
     let mut bytes = 0;
     let mut taken = VecDeque::from(in_order(
         reconcilers,
@@ -83,6 +88,9 @@ pub fn run_round(
             continue;
         };
         let decision = decide(reconciler, world, &key, &mut state, now);
+        let digest = digester.add(&decision);
+        let record = DecisionRecord { woken_by, digest };
+        outcome.digest.decisions.push(record);
         // A decision that asks for a time in the past would spin the loop.
         let requeue_at = decision.requeue_at.map(|at| at.max(now.plus_ms(1)));
         queue.decided((index, key.clone()), requeue_at, woken_by);
@@ -103,6 +111,7 @@ pub fn run_round(
             });
         }
     }
+    outcome.digest.all = digester.finish();
     queue.put_back(taken);
     outcome.next_at = queue.next_at();
     outcome

@@ -35,6 +35,9 @@ use std::sync::Arc;
 use types::write::NODE_BINDS;
 use uuid::Uuid;
 
+/// The hidden resource of the reconcilers' configuration.
+const CONFIG_RESOURCE: &str = "~reconcilers";
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct World {
     /// Of the last event folded.
@@ -52,6 +55,8 @@ pub struct World {
     uses: OrdMap<Text, NodeUse>,
     /// The revision of a node's `~binds` key: see `binds_key`.
     binds: OrdMap<Text, u64>,
+    /// The reconcilers' stored configuration: see `config_key`.
+    config: Option<Arc<Object>>,
     readiness: NodeReadiness,
     declared: Indexes,
 }
@@ -59,24 +64,51 @@ pub struct World {
 impl World {
     /// The world at a view, with the declared indexes that it maintains from then on.
     pub fn from_view(view: &View, indexes: &[Index]) -> Self {
-        let mut world = Self {
-            revision: view.revision,
-            level: view.level,
-            sessions: view
-                .sessions()
-                .map(|(node, session)| (node.clone(), session.clone()))
-                .collect(),
+        let sessions = view.sessions();
+        let sessions = sessions.map(|(node, session)| (node.clone(), session.clone()));
+        let mut world = Self::without_objects(view.revision, view.level, sessions, indexes);
+        view.objects().for_each(|object| world.load(object));
+        world
+    }
+
+    /// The start of a world at a revision. `load` adds the objects that existed then.
+    pub fn without_objects(
+        revision: u64,
+        level: u32,
+        sessions: impl IntoIterator<Item = (Text, Session)>,
+        indexes: &[Index],
+    ) -> Self {
+        Self {
+            revision,
+            level,
+            sessions: sessions.into_iter().collect(),
             declared: Indexes::new(indexes),
             ..Self::default()
-        };
-        for object in view.objects() {
-            if object.key.hidden() {
-                world.set_hidden(&object.key, Some(object));
-            } else {
-                world.set(&object.key, Some(object));
-            }
         }
-        world
+    }
+
+    /// Adds an object that existed at the world's revision.
+    pub fn load(&mut self, object: &Arc<Object>) {
+        if object.key.hidden() {
+            self.set_hidden(&object.key, Some(object));
+        } else {
+            self.set(&object.key, Some(object));
+        }
+    }
+
+    /// Whether the world keeps anything of this resource's objects. It ignores most hidden resources.
+    pub fn reads(resource: &str) -> bool {
+        !resource.starts_with('~') || [NODE_BINDS, CONFIG_RESOURCE].contains(&resource)
+    }
+
+    /// The key of the reconcilers' configuration, which the leader writes before its first round.
+    pub fn config_key() -> Key {
+        Key::new(CONFIG_RESOURCE, "", "config")
+    }
+
+    /// The stored configuration, which `Config::read` decodes.
+    pub fn config(&self) -> Option<&Arc<Object>> {
+        self.config.as_ref()
     }
 
     /// Folds an event and returns its changes in order.
@@ -148,6 +180,7 @@ impl World {
                 Vec::new()
             }
             EventKind::Round(_)
+            | EventKind::DigestedRound(..)
             | EventKind::Pruned(_)
             | EventKind::Held { .. }
             | EventKind::Released { .. } => Vec::new(),
@@ -357,6 +390,9 @@ impl World {
     }
 
     fn set_hidden(&mut self, key: &Key, object: Option<&Arc<Object>>) {
+        if key.resource == CONFIG_RESOURCE {
+            self.config = object.cloned();
+        }
         if &*key.resource != NODE_BINDS {
             return;
         }

@@ -9,12 +9,12 @@ mod admission;
 
 use admission::{Admission, NotAdmitted};
 use eventstore::{
-    Actor, Body, Cause, Change, Command, Deletion, Entry, Event, Expectation, Intent, Key,
-    Mutation, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
+    Actor, Body, Cause, Change, Command, Deletion, Digest, Entry, Event, Expectation, Intent, Key,
+    Mutation, Outcome, Position, Proposal, ProposalId, Round, Salt, State, Time,
 };
 use reconcilers::{
-    Config, Decided, Draft, Limits, Reconcilers, Refusal, RoundOutcome, RoundState, ServedKind,
-    WorkQueue, World, all, report_refusal, run_round,
+    Comparison, Config, Decided, Draft, LOGIC, Limits, Reconcilers, Refusal, RoundOutcome,
+    RoundState, ServedKind, WorkQueue, World, all, replay, report_refusal, run_round,
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +32,8 @@ pub struct Bed {
     pub told: Vec<String>,
     /// The reconcilers whose decisions were checked by `assert_level`, and that proposed something.
     pub levelled: BTreeSet<&'static str>,
+    /// A chain over the digests of all rounds so far.
+    pub decisions: Digest,
     /// Whether each decision is tried twice: see `assert_level`.
     pub check_level: bool,
     /// Called after each event: for what must hold at every moment.
@@ -85,6 +87,7 @@ impl Bed {
             waiting: BTreeMap::new(),
             told: Vec::new(),
             levelled: BTreeSet::new(),
+            decisions: Digest::default(),
             check_level: true,
             always: None,
             admission: Admission::new(),
@@ -348,6 +351,10 @@ impl Bed {
             self.now,
             Limits::default(),
         );
+        self.decisions = self.decisions.chain(&outcome.digest.all.0);
+        if self.check_level {
+            self.assert_replays(&outcome);
+        }
         for (name, key) in outcome
             .decided
             .iter()
@@ -358,6 +365,27 @@ impl Bed {
             self.assert_level(name, &key);
         }
         self.take(outcome)
+    }
+
+    /// Replay over a world that is built afresh, and not folded, makes the same decisions.
+    fn assert_replays(&self, outcome: &RoundOutcome) {
+        let world = World::from_view(self.state.view(), self.reconcilers.indexes());
+        let replayed = replay(&self.reconcilers, &world, &self.record(outcome));
+        assert_eq!(
+            replayed.compare_with_digest(&outcome.digest),
+            Comparison::Equal
+        );
+    }
+
+    /// What the leader would record of a round over the current world.
+    pub fn record(&self, outcome: &RoundOutcome) -> Round {
+        let decided = outcome.decided.iter().cloned();
+        Round {
+            world: self.world.revision,
+            clock: self.now,
+            decided: decided.map(|(name, key)| (name.into(), key)).collect(),
+            logic: LOGIC,
+        }
     }
 
     /// Level, not edge: with a key's decision folded, and nothing else, deciding it again decides nothing. All that it proposes is

@@ -43,6 +43,7 @@ impl OfHistory for Fenced {
             EventKind::Bootstrapped { .. }
             | EventKind::Objects(_)
             | EventKind::Round(_)
+            | EventKind::DigestedRound(..)
             | EventKind::VersionRaised { .. }
             | EventKind::Pruned(_)
             | EventKind::Held { .. }

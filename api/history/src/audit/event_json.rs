@@ -179,7 +179,7 @@ fn happened(happened: &EventKind) -> String {
             1 => "1 object changed".into(),
             count => format!("{count} objects changed"),
         },
-        EventKind::Round(round) => format!(
+        EventKind::Round(round) | EventKind::DigestedRound(round, _) => format!(
             "round opened at revision {} over {} keys",
             round.world,
             round.decided.len()

@@ -1,7 +1,7 @@
 //! The controller loop: fold new events ▸ decide the queued keys ▸ admit ▸ propose ▸ wait until applied ▸ repeat.
 //!
-//! Every server folds the world, so a new leader only has to start deciding. It does so once an entry of its term is applied. The loop
-//! decides nothing itself: `reconcilers` does, and `term` carries the decisions to the log.
+//! Every server folds the world, so a new leader only has to start deciding. It does so once an entry of its term is applied and the
+//! log holds its configuration. The loop decides nothing itself: `reconcilers` does, and `term` carries the decisions to the log.
 
 mod admission;
 mod broken;
@@ -13,7 +13,8 @@ pub use broken::BrokenDecisions;
 use apiserver::registry::Registry;
 use eventstore::Event;
 use eventstore_disk::Events;
-use reconcilers::{Config, Reconcilers, ServedKind, World};
+use propose::Proposer;
+use reconcilers::{Config, Reconcilers, ServedKind, World, all_indexes};
 use std::sync::Arc;
 use std::time::Duration;
 use term::{Shared, Term};
@@ -35,6 +36,8 @@ pub enum LeaderError {
 
 struct ControllerLoop {
     shared: Shared,
+    /// From this server's flags and catalog. Rounds never read it, only what is stored.
+    wanted: Config,
     world: World,
     /// Set while this server leads.
     term: Option<Term>,
@@ -68,21 +71,21 @@ pub async fn run(
     let replica = registry.replica().clone();
     let view = replica.view();
     let mut events = replica.store().all_events(view.revision)?;
-    let reconcilers: Arc<Reconcilers> = Arc::new(reconcilers::all(&config));
     let mut this = ControllerLoop {
-        world: World::from_view(&view, reconcilers.indexes()),
+        world: World::from_view(&view, &all_indexes()),
+        wanted: config,
         term: None,
         shared: Shared {
             worker: replica.seams().runtime.worker("rounds")?,
             registry,
-            reconcilers,
+            reconcilers: Arc::new(Reconcilers::new(Vec::new())),
             broken,
         },
     };
     drop(view);
     loop {
         this.wait(&mut events).await?;
-        this.follow_leadership();
+        this.follow_leadership().await;
         if let Some(term) = &mut this.term {
             term.step(&this.shared, &this.world).await?;
         }
@@ -112,7 +115,7 @@ impl ControllerLoop {
                 tracing::warn!(%error, "failed to follow the event log; rebuilding the controllers' cache");
                 let view = replica.view();
                 *events = replica.store().all_events(view.revision)?;
-                self.world = World::from_view(&view, self.shared.reconcilers.indexes());
+                self.world = World::from_view(&view, &all_indexes());
                 self.term = None;
                 self.shared.broken.clear();
             }
@@ -130,8 +133,8 @@ impl ControllerLoop {
     }
 
     /// A server decides while it leads and has applied an entry of its term.
-    fn follow_leadership(&mut self) {
-        let replica = self.shared.registry.replica();
+    async fn follow_leadership(&mut self) {
+        let replica = self.shared.registry.replica().clone();
         let (status, view) = (replica.node().status(), replica.view());
         let leads = status.leads() && status.failed.is_none() && replica.fenced().is_none();
         let number =
@@ -140,12 +143,29 @@ impl ControllerLoop {
             return;
         }
         self.shared.broken.clear();
-        self.term = number.map(|number| {
+        self.term = None;
+        let Some(number) = number else { return };
+        // Only a leader writes the configuration, and apply fences earlier ones, so it stays as it is for the rest of the term.
+        let stored = view.get(&World::config_key());
+        if stored.and_then(|stored| Config::read(stored)).as_ref() != Some(&self.wanted) {
+            let proposer = Proposer {
+                replica: &replica,
+                term: number,
+            };
+            // The next call sees whether it was applied.
+            proposer
+                .append(vec![proposer.configuration(&self.wanted)])
+                .await;
+            return;
+        }
+        let folded = self.world.config().filter(|folded| Some(*folded) == stored);
+        if let Some(config) = folded.and_then(|folded| Config::read(folded)) {
             tracing::info!(term = number, "starting the controllers");
+            self.shared.reconcilers = Arc::new(reconcilers::all(&config));
             let mut term = Term::new(number, view.revision);
             term.queue
                 .enqueue_all(&self.shared.reconcilers, &self.world);
-            term
-        });
+            self.term = Some(term);
+        }
     }
 }

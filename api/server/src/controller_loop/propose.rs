@@ -1,7 +1,8 @@
 //! Appends the leader's proposals to the log, and waits for their outcomes.
 
 use super::admission::{Admitted, actor};
-use eventstore::{Cause, Command, Expectation, Intent, Outcome, Proposal, ProposalId, Round};
+use eventstore::{Cause, Command, Expectation, Intent, Outcome, Proposal, ProposalId};
+use reconcilers::Config;
 use replica::Replica;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -17,14 +18,17 @@ pub(super) struct Proposer<'a> {
 
 impl Proposer<'_> {
     /// The event that opens a round. The round's other proposals name it as their cause.
-    pub fn opening(&self, round: Round) -> Proposal {
-        self.proposal(
-            "leader",
-            Cause::default(),
-            Intent::Round,
-            Vec::new(),
-            Command::Round(round),
-        )
+    pub fn opening(&self, round: Command) -> Proposal {
+        self.proposal("leader", Cause::default(), Intent::Round, Vec::new(), round)
+    }
+
+    /// The event that stores the reconcilers' configuration.
+    pub fn configuration(&self, config: &Config) -> Proposal {
+        let intent = Intent::Reconcile {
+            what: "store the controllers' configuration".into(),
+        };
+        let act = Command::Objects(vec![config.to_change()]);
+        self.proposal("leader", Cause::default(), intent, Vec::new(), act)
     }
 
     /// Takes a decision's drafts.

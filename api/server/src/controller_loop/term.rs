@@ -6,7 +6,7 @@ use super::admission::{self, Admitted, Batch, Decision, Source};
 use super::propose::Proposer;
 use super::{BrokenDecisions, LeaderError, POLL_INTERVAL};
 use apiserver::registry::Registry;
-use eventstore::{Round, Time};
+use eventstore::{Command, Round, Time, VERSION_ROUND_DIGEST};
 use reconcilers::{Draft, LOGIC, Limits, Reconcilers, RoundState, WorkQueue, World, run_round};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,7 @@ const MAX_PARKED: usize = 1_000;
 /// What outlives a term.
 pub(super) struct Shared {
     pub registry: Registry,
+    /// Built from the stored configuration when a term starts.
     pub reconcilers: Arc<Reconcilers>,
     pub worker: Box<dyn seams::Worker>,
     pub broken: BrokenDecisions,
@@ -115,6 +116,10 @@ impl Term {
             decided: decided.map(|(name, key)| (name.into(), key)).collect(),
             logic: LOGIC,
         };
+        let round = match world.level >= VERSION_ROUND_DIGEST {
+            true => Command::DigestedRound(round, outcome.digest),
+            false => Command::Round(round),
+        };
         self.propose(shared, Some(round), batch, now).await;
         Ok(())
     }
@@ -162,7 +167,7 @@ impl Term {
     }
 
     /// Appends a batch, after its round's event if it has one, and parks its deferred decisions.
-    async fn propose(&mut self, shared: &Shared, round: Option<Round>, batch: Batch, now: Time) {
+    async fn propose(&mut self, shared: &Shared, round: Option<Command>, batch: Batch, now: Time) {
         let (mut admitted, deferred) = batch.finish();
         let replica = shared.registry.replica();
         let proposer = Proposer {

@@ -213,6 +213,7 @@ fn session_of(happened: &EventKind) -> Option<&Text> {
         EventKind::Bootstrapped { .. }
         | EventKind::Objects(_)
         | EventKind::Round(_)
+        | EventKind::DigestedRound(..)
         | EventKind::VersionRaised { .. }
         | EventKind::Pruned(_)
         | EventKind::Held { .. }

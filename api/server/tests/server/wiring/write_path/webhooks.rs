@@ -4,7 +4,6 @@ use super::*;
 use crate::harness::webhook::Mock;
 use crate::harness::{MAPS, map, server};
 use apiserver::registry::{Phase, Verdict};
-use eventstore::EventKind;
 use kinds::admission::{Attributes, Origin, Verb};
 use kinds::error::StatusError;
 
@@ -84,7 +83,7 @@ async fn a_hanging_webhook_parks_one_key_and_then_mutates_its_pods() {
         .event_at(creates.next().unwrap().envelope.cause.round)
         .unwrap()
         .unwrap();
-    let EventKind::Round(round) = &round.envelope.happened else {
+    let Some((round, _)) = round.envelope.happened.round() else {
         panic!("{round:?} is not a round");
     };
     assert!(
