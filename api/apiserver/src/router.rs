@@ -157,7 +157,15 @@ impl Api {
                 error.message = "/at/ is read-only; only get and list are supported".into();
                 return Err(error);
             }
-            Some(at) => Some(Moment::named(call.replica(), &at, call.deadline).await?),
+            Some(at) => match Moment::named(call.replica(), &at, call.deadline).await {
+                Ok(moment) => Some(moment),
+                // kubectl drops the message of a failed discovery request. With the current catalog it goes on to ask for
+                // objects, and prints that request's error.
+                Err(error) if call.info.is_discovery() && matches!(error.code, 400 | 410 | 504) => {
+                    None
+                }
+                Err(error) => return Err(error),
+            },
         };
         if let Some(moment) = &moment {
             call.catalog = self.catalogs().at(moment.revision());

@@ -7,7 +7,13 @@ use kinds::error::StatusError;
 use replica::Replica;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// A revision further ahead of the cluster than this is a mistake, and is not waited for.
+const AHEAD_MAX: u64 = 10_000;
+/// How long to wait for the leader to confirm the cluster's revision.
+const CONFIRM_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub enum Moment {
@@ -59,6 +65,7 @@ impl Moment {
         deadline: Instant,
     ) -> Result<Self, StatusError> {
         if let Ok(revision) = text.parse::<u64>() {
+            refuse_far_ahead(replica, revision, deadline).await?;
             replica
                 .not_older_than(revision, deadline)
                 .await
@@ -189,5 +196,26 @@ impl Moment {
                 })
             }
         }
+    }
+}
+
+/// Fails with 400, because clients retry the 504 that a revision just ahead gets. A server that may only be lagging refuses nothing.
+async fn refuse_far_ahead(
+    replica: &Replica,
+    revision: u64,
+    deadline: Instant,
+) -> Result<(), StatusError> {
+    let is_far = |view: &View| revision.saturating_sub(view.revision) > AHEAD_MAX;
+    if !is_far(&replica.view()) {
+        return Ok(());
+    }
+    let deadline = deadline.min(Instant::now() + CONFIRM_WAIT);
+    match replica.linearizable(deadline).await {
+        Ok(view) if is_far(&view) => Err(StatusError::bad_request(format!(
+            "revision {revision} is in the future; the current revision is {}. If you meant a time, write it as in {}",
+            view.revision,
+            replica.now()
+        ))),
+        _ => Ok(()),
     }
 }

@@ -83,6 +83,12 @@ impl RequestInfo {
             && (!self.path.starts_with("/reckon/") || own.contains(&self.path.as_str()))
     }
 
+    /// A request for a discovery, OpenAPI or version document.
+    pub fn is_discovery(&self) -> bool {
+        let root = self.path.split('/').nth(1);
+        self.resource.is_none() && matches!(root, Some("api" | "apis" | "openapi" | "version"))
+    }
+
     /// A request that is passed on to a pod.
     pub fn connects(&self) -> bool {
         self.resource.as_ref().is_some_and(|resource| {

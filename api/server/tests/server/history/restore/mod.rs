@@ -226,7 +226,7 @@ async fn one_object_and_its_limits() {
     for (asked, code) in [
         (json!({}), 400),
         (json!({"at": "soon"}), 400),
-        (json!({"at": "999999", "namespace": "default"}), 504),
+        (json!({"at": "999999", "namespace": "default"}), 400),
         (json!({"at": "1", "resource": "widgets", "name": "a"}), 400),
         (
             json!({"at": "1", "resource": "configmaps", "name": "a"}),
