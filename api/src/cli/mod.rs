@@ -36,7 +36,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client::Client;
-use crate::kubeconfig::{ADMIN_FILE, Kubeconfig};
+use crate::kubeconfig::{Kubeconfig, default_paths};
 use crate::output::Format;
 
 /// What members log unless told otherwise. openraft tells each message that did not get through.
@@ -137,7 +137,8 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
 /// What every command that talks to a cluster takes.
 #[derive(clap::Args)]
 struct Connection {
-    /// The kubeconfig file [default: the files in $KUBECONFIG, or admin.kubeconfig in ./reckon-data or /var/lib/reckon]
+    /// The kubeconfig file [default: the files in $KUBECONFIG, else admin.kubeconfig in ./reckon-data or /var/lib/reckon, else
+    /// ~/.kube/config]
     #[arg(long, value_name = "FILE", global = true)]
     kubeconfig: Option<PathBuf>,
     /// The kubeconfig context to use [default: the current context]
@@ -154,21 +155,9 @@ impl Connection {
     }
 
     fn paths(&self) -> Vec<PathBuf> {
-        if let Some(path) = &self.kubeconfig {
-            return vec![path.clone()];
-        }
-        let list = std::env::var_os("KUBECONFIG").unwrap_or_default();
-        let paths: Vec<PathBuf> = std::env::split_paths(&list)
-            .filter(|path| !path.as_os_str().is_empty())
-            .collect();
-        if !paths.is_empty() {
-            return paths;
-        }
-        let [of_up, of_server] = ["reckon-data", server::DATA_DIR]
-            .map(|directory| Path::new(directory).join(ADMIN_FILE));
-        match !of_up.exists() && of_server.exists() {
-            true => vec![of_server],
-            false => vec![of_up],
+        match &self.kubeconfig {
+            Some(path) => vec![path.clone()],
+            None => default_paths(Path::new(server::DATA_DIR)),
         }
     }
 }

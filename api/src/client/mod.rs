@@ -4,6 +4,7 @@
 //! A read fails over when a server is down or has no leader. A write that a server may have accepted is never sent to another.
 
 mod error;
+mod identity;
 mod lines;
 pub mod members;
 mod server;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use eventstore::json::MAX_DEPTH;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
-use http::{HeaderValue, Method, Request, Response};
+use http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT};
+use http::{HeaderMap, Method, Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
@@ -16,6 +16,7 @@ use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
 use super::error::RequestError;
+use super::identity;
 use crate::kubeconfig::{Cluster, User};
 
 /// The time allowed until the response headers arrive.
@@ -28,7 +29,8 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 pub struct Server {
     pub name: String,
     url: String,
-    authorization: Option<HeaderValue>,
+    /// The token and the impersonation headers, sent with every request.
+    identity: HeaderMap,
     http: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
 }
 
@@ -46,15 +48,6 @@ impl Server {
         if uri.scheme_str() != Some("https") {
             bail!("the server URL {url} in the kubeconfig must use https");
         }
-        let authorization = match user.token()? {
-            Some(token) => {
-                let mut value = HeaderValue::from_str(&format!("Bearer {token}"))
-                    .context("the token in the kubeconfig contains characters that are invalid in an HTTP header")?;
-                value.set_sensitive(true);
-                Some(value)
-            }
-            None => None,
-        };
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
@@ -76,7 +69,7 @@ impl Server {
         Ok(Self {
             name: name.to_string(),
             url,
-            authorization,
+            identity: identity::headers(user)?,
             http,
         })
     }
@@ -140,8 +133,8 @@ impl Server {
         if method == Method::POST {
             request = request.header(CONTENT_TYPE, "application/json");
         }
-        if let Some(authorization) = &self.authorization {
-            request = request.header(AUTHORIZATION, authorization);
+        for (name, value) in &self.identity {
+            request = request.header(name, value);
         }
         let request = request
             .body(Full::new(body))

@@ -3,7 +3,9 @@
 //! Certificates and tokens may be embedded or in files. Credential plugins and proxies are rejected with an error, never ignored.
 
 mod generate;
+mod locate;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
@@ -11,6 +13,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 
 pub use generate::{ADMIN_FILE, certificate_user, for_user, renewed};
+pub use locate::default_paths;
 
 /// The context by which `reckon up` names its first server, beside the one of that server's own name.
 pub const ALIAS: &str = "reckon";
@@ -85,6 +88,15 @@ pub struct User {
     pub exec: Option<serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_provider: Option<serde_json::Value>,
+    /// The user to impersonate.
+    #[serde(rename = "as", skip_serializing_if = "Option::is_none")]
+    pub as_user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_uid: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_groups: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_user_extra: Option<BTreeMap<String, Vec<String>>>,
 }
 
 #[derive(Serialize, Deserialize, Clone, Default)]
