@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::Connection;
 use super::resource::escape;
 use crate::client::Client;
+use crate::input;
 use crate::output::{self, table};
 
 const PATH: &str = "/reckon/v1/holds";
@@ -27,8 +28,8 @@ pub struct Args {
     /// The name of the hold. An existing hold moves only if --at is given
     #[arg(required_unless_present = "list")]
     name: Option<String>,
-    /// The revision or RFC 3339 time from which to keep history [default for a new hold: now]
-    #[arg(long, value_name = "REVISION|TIME", conflicts_with_all = ["list", "release"])]
+    /// The revision or time (10m, 2026-11-21T08:00:00Z) from which to keep history [default for a new hold: now]
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true, conflicts_with_all = ["list", "release"])]
     at: Option<String>,
     /// Release the hold, so that history kept only by it can be pruned
     #[arg(long)]
@@ -51,7 +52,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Some(name) if args.release => {
             let path = format!("{PATH}/{}", escape(&name));
             let answer = client.ask(Method::DELETE, &path, &Value::Null).await?;
-            output::print(format, &answer, || format!("hold {name} released\n"))?;
+            output::print(format, &answer, || {
+                format!("hold {} released\n", output::escape(&name))
+            })?;
         }
         Some(name) => hold(&client, &name, args.at.as_deref(), format).await?,
     }
@@ -64,6 +67,10 @@ async fn hold(
     at: Option<&str>,
     format: Option<output::Format>,
 ) -> Result<()> {
+    let at = match at {
+        Some(at) => Some(input::time::for_writing(at, Some(client)).await?),
+        None => None,
+    };
     let asked = json!({ "name": name, "at": at });
     let answer = client.ask(Method::POST, PATH, &asked).await?;
     output::print(format, &answer, || held(name, &answer))
@@ -72,7 +79,8 @@ async fn hold(
 /// What a hold keeps, and of what there was less to keep.
 fn held(name: &str, answer: &Value) -> String {
     let mut text = format!(
-        "hold {name} keeps history from revision {}",
+        "hold {} keeps history from revision {}",
+        output::escape(name),
         answer["revision"]
     );
     for (resource, horizon) in answer["horizons"].as_object().into_iter().flatten() {

@@ -134,6 +134,7 @@ fn text(result: &Value) -> String {
         .as_str()
         .or(result["what"].as_str())
         .unwrap_or("digest mismatch");
+    let what = output::escape(what);
     match result["revision"].as_u64() {
         Some(revision) => format!("{server}: verification failed at revision {revision}: {what}\n"),
         None => format!("{server}: {what}\n"),

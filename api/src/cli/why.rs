@@ -3,18 +3,19 @@
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
+use history::audit::mask;
 use serde_json::Value;
 
 use super::Connection;
-use super::history::{actor, changes, intent, time};
+use super::event_text::{actor, changes, intent, key, time};
 use super::resource::Target;
-use crate::output;
+use crate::{input, output};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
   reckon why pod/web-5d4f9c-abcde
-  reckon why deployment/web -n shop
+  reckon why deployment web -n shop
   reckon why pod/web-1 --revision 1203
   reckon why pod/web-1 -o json
 
@@ -23,24 +24,33 @@ pub struct Args {
     /// The object, named as in kubectl, such as deployment/web
     #[arg(value_name = "KIND/NAME")]
     object: String,
+    /// The object's name, if the first argument is only a kind
+    name: Option<String>,
     /// The object's namespace [default: the namespace of the kubeconfig context, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
     /// Explain the change at this revision instead of the object's creation
     #[arg(long)]
     revision: Option<u64>,
+    /// Print the values of Secrets instead of masking them
+    #[arg(long)]
+    show_secrets: bool,
     #[command(flatten)]
     connection: Connection,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
-    let target = Target::resolve(&client, &args.object, args.namespace.as_deref()).await?;
+    let object = input::object::join(&args.object, args.name.as_deref())?;
+    let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
     let mut path = format!("/reckon/v1/why?{}", target.query());
     if let Some(revision) = args.revision {
         path.push_str(&format!("&revision={revision}"));
     }
-    let answer = client.get(&path).await?;
+    let mut answer = client.get(&path).await?;
+    if args.connection.output.is_none() && !args.show_secrets {
+        mask::items(&mut answer["chain"]);
+    }
     let chain = answer["chain"]
         .as_array()
         .map(Vec::as_slice)
@@ -55,7 +65,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 fn text(target: &str, chain: &[Value], is_complete: bool) -> String {
-    let mut text = format!("{target}\n");
+    let mut text = output::escape(target) + "\n";
     for (depth, event) in chain.iter().enumerate() {
         let because = if depth == 0 { "" } else { "because " };
         text.push_str(&format!(
@@ -82,17 +92,6 @@ fn text(target: &str, chain: &[Value], is_complete: bool) -> String {
     text
 }
 
-/// `pods/default/web-1`; nothing for an event that is about no object.
-fn key(key: &Value) -> String {
-    let parts =
-        ["resource", "namespace", "name"].map(|part| key[part].as_str().unwrap_or_default());
-    parts
-        .into_iter()
-        .filter(|part| !part.is_empty())
-        .collect::<Vec<_>>()
-        .join("/")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -104,7 +103,7 @@ mod tests {
             "revision": 12, "time": "2026-11-21T09:12:03.123Z", "actor": {"kind": "reconciler", "name": "deployment"}, "intentText": "Create",
             "key": {"resource": "pods", "namespace": "shop", "name": "web-1"}, "change": "created", "cause": {"revision": 9},
         })];
-        let whole = "pods/web-1\n\nrevision 12 at 2026-11-21T09:12:03Z: reconciler deployment\n    Create    pods/shop/web-1\n";
+        let whole = "pods/web-1\n\nrevision 12 at 2026-11-21T09:12:03.123Z: reconciler deployment\n    Create    pods/shop/web-1\n";
         let cut = format!("{whole}\nbecause revision 9, which is too far back to show\n");
         assert_eq!(text("pods/web-1", &chain, true), whole);
         assert_eq!(text("pods/web-1", &chain, false), cut);

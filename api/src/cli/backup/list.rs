@@ -98,7 +98,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             format!("Cluster {cluster}: revisions {first} to {last} are missing.\n")
         });
         let wrong = wrong.iter().chain(&needless);
-        let wrong = wrong.map(|wrong| format!("{wrong}\n"));
+        let wrong = wrong.map(|wrong| output::escape(wrong) + "\n");
         let below: String = gaps.chain(wrong).collect();
         table(&header, rows) + &below
     })?;

@@ -102,6 +102,6 @@ fn text(cluster: Uuid, report: &Report) -> String {
         pages => format!("{pages} pages belong to incomplete base snapshots and are not needed.\n"),
     };
     let wrong = report.wrong.iter().chain(&report.needless);
-    let wrong = wrong.map(|wrong| format!("{wrong}\n"));
+    let wrong = wrong.map(|wrong| output::escape(wrong) + "\n");
     sound.chain(gaps).chain([incomplete]).chain(wrong).collect()
 }
