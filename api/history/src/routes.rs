@@ -1,7 +1,7 @@
 //! The routes under `/reckon/v1/`, which the `reckon` command calls: history, why, events, status, verify, holds, backup and restore.
 
 use crate::archive::{self, download};
-use crate::audit::{history, holds, verify, why};
+use crate::audit::{blame, compare, history, holds, verify, why};
 use crate::restore::live;
 use crate::status;
 use apiserver::Routes;
@@ -46,6 +46,8 @@ async fn serve(
         "history" => history::serve(call).await,
         "events" => history::events(call).await,
         "why" => why::serve(call).await,
+        "diff" => compare::serve(call).await,
+        "blame" => blame::serve(call).await,
         "status" => status::serve(call, archiving),
         "verify" => verify::serve(call).await,
         _ => Err(StatusError::no_such_path()),

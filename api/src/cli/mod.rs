@@ -4,6 +4,7 @@
 
 mod agent;
 mod backup;
+mod blame;
 mod certificate;
 mod completion;
 mod config_file;
@@ -85,8 +86,10 @@ enum Command {
     History(history::Args),
     /// Trace the causes of an object back to a user's request
     Why(why::Args),
-    /// Show how an object differs between two revisions or times
+    /// Show how an object, a namespace or the cluster differs between two revisions or times
     Diff(diff::Args),
+    /// Show who set each field of an object, and when
+    Blame(blame::Args),
     /// Restore an object, a namespace or the cluster to a past state, or create a cluster from a backup
     Restore(restore::Args),
     /// Create, list and verify backups in a directory or an object store
@@ -123,6 +126,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::History(args) => block_on(history::run(args)),
         Command::Why(args) => block_on(why::run(args)),
         Command::Diff(args) => block_on(diff::run(args)),
+        Command::Blame(args) => block_on(blame::run(args)),
         Command::Restore(args) => block_on(restore::run(args)),
         Command::Backup(args) => block_on(backup::run(args)),
         Command::Hold(args) => block_on(hold::run(args)),

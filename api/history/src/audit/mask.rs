@@ -46,11 +46,14 @@ pub fn items(items: &mut Value) {
 }
 
 /// For clients: masks two versions of an object. As in `kubectl diff`, a changed value becomes `*** (before)` and `*** (after)`.
-pub fn pair(resource: &str, mut before: Option<&mut Value>, mut after: Option<&mut Value>) {
-    let catalog = Catalog::builtin();
-    let Some(kind) = catalog.by_resource(resource) else {
-        return;
-    };
+pub fn pair(resource: &str, before: Option<&mut Value>, after: Option<&mut Value>) {
+    if let Some(kind) = Catalog::builtin().by_resource(resource) {
+        versions(kind, before, after);
+    }
+}
+
+/// Like `pair`, for a kind of any catalog.
+pub(crate) fn versions(kind: &Kind, mut before: Option<&mut Value>, mut after: Option<&mut Value>) {
     for path in sensitive_paths(kind) {
         blank_pair(
             before.as_deref_mut().and_then(|side| descend(side, &path)),

@@ -2,6 +2,8 @@
 //!
 //! A request that reaches before the horizon (the oldest retained revision) is refused, never answered from partial data.
 
+pub(crate) mod blame;
+pub(crate) mod compare;
 pub(crate) mod diff;
 mod event_json;
 pub(crate) mod history;

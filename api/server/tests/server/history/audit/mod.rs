@@ -1,4 +1,6 @@
 //! The audit endpoints of one server.
 
+mod blame;
+mod compare;
 mod object_history;
 mod verify;
