@@ -45,6 +45,7 @@ mod simulate;
 mod streams;
 mod synced;
 mod tour;
+mod typed_input;
 mod unwell;
 mod up_command;
 mod upgrade;
