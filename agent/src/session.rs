@@ -8,7 +8,7 @@ pub(crate) mod jitter;
 pub mod link;
 pub mod outbox;
 
-use agent_protocol::has_nodes_of;
+use agent_protocol::{has_nodes_of, replaces};
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
@@ -31,6 +31,20 @@ pub struct Seen {
     pub cluster_id: String,
     pub epoch: u64,
     pub revision: u64,
+    /// The cluster's [`proto::Lineage`].
+    #[serde(default)]
+    pub ancestors: Vec<String>,
+    #[serde(default)]
+    pub restored_ms: i64,
+}
+
+impl Seen {
+    fn lineage(&self) -> proto::Lineage {
+        proto::Lineage {
+            ancestors: self.ancestors.clone(),
+            restored_ms: self.restored_ms,
+        }
+    }
 }
 
 /// What the server's messages amount to, once they have passed.
@@ -187,6 +201,7 @@ impl Session {
             last_epoch: self.seen.epoch,
             cluster_id: self.seen.cluster_id.clone(),
             serves_tunnels: true,
+            lineage: Some(self.seen.lineage()),
         }
     }
 
@@ -252,12 +267,13 @@ impl Session {
         }
     }
 
-    fn welcome(&mut self, welcome: proto::Welcome) -> Result<Command, Refusal> {
+    /// Refuses a server of another cluster, and one that is behind what this agent has seen.
+    fn check_continues(&self, welcome: &proto::Welcome) -> Result<(), Refusal> {
         let known = !self.seen.cluster_id.is_empty();
         if known && !has_nodes_of(&welcome.cluster_id, &self.seen.cluster_id) {
             return Err(Refusal::OtherCluster {
                 ours: self.seen.cluster_id.clone(),
-                theirs: welcome.cluster_id,
+                theirs: welcome.cluster_id.clone(),
             });
         }
         if welcome.epoch <= self.seen.epoch {
@@ -272,6 +288,15 @@ impl Session {
                 theirs: welcome.revision,
             });
         }
+        Ok(())
+    }
+
+    fn welcome(&mut self, mut welcome: proto::Welcome) -> Result<Command, Refusal> {
+        let lineage = welcome.lineage.take().unwrap_or_default();
+        let ours = (self.seen.cluster_id.as_str(), &self.seen.lineage());
+        if !replaces((&welcome.cluster_id, &lineage), ours) {
+            self.check_continues(&welcome)?;
+        }
         if self.seen.cluster_id != welcome.cluster_id {
             // What was seen of single keys may be of what the cluster has lost: there they stand at earlier revisions now.
             self.pods.clear();
@@ -282,6 +307,8 @@ impl Session {
             cluster_id: welcome.cluster_id.clone(),
             epoch: welcome.epoch,
             revision: welcome.revision,
+            ancestors: lineage.ancestors,
+            restored_ms: lineage.restored_ms,
         };
         self.heartbeat_ms = or_default(welcome.heartbeat_ms, DEFAULT_HEARTBEAT_MS);
         self.session_timeout_ms =
@@ -340,6 +367,8 @@ impl Session {
             // Another pod has taken the name since: what is gone is the one before.
             Some((uid, _)) if *uid != removed.uid => {}
             Some((_, revision)) if removed.revision < *revision => return None,
+            // The answer to a status report can overtake the snapshot, which after a restore may have an older pod of this name.
+            None if self.phase == Phase::Snapshot => {}
             _ => {
                 self.pods.remove(&key);
                 self.removed.insert(key, removed.revision);
@@ -427,6 +456,9 @@ fn name_of(kind: &Kind) -> &'static str {
         Kind::PodStatusRejected(_) => "PodStatusRejected",
     }
 }
+
+#[cfg(test)]
+mod restore_tests;
 
 #[cfg(test)]
 mod tests {
@@ -528,7 +560,8 @@ mod tests {
             &Seen {
                 cluster_id: "c".into(),
                 epoch: 5,
-                revision: 15
+                revision: 15,
+                ..Seen::default()
             }
         );
     }
@@ -539,6 +572,7 @@ mod tests {
             cluster_id: "c".into(),
             epoch: 5,
             revision: 10,
+            ..Seen::default()
         };
         check(seen.clone(), &[(welcome(5, 20), "old epoch")]);
         check(seen.clone(), &[(welcome(4, 20), "old epoch")]);

@@ -14,3 +14,18 @@ pub fn has_nodes_of(cluster_id: &str, other: &str) -> bool {
     let half = |id: &str| id.get(.."00000000-0000-0000".len()).map(str::to_owned);
     cluster_id == other || half(cluster_id).is_some_and(|of_one| half(other) == Some(of_one))
 }
+
+/// Whether a cluster takes over the agents of `other`: it descends from a backup of `other`, or it is a later restore from a common
+/// ancestor. The relation has one direction, so an agent never returns to a cluster that it has left.
+pub fn replaces(
+    (cluster_id, lineage): (&str, &proto::Lineage),
+    (other, other_lineage): (&str, &proto::Lineage),
+) -> bool {
+    let descends_from = |id: &str| {
+        let mut ancestors = lineage.ancestors.iter();
+        ancestors.any(|ancestor| has_nodes_of(ancestor, id))
+    };
+    let is_later_sibling = lineage.restored_ms > other_lineage.restored_ms
+        && other_lineage.ancestors.iter().any(|id| descends_from(id));
+    !has_nodes_of(cluster_id, other) && (descends_from(other) || is_later_sibling)
+}

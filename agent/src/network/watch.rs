@@ -38,9 +38,12 @@ impl Watcher {
         }
         loop {
             let session = sessions.borrow_and_update().clone();
+            // Epochs can repeat in a restored cluster.
+            let is_another =
+                |next: &Seen| next.epoch != session.epoch || next.cluster_id != session.cluster_id;
             tokio::select! {
                 () = self.follow_session(&session) => {}
-                next = sessions.wait_for(|next| next.epoch != session.epoch) => {
+                next = sessions.wait_for(is_another) => {
                     if next.is_err() {
                         return;
                     }

@@ -40,6 +40,8 @@ pub(super) struct NodeLoop {
     pods: Pods,
     /// Pods of which nothing is left, until their object is gone.
     gone: BTreeSet<String>,
+    /// Pods that a restore brought back while their workers were stopping them, with their revisions. Each starts again once it has stopped.
+    revived: BTreeMap<String, (Pod, u64)>,
     /// A snapshot was complete: what is not assigned may be removed.
     complete: bool,
     held: BTreeMap<String, PodSummary>,
@@ -72,6 +74,7 @@ impl NodeLoop {
             streams,
             pods: Pods::new(),
             gone: BTreeSet::new(),
+            revived: BTreeMap::new(),
             complete: false,
             held: BTreeMap::new(),
         }
@@ -158,10 +161,22 @@ impl NodeLoop {
         };
         let uid = pod.metadata.uid.clone();
         if self.gone.contains(&uid) {
-            // It was said already, and is said again in each session.
-            return;
+            if pod.is_deleted() {
+                // It was said already, and is said again in each session.
+                return;
+            }
+            // A restore has undone the deletion.
+            self.gone.remove(&uid);
+            self.context.outbox.forget(&uid);
         }
         match self.pods.get(&uid) {
+            Some((handle, _))
+                if handle.is_removed()
+                    || self.revived.contains_key(&uid)
+                    || (handle.pod().is_deleted() && !pod.is_deleted()) =>
+            {
+                self.revived.insert(uid, (pod, revision));
+            }
             Some((handle, task)) if !task.is_finished() => handle.changed(pod, revision),
             _ => {
                 let worker = worker::spawn(self.context.clone(), pod, revision);
@@ -173,6 +188,7 @@ impl NodeLoop {
     fn remove(&mut self, uid: &str) {
         self.context.outbox.forget(uid);
         self.gone.remove(uid);
+        self.revived.remove(uid);
         if let Some((handle, _)) = self.pods.get(uid) {
             handle.removed();
         }
@@ -206,6 +222,12 @@ impl NodeLoop {
             let Some((handle, _)) = self.pods.remove(&uid) else {
                 continue;
             };
+            if let Some((pod, revision)) = self.revived.remove(&uid) {
+                self.context.outbox.forget(&uid);
+                let worker = worker::spawn(self.context.clone(), pod, revision);
+                self.pods.insert(uid, worker);
+                continue;
+            }
             if handle.is_removed() {
                 continue;
             }

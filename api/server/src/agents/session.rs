@@ -4,13 +4,14 @@ use super::identity::AgentIdentity;
 use super::outbound::message;
 use super::route::Follow;
 use super::{Hub, Session, report};
-use agent_protocol::has_nodes_of;
 use agent_protocol::proto::{
-    AgentMessage, Fenced, HeartbeatAck, Hello, ServerMessage, Welcome, agent_message,
+    AgentMessage, Fenced, HeartbeatAck, Hello, Lineage, ServerMessage, Welcome, agent_message,
     server_message,
 };
-use eventstore::{Actor, Cause, Command, Intent};
+use agent_protocol::{has_nodes_of, replaces};
+use eventstore::{Actor, Cause, Command, Intent, View};
 use futures::{Stream, StreamExt};
+use history::restore::new_cluster::lineage;
 use replica::{Draft, ProposeError};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -120,17 +121,16 @@ impl Hub {
         }
         let replica = self.replica();
         let deadline = Instant::now() + OPEN_TIMEOUT;
+        // The revisions of a replaced cluster say nothing about this one.
+        let at_least = match replaces_cluster_of(&replica.view(), hello) {
+            true => 0,
+            false => hello.last_revision,
+        };
         let view = replica
-            .not_older_than(hello.last_revision, deadline)
+            .not_older_than(at_least, deadline)
             .await
             .map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
-        let known = !hello.cluster_id.is_empty();
-        if known && !has_nodes_of(&view.cluster.to_string(), &hello.cluster_id) {
-            return Err(SessionEnd::Fenced(format!(
-                "this is cluster {}, the agent belongs to {}",
-                view.cluster, hello.cluster_id
-            )));
-        }
+        check_cluster(&view, hello).map_err(SessionEnd::Fenced)?;
         // The certificate of simulated nodes is good for any name that is not a real node's.
         let mut expectations = Vec::new();
         if !identity.may_be(&hello.node_name, false) {
@@ -181,6 +181,7 @@ impl Hub {
             revision: replica.view().revision,
             heartbeat_ms: HEARTBEAT_MS,
             session_timeout_ms: SESSION_TIMEOUT.as_millis() as u32,
+            lineage: Some(lineage_of(&replica.view())),
         };
         if outbound
             .send(message(server_message::Kind::Welcome(welcome)))
@@ -255,6 +256,39 @@ impl Hub {
         {
             held.heard = Instant::now();
         }
+    }
+}
+
+fn lineage_of(view: &View) -> Lineage {
+    let lineage = lineage::read(view);
+    Lineage {
+        ancestors: lineage.ancestors.iter().map(ToString::to_string).collect(),
+        restored_ms: lineage.restored_ms,
+    }
+}
+
+/// Whether this cluster was restored in the place of the agent's.
+fn replaces_cluster_of(view: &View, hello: &Hello) -> bool {
+    let theirs = hello.lineage.clone().unwrap_or_default();
+    replaces(
+        (&view.cluster.to_string(), &lineage_of(view)),
+        (&hello.cluster_id, &theirs),
+    )
+}
+
+/// Refuses an agent that would refuse this cluster's Welcome, before its Node is registered as ready.
+fn check_cluster(view: &View, hello: &Hello) -> Result<(), String> {
+    let (ours, theirs) = (view.cluster.to_string(), &hello.cluster_id);
+    if theirs.is_empty() || has_nodes_of(&ours, theirs) {
+        return Ok(());
+    }
+    let mismatch = format!("this is cluster {ours}, the agent belongs to {theirs}");
+    match (replaces_cluster_of(view, hello), &hello.lineage) {
+        (true, Some(_)) => Ok(()),
+        (true, None) => Err(format!(
+            "{mismatch}, and is too old to move to a restored cluster: upgrade it, or stop it and delete session.json in its data directory"
+        )),
+        (false, _) => Err(mismatch),
     }
 }
 

@@ -4,6 +4,7 @@
 //! cluster and skips the revisions that it may have issued after its last backup. Ordinary events make desired state what it was.
 
 mod first_start;
+pub mod lineage;
 mod past;
 mod plan;
 mod writer;
@@ -161,6 +162,7 @@ async fn restore_from_chains(
     )?;
     renew_holds(&mut writer)?;
     apply_plans(&mut writer, &then)?;
+    writer.objects(vec![lineage::record(&before, store.view().clock)])?;
     store.flush().map_err(|error| refused(error.to_string()))?;
     let now = store.view();
     let time = match store.recorded_at(at) {

@@ -6,7 +6,7 @@ use crate::harness::entry::entry;
 use apiserver::registry::read_at::Moment;
 use eventstore::{Body, Change, Command, Key, MAX_GAP, MAX_SUPPORTED_VERSION, Mutation, Position};
 use history::archive::{Chains, load};
-use history::restore::new_cluster::begin;
+use history::restore::new_cluster::{begin, lineage};
 use object_store::memory::InMemory;
 use seams::{Peer, SystemEntropy};
 use std::cell::RefCell;
@@ -170,7 +170,9 @@ async fn no_revision_that_may_have_been_given_out_is_taken_for_known() {
             (ends, false),
             (ends + 1, true),
             (ends + 2, true),
-            (made.revision - 1, true),
+            (made.revision - 2, true),
+            // The end of the `restored` event. The lineage is recorded after it.
+            (made.revision - 1, false),
             (made.revision, false),
         ] {
             match store.not_lost(revision) {
@@ -184,4 +186,24 @@ async fn no_revision_that_may_have_been_given_out_is_taken_for_known() {
             assert_eq!(read, is_lost.then_some(410), "level {level}: {revision}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lineage_grows_with_each_restore_even_to_an_earlier_moment() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = founded(folder.path(), MAX_SUPPORTED_VERSION);
+    let mut ancestors = Vec::new();
+    for generation in 0..3 {
+        assert_eq!(lineage::read(&store.view()).ancestors, ancestors);
+        ancestors.push(store.view().cluster);
+        let archive = Archive::in_memory();
+        let source = StoreSource {
+            store,
+            segment_bytes: SEGMENT_BYTES,
+        };
+        write(&archive, &source, None, |_| {}).await.unwrap();
+        let place = folder.path().join(generation.to_string());
+        store = restored(&archive, &place, Some("2"), 10).await.unwrap().1;
+    }
+    assert_eq!(lineage::read(&store.view()).ancestors, ancestors);
 }
