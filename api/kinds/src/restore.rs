@@ -51,6 +51,16 @@ pub trait RestoreHooks: Debug + Send + Sync {
     fn runs_on_node(&self) -> bool {
         false
     }
+
+    /// True if running workloads depend on the objects of this kind. A new cluster that keeps its workloads has these objects with their
+    /// uid and status, even if they are observed state.
+    fn is_kept_with_workloads(&self) -> bool {
+        self.runs_on_node()
+    }
+
+    /// Removes the start times of grace periods from an object that is kept with the workloads, so that the time during which the
+    /// cluster was down does not count.
+    fn restart_timers(&self, _object: &mut Value) {}
 }
 
 /// The hooks of a kind that needs no special treatment.

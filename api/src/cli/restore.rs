@@ -1,31 +1,29 @@
 //! `reckon restore`: returns objects of a running cluster to a past state by writing new events, or creates a new cluster from a backup.
 
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use history::archive::Archive;
-use history::restore::new_cluster;
 use serde_json::{Value, json};
-use uuid::Uuid;
 
-use super::backup::progress;
 use super::history::changes;
 use super::resource::Target;
-use super::{Connection, REVISION_GAP, operator, shutdown_signal};
+use super::{Connection, shutdown_signal};
 use crate::exit_code::INTERRUPTED;
 use crate::output;
 
+mod from_backup;
 mod live;
 
 #[derive(clap::Args)]
+#[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run"]).multiple(true)))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run
   reckon restore configmap/a --at 120
   reckon restore --namespace shop --at 2026-11-21T08:00:00Z
   reckon restore --all-namespaces --at 1042  all desired state in the cluster
-  reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new/server-1
+  reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new
+  reckon restore --from s3://backups/reckon --keep-workloads --data-dir /var/lib/reckon
 
 Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required.
 
@@ -40,9 +38,10 @@ known only then. Ctrl-C stops between two events and reports the progress; run t
 
 With --from, the command creates the data directory of the first server of a new cluster. That cluster has the old cluster's whole \
 history or, if the backup has gaps, the contiguous range that contains the moment (see 'reckon backup list'). It starts from the \
-desired state at that moment, without controller-owned or finished pods, Nodes, Leases or status. Its revisions continue above any that \
-the old cluster may have issued (--revision-gap); clients at a skipped revision must relist. Start this server alone, then add the \
-others with 'reckon member add'. On one machine, run 'reckon up --data-dir ./new --servers 1', and later again with --servers 3.")]
+desired state at that moment, without controller-owned or finished pods, Nodes, Leases or status; --keep-workloads keeps the Nodes and \
+pods. The old cluster's agents rejoin it. Its revisions continue above any that the old cluster may have issued (--revision-gap); \
+clients at a skipped revision must relist. Start it with 'reckon server --init --data-dir DIR' and join the other servers, or, on one \
+machine, with 'reckon up --data-dir DIR'.")]
 pub struct Args {
     /// The object to restore [default: all objects in the namespace, or in the cluster]
     #[arg(value_name = "KIND/NAME")]
@@ -56,18 +55,8 @@ pub struct Args {
     /// The revision or RFC 3339 time to restore to [default with --from: the end of the backup]
     #[arg(long, value_name = "REVISION|TIME", required_unless_present = "from")]
     at: Option<String>,
-    /// Create a new cluster from the backup at this URL
-    #[arg(long, value_name = "URL", requires = "data_dir", conflicts_with_all = ["object", "namespace", "all_namespaces", "dry_run"])]
-    from: Option<String>,
-    /// With --from: the data directory to create for the new cluster's first server
-    #[arg(long, value_name = "DIR", requires = "from")]
-    data_dir: Option<PathBuf>,
-    /// With --from: the id of the cluster to restore, if the URL has backups of several
-    #[arg(long, value_name = "ID", requires = "from")]
-    cluster: Option<Uuid>,
-    /// With --from: the number of revisions to skip, because the old cluster may have issued more than were backed up
-    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from")]
-    revision_gap: u64,
+    #[command(flatten)]
+    backup: from_backup::Flags,
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -76,18 +65,9 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    if let (Some(from), Some(data_dir)) = (&args.from, &args.data_dir) {
-        let stop = shutdown_signal()?;
-        return tokio::select! {
-            made = from_backup(&args, from, data_dir) => made,
-            () = stop => {
-                let there = data_dir.display();
-                output::eprint_line(&format!(
-                    "Interrupted: no cluster was created. Empty {there} before you restore into it again."
-                ));
-                Ok(ExitCode::from(INTERRUPTED))
-            }
-        };
+    if let Some(url) = &args.backup.from {
+        let (at, format) = (args.at.clone(), args.connection.output);
+        return from_backup::run(url, &args.backup, at, args.dry_run, format).await;
     }
     let client = args.connection.client()?;
     let mut asked = json!({ "at": args.at, "dryRun": args.dry_run });
@@ -133,49 +113,6 @@ impl Args {
 fn is_undone(answer: &Value) -> bool {
     let has = |field: &str| answer[field].as_array().is_some_and(|all| !all.is_empty());
     answer["dryRun"] != true && !has("items") && has("left")
-}
-
-async fn from_backup(args: &Args, from: &str, data_dir: &Path) -> Result<ExitCode> {
-    let archive = Archive::open(from)?;
-    let bar = progress(0);
-    let asked = new_cluster::RestoreOptions {
-        cluster: args.cluster,
-        at: args.at.clone(),
-        gap: args.revision_gap,
-        user: operator(),
-    };
-    let made = new_cluster::restore(&archive, data_dir, &asked, |revision, last| {
-        bar.set_length(last);
-        bar.set_position(revision);
-    })
-    .await;
-    bar.finish_and_clear();
-    let made = made?;
-    let ends = match (made.before_revision, made.archive_revision) {
-        (loaded, reaches) if loaded < reaches => format!(
-            "whose history was loaded up to revision {loaded}, the end of that contiguous range; the backup ends at revision {reaches}"
-        ),
-        (loaded, _) => format!("whose backup ends at revision {loaded}"),
-    };
-    output::print(args.connection.output, &made, || {
-        format!(
-            "Restored {} objects as of revision {} ({}) of cluster {}, {}.\nThe next {} revisions are skipped, because the old cluster \
-             may have issued them.\nThe new cluster is {}; it starts at revision {}, and includes the old cluster's history.\n\nStart \
-             its first server alone, with the name and address that it should have:\n  reckon server --data-dir {} --name NAME \
-             --initial-cluster NAME=HOST:PORT --ca … --cert … --key …\nor, if that directory is DIR/server-1, on this machine: reckon \
-             up --data-dir DIR --servers 1\n",
-            made.objects,
-            made.at,
-            made.at_time,
-            made.before,
-            ends,
-            made.gap,
-            made.cluster,
-            made.revision,
-            data_dir.display()
-        )
-    })?;
-    Ok(ExitCode::SUCCESS)
 }
 
 fn text(answer: &Value) -> String {
@@ -314,6 +251,9 @@ mod tests {
             ("--at 1 --dry-run", Some("shop"), Err("'--all-namespaces'")),
             ("--at 1 -A -n shop", None, Err("cannot be used with")),
             ("--at 1 -A cm/a", None, Err("cannot be used with")),
+            ("--from file:///b", None, Err("--data-dir")),
+            ("--from file:///b --dry-run", None, Ok("*")),
+            ("--at 1 --keep-workloads", None, Err("--from")),
             (
                 "-A --from file:///b --data-dir d",
                 None,

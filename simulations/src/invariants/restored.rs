@@ -79,6 +79,7 @@ pub async fn through_the_archive(
         at: Some(at.to_string()),
         gap: GAP,
         user: "operator".to_owned(),
+        keep_workloads: false,
     };
     let made = restore_in(&outside, archive, &asked).await;
     let made: Restored = made.map_err(violated)?;

@@ -7,6 +7,7 @@ mod first_start;
 pub mod lineage;
 mod past;
 mod plan;
+mod sessions;
 mod writer;
 
 pub use first_start::{FirstStartError, begin};
@@ -24,6 +25,7 @@ use raft::DiskIdentity;
 use raft_storage::FileDirectory;
 use seams::{Clock, Directory, Entropy, SystemClock, SystemEntropy};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -34,6 +36,8 @@ const MAX_CHANGES: usize = 900;
 const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
 /// Plans: each brings back what the one before was waited for by, and owners own owners a few deep.
 const MAX_PLANS: usize = 20;
+/// A server's identity file, and the database that a restore creates.
+const SERVER_DATA: [&str; 2] = ["node", "state"];
 
 /// What is asked for.
 #[derive(Clone, Debug)]
@@ -44,6 +48,8 @@ pub struct RestoreOptions {
     pub gap: u64,
     /// Who asks.
     pub user: String,
+    /// Keep Nodes and pods, so that the old cluster's agents adopt their running containers.
+    pub keep_workloads: bool,
 }
 
 /// What was made.
@@ -68,6 +74,9 @@ pub struct Restored {
     pub digest: String,
     pub events_loaded: u64,
     pub objects: usize,
+    /// The number of objects of each resource.
+    #[serde(skip)]
+    pub resources: BTreeMap<String, usize>,
 }
 
 /// Where it is made, and what it is stamped and named by.
@@ -161,7 +170,8 @@ async fn restore_from_chains(
         Command::Restored { cluster, gap, at },
     )?;
     renew_holds(&mut writer)?;
-    apply_plans(&mut writer, &then)?;
+    apply_plans(&mut writer, &then, asked.keep_workloads)?;
+    sessions::reopen(&mut writer, &before)?;
     writer.objects(vec![lineage::record(&before, store.view().clock)])?;
     store.flush().map_err(|error| refused(error.to_string()))?;
     let now = store.view();
@@ -170,6 +180,12 @@ async fn restore_from_chains(
         // Of the base's own event nothing can be read.
         Ok(None) | Err(_) => chain.begins(),
     };
+    let mut resources = BTreeMap::new();
+    for object in now.objects().filter(|object| !object.key.hidden()) {
+        *resources
+            .entry(object.key.resource.to_string())
+            .or_default() += 1;
+    }
     let restored = Restored {
         from: archive.url().to_owned(),
         before: before.cluster,
@@ -183,7 +199,8 @@ async fn restore_from_chains(
         revision: now.revision,
         digest: now.digest.to_string(),
         events_loaded: loaded.events,
-        objects: now.objects().filter(|object| !object.key.hidden()).count(),
+        objects: resources.values().sum(),
+        resources,
     };
     let marker = serde_json::to_vec_pretty(&restored).unwrap_or_default();
     directory
@@ -226,6 +243,22 @@ fn refused(why: String) -> ArchiveError {
     ArchiveError::Refused(why)
 }
 
+/// Fails where [`restore`] would refuse the directory. Creates and locks nothing.
+pub fn check_unused(data_dir: &Path) -> Result<(), ArchiveError> {
+    let mut paths = SERVER_DATA.iter().map(|name| data_dir.join(name));
+    match paths.any(|path| path.exists()) {
+        true => Err(already_used(data_dir)),
+        false => Ok(()),
+    }
+}
+
+fn already_used(path: &Path) -> ArchiveError {
+    refused(format!(
+        "{} already holds a server's data or an earlier restore; use an empty directory, or remove its contents",
+        path.display()
+    ))
+}
+
 fn must_be_unused(directory: &dyn Directory, path: &Path) -> Result<(), ArchiveError> {
     let used = DiskIdentity::read(directory)
         .map_err(|error| refused(error.to_string()))?
@@ -236,24 +269,31 @@ fn must_be_unused(directory: &dyn Directory, path: &Path) -> Result<(), ArchiveE
         .exists(&database)
         .map_err(|error| refused(error.to_string()))?;
     if used || there {
-        return Err(refused(format!(
-            "{} already holds a server's data or an earlier restore; use an empty directory, or remove its contents",
-            path.display()
-        )));
+        return Err(already_used(path));
     }
     Ok(())
 }
 
 /// Makes desired state what it was, in as many events as it takes.
-fn apply_plans(writer: &mut Writer, then: &PastObjects) -> Result<(), ArchiveError> {
+fn apply_plans(
+    writer: &mut Writer,
+    then: &PastObjects,
+    keep_workloads: bool,
+) -> Result<(), ArchiveError> {
     let context = Context {
         now: writer.store.view().clock.to_string(),
         user: writer.user.to_owned(),
         suffix: String::new(),
     };
     for _ in 0..MAX_PLANS {
-        let steps = plan::plan(&Catalog::builtin(), then, &writer.store.view(), &context)
-            .map_err(|error| refused(error.message.clone()))?;
+        let steps = plan::plan(
+            &Catalog::builtin(),
+            then,
+            &writer.store.view(),
+            &context,
+            keep_workloads,
+        )
+        .map_err(|error| refused(error.message.clone()))?;
         if steps.is_empty() {
             return Ok(());
         }

@@ -2,11 +2,12 @@
 //!
 //! Nothing of the old cluster runs any more, so observed kinds are removed and every status is reset. Other objects keep their uid, or
 //! get a new one if they had been deleted or ran on a node. A dependent waits for its owner's new uid, so it appears only in the next plan.
+//! If workloads are kept, objects of the kinds that ask for it stay as the backup last saw them, with only their desired state rolled back.
 
 #[cfg(test)]
 mod tests;
 
-use crate::restore::desired::recreated;
+use crate::restore::desired::{recreated, rolled_back};
 use crate::restore::owners::{self, Owner, has_controller, is_owned};
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 use kinds::catalog::Catalog;
@@ -30,12 +31,14 @@ pub(super) fn plan(
     past: &PastObjects,
     view: &View,
     context: &Context,
+    keep_workloads: bool,
 ) -> Result<Vec<Vec<Change>>, StatusError> {
     let planner = Planner {
         catalog,
         past,
         view,
         context,
+        keep_workloads,
     };
     let mut objects: Vec<_> = past.values().collect();
     objects.sort_by_cached_key(|object| {
@@ -46,7 +49,8 @@ pub(super) fn plan(
     for object in objects {
         match planner.target(object)? {
             Target::Store(body) => steps.extend(planner.changes(&object.key, body)),
-            Target::WaitForOwner => {}
+            Target::Update(body) => steps.push(vec![change(&object.key, put(body))]),
+            Target::Unchanged | Target::WaitForOwner => {}
             Target::Absent => continue,
         }
         kept.insert(&object.key);
@@ -61,11 +65,15 @@ struct Planner<'a> {
     past: &'a PastObjects,
     view: &'a View,
     context: &'a Context,
+    keep_workloads: bool,
 }
 
 /// What the new cluster has of a past object.
 enum Target {
     Store(Body),
+    /// A new version of a kept workload object, under the same uid.
+    Update(Body),
+    Unchanged,
     WaitForOwner,
     Absent,
 }
@@ -80,7 +88,7 @@ impl Planner<'_> {
             return Ok(Target::Absent);
         };
         let was = kind.from_storage(object.to_value())?;
-        if !is_restored(kind, object, &was) {
+        if !self.is_restored(kind, object, &was) {
             return Ok(Target::Absent);
         }
         let Ok(owners) = self.owners(&was) else {
@@ -90,13 +98,42 @@ impl Planner<'_> {
         if is_owned(&was) && owners.is_empty() {
             return Ok(Target::Absent);
         }
+        if let Some(current) = self.survivor(kind, object) {
+            let current = kind.from_storage(current.to_value())?;
+            let mut kept = rolled_back(kind, &was, &current, owners);
+            kind.strategy.restore().restart_timers(&mut kept);
+            return Ok(match kept == current {
+                true => Target::Unchanged,
+                false => Target::Update(body_of(&kept)?),
+            });
+        }
         let mut new = recreated(kind, was.clone(), owners);
         // This stage of the write path sets the initial status. Its verdict is ignored: the backup may be the only copy of an object that
         // an earlier release admitted under other rules.
         let _ = strategy::create(kind, &mut new, self.context);
         take_from(&was["metadata"], &mut new["metadata"], "generation");
-        let body = Body::cut(&new).map_err(|error| StatusError::internal(&error.to_string()))?;
-        Ok(Target::Store(body))
+        Ok(Target::Store(body_of(&new)?))
+    }
+
+    fn keeps(&self, kind: &Kind) -> bool {
+        self.keep_workloads && kind.strategy.restore().is_kept_with_workloads()
+    }
+
+    /// The current version of a past object that is kept with the workloads. Processes belong to a uid, so an object that runs on a node
+    /// does not survive in another of the same name.
+    fn survivor(&self, kind: &Kind, past: &Object) -> Option<&Object> {
+        let current = self.view.get(&past.key).filter(|_| self.keeps(kind))?;
+        let is_same = current.uid() == past.uid() || !kind.strategy.restore().runs_on_node();
+        (is_same && !current.is_terminating()).then_some(&**current)
+    }
+
+    fn is_restored(&self, kind: &Kind, object: &Object, value: &Value) -> bool {
+        let hooks = kind.strategy.restore();
+        let left_to_controller = hooks.runs_on_node() && has_controller(value);
+        let can_be_recreated = (kind.nature == Nature::Desired || self.keeps(kind))
+            && !left_to_controller
+            && !hooks.has_completed(value);
+        !object.is_terminating() && (can_be_recreated || self.survivor(kind, object).is_some())
     }
 
     /// None: the view has this body already.
@@ -108,14 +145,10 @@ impl Planner<'_> {
             Some(current) => runs_on_node || current.is_terminating(),
             None => false,
         };
-        let put = Mutation::Put {
-            body,
-            delete_grace_s: None,
-        };
         let steps = needs_new_uid
             .then_some(Mutation::Remove)
             .into_iter()
-            .chain([put]);
+            .chain([put(body)]);
         Some(steps.map(|what| change(key, what)).collect())
     }
 
@@ -124,20 +157,22 @@ impl Planner<'_> {
         let may_own = |owner: &Owner| {
             self.past.get(&owner.key).is_some_and(|past| {
                 past.uid().to_string() == owner.uid
-                    && is_restored(owner.kind, past, &past.to_value())
+                    && self.is_restored(owner.kind, past, &past.to_value())
             })
         };
         owners::references(self.catalog, was, self.view, may_own, |_| true)
     }
 }
 
-fn is_restored(kind: &Kind, object: &Object, value: &Value) -> bool {
-    let hooks = kind.strategy.restore();
-    let left_to_controller = hooks.runs_on_node() && has_controller(value);
-    kind.nature == Nature::Desired
-        && !object.is_terminating()
-        && !left_to_controller
-        && !hooks.has_completed(value)
+fn body_of(object: &Value) -> Result<Body, StatusError> {
+    Body::cut(object).map_err(|error| StatusError::internal(&error.to_string()))
+}
+
+fn put(body: Body) -> Mutation {
+    Mutation::Put {
+        body,
+        delete_grace_s: None,
+    }
 }
 
 fn change(key: &Key, what: Mutation) -> Change {

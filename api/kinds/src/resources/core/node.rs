@@ -1,5 +1,7 @@
 //! Node: a machine. Its spec is what people and controllers decide about it, its status what its agent reports.
 
+mod restore;
+
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Nature, Subresource};
 use crate::resources::checks::Findings;
@@ -29,6 +31,7 @@ pub static KIND: KindRow = KindRow {
         validate_update,
         cells,
         field,
+        restore: &restore::NodeRestore,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT

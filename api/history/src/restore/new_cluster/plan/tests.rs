@@ -1,5 +1,7 @@
 //! Plans for a new cluster, applied to an in-memory state.
 
+mod keep_workloads;
+
 use super::*;
 use crate::test_entry::entry;
 use eventstore::{Command, MAX_SUPPORTED_VERSION, Position, State};
@@ -147,7 +149,7 @@ fn nothing_comes_back_that_was_only_observed() {
     let (then, was) = (all(&state), state.clone());
     for plans in 0.. {
         assert!(plans < 5, "the plans do not converge");
-        let steps = plan(&Catalog::builtin(), &then, state.view(), &context()).unwrap();
+        let steps = plan(&Catalog::builtin(), &then, state.view(), &context(), false).unwrap();
         if steps.is_empty() {
             break;
         }
@@ -217,7 +219,7 @@ fn values_of_the_plain_log_come_back_as_they_were() {
     let mut acts = vec![put("was", b"\xff{"), put("stays", b"")];
     acts.extend([put("was", b"other"), put("came", b"later")]);
     let now = after(acts);
-    let mut steps = plan(&Catalog::builtin(), &then, now.view(), &context()).unwrap();
+    let mut steps = plan(&Catalog::builtin(), &then, now.view(), &context(), false).unwrap();
     let Command::Objects(back) = put("was", b"\xff{") else {
         unreachable!("a put is of objects");
     };

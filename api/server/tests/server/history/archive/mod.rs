@@ -160,6 +160,7 @@ async fn restored(
         at: at.map(str::to_owned),
         gap,
         user: "tester".to_owned(),
+        keep_workloads: false,
     };
     let made = restore(archive, folder, &asked, |_, _| {}).await;
     let made = made.map_err(|error| error.to_string())?;

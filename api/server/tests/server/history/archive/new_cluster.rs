@@ -62,6 +62,7 @@ async fn a_server_begins_alone_on_what_is_whole() {
         at: None,
         gap: 10,
         user: "tester".to_owned(),
+        keep_workloads: false,
     };
     let marker = RefCell::new(Vec::new());
     let told = |_, _| *marker.borrow_mut() = fs::read(place("whole/restored")).unwrap();
@@ -206,4 +207,65 @@ async fn lineage_grows_with_each_restore_even_to_an_earlier_moment() {
         store = restored(&archive, &place, Some("2"), 10).await.unwrap().1;
     }
     assert_eq!(lineage::read(&store.view()).ancestors, ancestors);
+}
+
+/// The leader finds an open session lost if its agent stays away.
+#[tokio::test(flavor = "multi_thread")]
+async fn kept_nodes_that_had_agents_get_open_sessions() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = founded(folder.path(), MAX_SUPPORTED_VERSION);
+    let node = |name: &str, version: &str| {
+        let node = json!({
+            "apiVersion": "v1", "kind": "Node", "metadata": {"name": name},
+            "status": {"nodeInfo": {"kubeletVersion": version}},
+        });
+        let what = Mutation::Put {
+            body: Body::cut(&node).unwrap(),
+            delete_grace_s: None,
+        };
+        let key = Key::node_object(name);
+        Command::Objects(vec![Change { key, what }])
+    };
+    let open = |node: &str| Command::OpenSession {
+        node: node.into(),
+        server: "server-1".into(),
+    };
+    let acts = [
+        node("connected", ""),
+        open("connected"),
+        node("from-base", "v1.37.0-reckon-0.1.0"),
+        node("without-agent", "v1.36.0"),
+        open("deleted"),
+    ];
+    for (index, act) in (3..).zip(acts) {
+        let entries = vec![(Position { term: 1, index }, Some(entry(index, act)))];
+        store.apply(entries, &[]).unwrap();
+    }
+    let archive = Archive::in_memory();
+    let source = StoreSource {
+        store,
+        segment_bytes: SEGMENT_BYTES,
+    };
+    write(&archive, &source, None, |_| {}).await.unwrap();
+    for (keep_workloads, expected) in [(false, &[][..]), (true, &["connected", "from-base"])] {
+        let options = RestoreOptions {
+            cluster: None,
+            at: None,
+            gap: 10,
+            user: "tester".to_owned(),
+            keep_workloads,
+        };
+        let place = folder.path().join(keep_workloads.to_string());
+        restore(&archive, &place, &options, |_, _| {})
+            .await
+            .unwrap();
+        let directory = Arc::new(FileDirectory::open(place).unwrap());
+        let store = Store::open(directory, "state", StoreConfig::default()).unwrap();
+        let view = store.view();
+        let open = view
+            .sessions()
+            .filter(|(_, session)| session.lost.is_none());
+        let open: Vec<&str> = open.map(|(node, _)| node.as_str()).collect();
+        assert_eq!(open, expected);
+    }
 }

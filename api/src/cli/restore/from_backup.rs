@@ -1,0 +1,169 @@
+//! `reckon restore --from`: creates the data directory of a new cluster from a backup, or tries that in a temporary directory.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use history::archive::Archive;
+use history::restore::new_cluster::{self, RestoreOptions, Restored};
+use serde_json::json;
+use uuid::Uuid;
+
+use crate::cli::backup::progress;
+use crate::cli::{REVISION_GAP, operator, shutdown_signal};
+use crate::exit_code::INTERRUPTED;
+use crate::output::{self, Format, shell_quote};
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Flags {
+    /// Create a new cluster from the backup at this URL
+    #[arg(long, value_name = "URL", requires = "destination", conflicts_with_all = ["object", "namespace", "all_namespaces"])]
+    pub from: Option<String>,
+    /// With --from: the data directory to create for the new cluster's first server
+    #[arg(long, value_name = "DIR", requires = "from")]
+    data_dir: Option<PathBuf>,
+    /// With --from: the id of the cluster to restore, if the URL has backups of several
+    #[arg(long, value_name = "ID", requires = "from")]
+    cluster: Option<Uuid>,
+    /// With --from: the number of revisions to skip, because the old cluster may have issued more than were backed up
+    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from")]
+    revision_gap: u64,
+    /// With --from: keep Nodes and pods, so that the agents adopt their running containers
+    #[arg(long, requires = "from")]
+    keep_workloads: bool,
+}
+
+pub async fn run(
+    url: &str,
+    flags: &Flags,
+    at: Option<String>,
+    dry_run: bool,
+    format: Option<Format>,
+) -> Result<ExitCode> {
+    let options = RestoreOptions {
+        cluster: flags.cluster,
+        at,
+        gap: flags.revision_gap,
+        user: operator(),
+        keep_workloads: flags.keep_workloads,
+    };
+    let data_dir = flags.data_dir.as_deref();
+    let work = async {
+        if dry_run {
+            return try_out(url, flags, &options, format).await;
+        }
+        let data_dir = data_dir.context("--from needs --data-dir DIR, or --dry-run")?;
+        create(url, data_dir, &options, format).await
+    };
+    let stop = shutdown_signal()?;
+    tokio::select! {
+        done = work => done.map(|()| ExitCode::SUCCESS),
+        () = stop => {
+            let advice = data_dir.filter(|_| !dry_run).map(|data_dir| format!(" Empty {} before you restore into it again.", data_dir.display()));
+            output::eprint_line(&format!("Interrupted: no cluster was created.{}", advice.unwrap_or_default()));
+            Ok(ExitCode::from(INTERRUPTED))
+        }
+    }
+}
+
+async fn create(
+    url: &str,
+    data_dir: &Path,
+    options: &RestoreOptions,
+    format: Option<Format>,
+) -> Result<()> {
+    let archive = Archive::open(url)?;
+    let restored = restore(&archive, data_dir, options).await?;
+    let directory = shell_quote(&data_dir.to_string_lossy());
+    output::print(format, &restored, || {
+        format!(
+            "Restored {}.\nThe next {} revisions are skipped, because the old cluster may have issued them.\nThe new cluster is {}; it \
+             starts at revision {}, and includes the old cluster's history.\n{}\n\nStart its first server, at an address that the agents \
+             know:\n  reckon server --init --data-dir {directory}\nor start all of it on this machine:\n  reckon up --data-dir {}\n",
+            summary(&restored),
+            restored.gap,
+            restored.cluster,
+            restored.revision,
+            workloads(options),
+            shell_quote(&up_directory(data_dir).to_string_lossy()),
+        )
+    })
+}
+
+/// Runs the whole restore in a temporary directory, so that it fails where the real one would.
+async fn try_out(
+    url: &str,
+    flags: &Flags,
+    options: &RestoreOptions,
+    format: Option<Format>,
+) -> Result<()> {
+    let archive = Archive::open(url)?;
+    if let Some(data_dir) = &flags.data_dir {
+        new_cluster::check_unused(data_dir)?;
+    }
+    let scratch = tempfile::Builder::new().prefix("reckon-restore-").tempdir();
+    let scratch = scratch.context("failed to create a temporary directory; check $TMPDIR")?;
+    let restored = restore(&archive, scratch.path(), options).await?;
+    let answer = json!({
+        "dryRun": true, "from": restored.from, "before": restored.before, "beforeRevision": restored.before_revision,
+        "archiveRevision": restored.archive_revision, "at": restored.at, "atTime": restored.at_time, "gap": restored.gap,
+        "objects": restored.objects, "resources": restored.resources,
+    });
+    output::print(format, &answer, || {
+        let counts = restored.resources.iter();
+        let counts: Vec<_> = counts
+            .map(|(resource, count)| format!("{count:>8} {resource}"))
+            .collect();
+        format!(
+            "Would restore {}:\n{}\n{}\nNothing was written (dry run).\n",
+            summary(&restored),
+            counts.join("\n"),
+            workloads(options),
+        )
+    })
+}
+
+async fn restore(archive: &Archive, data_dir: &Path, options: &RestoreOptions) -> Result<Restored> {
+    let bar = progress(0);
+    let restored = new_cluster::restore(archive, data_dir, options, |revision, last| {
+        bar.set_length(last);
+        bar.set_position(revision);
+    })
+    .await;
+    bar.finish_and_clear();
+    Ok(restored?)
+}
+
+fn summary(restored: &Restored) -> String {
+    let ends = match (restored.before_revision, restored.archive_revision) {
+        (loaded, reaches) if loaded < reaches => format!(
+            "whose history was loaded up to revision {loaded}, the end of that contiguous range; the backup ends at revision {reaches}"
+        ),
+        (loaded, _) => format!("whose backup ends at revision {loaded}"),
+    };
+    format!(
+        "{} objects as of revision {} ({}) of cluster {}, {ends}",
+        restored.objects, restored.at, restored.at_time, restored.before
+    )
+}
+
+fn workloads(options: &RestoreOptions) -> &'static str {
+    match options.keep_workloads {
+        true => {
+            "Nodes and pods are kept: agents that rejoin adopt these pods' containers, and stop all others."
+        }
+        false => {
+            "Nodes and running pods are not kept: agents that rejoin replace all their containers. --keep-workloads avoids that."
+        }
+    }
+}
+
+/// `reckon up` keeps its first server's data in `DIR/server-1`.
+fn up_directory(data_dir: &Path) -> &Path {
+    match data_dir.parent().filter(|_| data_dir.ends_with("server-1")) {
+        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
+        Some(parent) => parent,
+        None => data_dir,
+    }
+}
