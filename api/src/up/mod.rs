@@ -12,6 +12,7 @@ mod ports;
 mod preflight;
 mod progress;
 mod ready;
+mod restored;
 mod specs;
 mod supervisor;
 
@@ -80,6 +81,7 @@ async fn up(request: Request) -> Result<ExitCode> {
         .context("failed to resolve the path of the data directory")?;
     let mut recorded = preflight::check(&request, &root).await?;
     let directory = Arc::new(Directory::open(&root, Owner::from_sudo())?);
+    restored::take_up(&directory)?;
     directory.record(&recorded)?;
 
     let mut progress = Progress::new();

@@ -8,7 +8,7 @@ use nix::unistd::geteuid;
 
 use super::directory::{ClusterLayout, Directory};
 use super::specs::port;
-use super::{Request, orphans, pod_range, ports};
+use super::{Request, orphans, pod_range, ports, restored};
 use crate::output::eprint_line;
 
 /// The default of a directory that has none recorded.
@@ -23,7 +23,16 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
     Directory::check_free(root)?;
     let before = Directory::recorded(root)?;
     let is_new = before.is_none();
-    let mut recorded = resolve_layout(request, before)?;
+    let mut recorded = if restored::pending(root).is_some() {
+        let before = before.map(|lost| restored::renumbered(lost, request.servers));
+        ClusterLayout {
+            first_members: Some(1),
+            ..resolve_layout(request, before)?
+        }
+    } else {
+        resolve_layout(request, before)?
+    };
+    restored::check(root, &recorded)?;
     if request.cluster_cidr.is_some() {
         recorded.cluster_cidr.clone_from(&request.cluster_cidr);
     } else if is_new {

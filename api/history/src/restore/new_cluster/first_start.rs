@@ -2,13 +2,55 @@
 
 use eventstore_disk::{Store, StoreConfig};
 use raft::DiskIdentity;
+use raft_storage::FileDirectory;
 use seams::{Directory, Entropy, Peer};
+use std::fs::{self, File};
+use std::path::Path;
 use std::sync::Arc;
 
 /// Says that the directory holds a restored state, and that no server has begun on it yet.
 pub(super) const MARKER: &str = "restored";
 /// What it says until that state is whole.
 pub(super) const UNFINISHED: &[u8] = b"unfinished";
+/// Raft writes this file at a server's first start.
+pub(super) const IDENTITY: &str = "node";
+
+/// What a directory has to do with a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    NotRestored,
+    /// A restore wrote it, perhaps not to the end, and no server has started on it.
+    AwaitsFirstStart,
+    Started,
+}
+
+/// Creates and locks nothing.
+pub fn stage(path: &Path) -> Stage {
+    match (path.join(MARKER).is_file(), path.join(IDENTITY).exists()) {
+        (false, _) => Stage::NotRestored,
+        (true, false) => Stage::AwaitsFirstStart,
+        (true, true) => Stage::Started,
+    }
+}
+
+/// Moves a finished restore to an unused directory on the same file system. The marker goes last, so a move that was interrupted can be
+/// repeated.
+pub fn relocate(from: &Path, to: &Path) -> Result<(), FirstStartError> {
+    let source = FileDirectory::open(from)?;
+    if source.read_file(MARKER)?.as_deref() == Some(UNFINISHED) {
+        return Err(FirstStartError::BrokeOff);
+    }
+    let _locked = FileDirectory::open(to)?;
+    let database = replica::current_database(&source)?;
+    for name in [database.as_str(), MARKER] {
+        if from.join(name).exists() {
+            fs::rename(from.join(name), to.join(name))?;
+        }
+        File::open(to)?.sync_all()?;
+        File::open(from)?.sync_all()?;
+    }
+    Ok(())
+}
 
 /// Why a server can't begin on what is there.
 #[derive(Debug, thiserror::Error)]

@@ -10,13 +10,13 @@ mod plan;
 mod sessions;
 mod writer;
 
-pub use first_start::{FirstStartError, begin};
+pub use first_start::{FirstStartError, Stage, begin, relocate, stage};
 
 use crate::archive::{Archive, ArchiveError, Chain, Chains, Moment, load, select_cluster};
 use crate::local_proposal::new_id;
 use eventstore::{Command, Intent, MAX_GAP, Proposal, Time, encode};
 use eventstore_disk::{Store, StoreConfig};
-use first_start::{MARKER, UNFINISHED};
+use first_start::{IDENTITY, MARKER, UNFINISHED};
 use kinds::catalog::Catalog;
 use kinds::kind::Context;
 use past::{as_of, base_at, revision_of};
@@ -37,7 +37,7 @@ const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
 /// Plans: each brings back what the one before was waited for by, and owners own owners a few deep.
 const MAX_PLANS: usize = 20;
 /// A server's identity file, and the database that a restore creates.
-const SERVER_DATA: [&str; 2] = ["node", "state"];
+const SERVER_DATA: [&str; 2] = [IDENTITY, "state"];
 
 /// What is asked for.
 #[derive(Clone, Debug)]
