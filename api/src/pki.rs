@@ -3,6 +3,8 @@
 //! Each start reuses them, and reissues with the same key any certificate whose expiry differs from the CA's or whose names changed. The CA
 //! key never changes, because copied kubeconfigs must keep working. An unusable key or CA is reported and never replaced.
 
+pub mod saved;
+
 use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;

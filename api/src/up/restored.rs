@@ -10,6 +10,7 @@ use history::restore::new_cluster::{Stage, relocate, stage};
 
 use super::directory::{ClusterLayout, Directory};
 use super::specs::server_name;
+use crate::pki::saved;
 
 /// How many entries of the data directory are searched for restored data.
 const MAX_ENTRIES: usize = 1_000;
@@ -89,6 +90,10 @@ pub fn take_up(directory: &Directory) -> Result<()> {
     if restored == root {
         relocate(root, &first)
             .with_context(|| format!("failed to move the restored data to {}", first.display()))?;
+    }
+    // A restore puts the backup's CA beside the data.
+    if first.join("pki/ca.key").exists() {
+        saved::install(&saved::read(&first.join("pki"))?, &directory.path("pki"))?;
     }
     // The restore made the directory private to the user who ran it, and the servers run as the owner.
     directory.owner().map_or(Ok(()), |owner| owner.chown(root))

@@ -5,6 +5,7 @@
 //! first one wins, and the others would have written the same history.
 
 pub mod archiver;
+pub mod authority;
 pub mod chain;
 mod chains;
 mod cloud;

@@ -2,6 +2,7 @@
 
 mod create;
 mod list;
+pub mod passphrase;
 mod verify;
 
 use std::process::ExitCode;

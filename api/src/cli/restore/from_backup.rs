@@ -3,16 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
-use history::archive::Archive;
+use anyhow::{Context, Result, bail};
+use history::archive::authority::{self, Authority};
+use history::archive::{Archive, select_cluster};
 use history::restore::new_cluster::{self, RestoreOptions, Restored};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::cli::backup::progress;
+use crate::cli::backup::{passphrase, progress};
 use crate::cli::{REVISION_GAP, operator, shutdown_signal};
 use crate::exit_code::INTERRUPTED;
 use crate::output::{self, Format, shell_quote};
+use crate::pki::saved;
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -32,6 +34,56 @@ pub struct Flags {
     /// With --from: keep Nodes and pods, so that the agents adopt their running containers
     #[arg(long, requires = "from")]
     keep_workloads: bool,
+    /// With --from: the file that holds the passphrase of the CA in the backup [default: $RECKON_BACKUP_PASSPHRASE]
+    #[arg(long, value_name = "FILE", requires = "from")]
+    passphrase_file: Option<PathBuf>,
+}
+
+/// What the backup has of the old cluster's CA.
+enum Ca {
+    Absent,
+    NeedsPassphrase,
+    Decrypted(Authority),
+}
+
+impl Ca {
+    /// Fails if the passphrase is wrong, or if the data directory has a different CA. Writes nothing.
+    async fn load(archive: &Archive, flags: &Flags) -> Result<Self> {
+        let cluster = select_cluster(archive, flags.cluster).await?;
+        let Some(passphrase) = passphrase::read(flags.passphrase_file.as_deref())? else {
+            return Ok(match authority::is_saved(archive, cluster).await? {
+                true => Self::NeedsPassphrase,
+                false => Self::Absent,
+            });
+        };
+        let Some(authority) = authority::load(archive, cluster, &passphrase).await? else {
+            if flags.passphrase_file.is_some() {
+                bail!(
+                    "the backup of cluster {cluster} does not include a CA: omit --passphrase-file, and copy ca.crt and ca.key yourself"
+                );
+            }
+            return Ok(Self::Absent);
+        };
+        if let Some(data_dir) = &flags.data_dir {
+            saved::check_fits(&authority, &data_dir.join("pki"))?;
+        }
+        Ok(Self::Decrypted(authority))
+    }
+
+    fn describe(&self) -> &'static str {
+        match self {
+            Self::Absent => {
+                "The backup has no CA. Old kubeconfigs and agents work only if the old ca.crt and ca.key are in pki/ before the first start."
+            }
+            Self::NeedsPassphrase => {
+                "The backup has the CA, but no passphrase was given (--passphrase-file). Old kubeconfigs and agents work only if the old \
+                 ca.crt and ca.key are in pki/ before the first start."
+            }
+            Self::Decrypted(_) => {
+                "The CA comes from the backup, so old kubeconfigs and agents' certificates stay valid."
+            }
+        }
+    }
 }
 
 pub async fn run(
@@ -54,7 +106,7 @@ pub async fn run(
             return try_out(url, flags, &options, format).await;
         }
         let data_dir = data_dir.context("--from needs --data-dir DIR, or --dry-run")?;
-        create(url, data_dir, &options, format).await
+        create(url, flags, data_dir, &options, format).await
     };
     let stop = shutdown_signal()?;
     tokio::select! {
@@ -69,23 +121,32 @@ pub async fn run(
 
 async fn create(
     url: &str,
+    flags: &Flags,
     data_dir: &Path,
     options: &RestoreOptions,
     format: Option<Format>,
 ) -> Result<()> {
     let archive = Archive::open(url)?;
+    let ca = Ca::load(&archive, flags).await?;
     let restored = restore(&archive, data_dir, options).await?;
+    let mut answer = json!(restored);
+    if let Ca::Decrypted(authority) = &ca {
+        saved::install(authority, &data_dir.join("pki"))
+            .context("the history was restored, but the CA was not")?;
+        answer["includesCa"] = json!(true);
+    }
     let directory = shell_quote(&data_dir.to_string_lossy());
-    output::print(format, &restored, || {
+    output::print(format, &answer, || {
         format!(
             "Restored {}.\nThe next {} revisions are skipped, because the old cluster may have issued them.\nThe new cluster is {}; it \
-             starts at revision {}, and includes the old cluster's history.\n{}\n\nStart its first server, at an address that the agents \
+             starts at revision {}, and includes the old cluster's history.\n{}\n{}\n\nStart its first server, at an address that the agents \
              know:\n  reckon server --init --data-dir {directory}\nor start all of it on this machine:\n  reckon up --data-dir {}\n",
             summary(&restored),
             restored.gap,
             restored.cluster,
             restored.revision,
             workloads(options),
+            ca.describe(),
             shell_quote(&up_directory(data_dir).to_string_lossy()),
         )
     })
@@ -102,13 +163,14 @@ async fn try_out(
     if let Some(data_dir) = &flags.data_dir {
         new_cluster::check_unused(data_dir)?;
     }
+    let ca = Ca::load(&archive, flags).await?;
     let scratch = tempfile::Builder::new().prefix("reckon-restore-").tempdir();
     let scratch = scratch.context("failed to create a temporary directory; check $TMPDIR")?;
     let restored = restore(&archive, scratch.path(), options).await?;
     let answer = json!({
         "dryRun": true, "from": restored.from, "before": restored.before, "beforeRevision": restored.before_revision,
         "archiveRevision": restored.archive_revision, "at": restored.at, "atTime": restored.at_time, "gap": restored.gap,
-        "objects": restored.objects, "resources": restored.resources,
+        "objects": restored.objects, "resources": restored.resources, "includesCa": matches!(ca, Ca::Decrypted(_)),
     });
     output::print(format, &answer, || {
         let counts = restored.resources.iter();
@@ -116,10 +178,11 @@ async fn try_out(
             .map(|(resource, count)| format!("{count:>8} {resource}"))
             .collect();
         format!(
-            "Would restore {}:\n{}\n{}\nNothing was written (dry run).\n",
+            "Would restore {}:\n{}\n{}\n{}\nNothing was written (dry run).\n",
             summary(&restored),
             counts.join("\n"),
             workloads(options),
+            ca.describe(),
         )
     })
 }

@@ -1,0 +1,114 @@
+//! Copies the CA between a `pki/` directory and a backup. A different CA is never overwritten.
+
+use std::fs::{self, DirBuilder};
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail};
+use history::archive::authority::Authority;
+use rcgen::KeyPair;
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+
+use crate::files;
+
+/// Reads `ca.crt` and `ca.key`, which must belong together.
+pub fn read(pki: &Path) -> Result<Authority> {
+    let read = |name: &str| {
+        let path = pki.join(name);
+        fs::read_to_string(&path).with_context(|| format!("failed to read {}", path.display()))
+    };
+    let authority = Authority {
+        certificate: read("ca.crt")?,
+        key: read("ca.key")?,
+    };
+    if !is_in(&authority, authority.certificate.as_bytes()) {
+        bail!("ca.key in {} is not the key of ca.crt", pki.display());
+    }
+    Ok(authority)
+}
+
+/// Whether one of these PEM certificates has the authority's key. A renewed CA certificate keeps its key.
+pub fn is_in(authority: &Authority, certificates: &[u8]) -> bool {
+    let Ok(key) = KeyPair::from_pem(&authority.key) else {
+        return false;
+    };
+    let mut certificates = CertificateDer::pem_slice_iter(certificates).flatten();
+    certificates.any(|der| {
+        x509_parser::parse_x509_certificate(&der).is_ok_and(|(_, certificate)| {
+            *certificate.public_key().subject_public_key.data == *key.public_key_raw()
+        })
+    })
+}
+
+/// Fails if the directory has a different CA. Writes nothing.
+pub fn check_fits(authority: &Authority, pki: &Path) -> Result<()> {
+    let existing = |name: &str| match fs::read_to_string(pki.join(name)) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => {
+            Err(error).with_context(|| format!("failed to read {}", pki.join(name).display()))
+        }
+    };
+    let certificate_fits = existing("ca.crt")?.is_none_or(|pem| is_in(authority, pem.as_bytes()));
+    let key_fits = existing("ca.key")?.is_none_or(|key| {
+        let certificate = String::new();
+        is_in(
+            &Authority { certificate, key },
+            authority.certificate.as_bytes(),
+        )
+    });
+    if !(certificate_fits && key_fits) {
+        bail!(
+            "{} holds a different CA than the backup: move that directory away, or use another --data-dir",
+            pki.display()
+        );
+    }
+    Ok(())
+}
+
+/// Writes those of the CA's files that the directory lacks.
+pub fn install(authority: &Authority, pki: &Path) -> Result<()> {
+    check_fits(authority, pki)?;
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(pki);
+    created.with_context(|| format!("failed to create the directory {}", pki.display()))?;
+    for (name, text, mode) in [
+        ("ca.key", &authority.key, 0o600),
+        ("ca.crt", &authority.certificate, 0o644),
+    ] {
+        if !pki.join(name).exists() {
+            files::replace(&pki.join(name), text.as_bytes(), mode, |_| Ok(()))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pki::Pki;
+
+    #[test]
+    fn saved_ca_is_installed_unless_another_is_there() {
+        let folder = tempfile::tempdir().unwrap();
+        let pki = |name: &str| folder.path().join(name).join("pki");
+        let now = std::time::SystemTime::now().into();
+        for name in ["ours", "other"] {
+            Pki::open(&folder.path().join(name), None, now).unwrap();
+        }
+        let (ours, other) = (read(&pki("ours")).unwrap(), read(&pki("other")).unwrap());
+        for name in ["new", "new", "ours"] {
+            install(&ours, &pki(name)).unwrap();
+            assert!(read(&pki(name)).unwrap() == ours, "{name}");
+        }
+        let error = install(&ours, &pki("other")).unwrap_err().to_string();
+        assert!(error.contains("holds a different CA"), "{error}");
+        assert!(read(&pki("other")).unwrap() == other);
+
+        fs::write(pki("new").join("ca.key"), &other.key).unwrap();
+        let error = read(&pki("new")).err().unwrap().to_string();
+        assert!(error.contains("is not the key of ca.crt"), "{error}");
+        assert!(check_fits(&ours, &pki("new")).is_err());
+    }
+}
