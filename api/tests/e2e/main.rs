@@ -13,6 +13,7 @@ mod bad_input;
 mod cluster;
 mod controllers;
 mod damaged;
+mod disaster;
 mod disk_full;
 mod disk_stalled;
 mod disks;

@@ -1,0 +1,249 @@
+//! All servers' disks are lost: the drill with a live agent and its containers, and `reckon up` on a restored directory.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Options, said_by};
+use crate::pods::{Asking, running};
+use crate::process::Process;
+use crate::{image, wait};
+
+const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
+
+/// A web server that is bound to the agent's node.
+fn start_pod(cluster: &Cluster, name: &str, finalizers: &[&str]) -> Value {
+    let container = json!({
+        "name": "web", "image": image::reference("v1"), "command": ["httpd", "-f", "-p", "8080", "-h", "/www"],
+    });
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "finalizers": finalizers},
+        "spec": {"nodeName": "agent-1", "terminationGracePeriodSeconds": 1, "containers": [container]},
+    });
+    cluster.apply(&pod.to_string());
+    wait_until_it_answers(cluster, name)
+}
+
+fn ask(pod: &Value) -> Result<String, String> {
+    image::version_at(pod["status"]["podIP"].as_str().ok_or("no address")?)
+}
+
+fn wait_until_it_answers(cluster: &Cluster, name: &str) -> Value {
+    wait::until("the pod to answer", 60, || {
+        let pod = cluster.kubectl_json(&["get", "pod", name]);
+        ask(&pod).map(|_| pod)
+    })
+}
+
+fn wait_until_stopped(pod: &Value) {
+    wait::until("the pod to stop", 60, || ask(pod).map_or(Ok(()), Err));
+}
+
+fn assert_refused(output: &Output, part: &str) {
+    let said = said_by(output);
+    assert!(!output.status.success() && said.contains(part), "{said}");
+}
+
+fn text(path: &Path) -> String {
+    path.display().to_string()
+}
+
+#[test]
+fn agent_keeps_its_containers_after_all_servers_are_lost() {
+    let place = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", text(&place.path().join("backups")));
+    let mut cluster = Cluster::prepare(Options {
+        agents: 1,
+        simulated_nodes: 0,
+        flags: &["--no-restart"],
+    });
+    cluster.environment(&[("RECKON_BACKUP_PASSPHRASE", "correct horse")]);
+    image::provide(&cluster, "v1");
+    cluster.up();
+    cluster.apply(&image::deployment(2, "v1", ""));
+    let deleted = start_pod(&cluster, "deleted", &["example.com/hold"]);
+    cluster.kubectl(&["rollout", "status", "deployment/web", "--timeout=120s"]);
+    cluster.kubectl(&["label", "node", "agent-1", "disk=ssd"]);
+    cluster.kubectl(&["taint", "node", "agent-1", "gpu=yes:NoSchedule"]);
+    cluster.kubectl(&["cordon", "agent-1"]);
+    let node = cluster.kubectl_json(&["get", "node", "agent-1"]);
+    let (before, agent) = (running(&cluster), cluster.pid("agent-1"));
+    let asking = Asking::start(&before);
+    cluster.reckon_json(&["backup", "create", "--to", &url, "--include-ca"]);
+
+    // None of this is in the backup.
+    cluster.kubectl(&["delete", "pod", "deleted", "--wait=false"]);
+    let maps = (0..200).map(
+        |n| json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": format!("m{n}")}}),
+    );
+    cluster.apply(
+        &json!({"apiVersion": "v1", "kind": "List", "items": maps.collect::<Value>()}).to_string(),
+    );
+    let later = start_pod(&cluster, "later", &[]);
+    wait_until_stopped(&deleted);
+
+    cluster.kill_9(&SERVERS);
+    for server in SERVERS {
+        wait::until("the server to exit", 30, || {
+            cluster.pid(server).map_or(Ok(()), Err)
+        });
+        fs::remove_dir_all(cluster.path(server)).unwrap();
+    }
+    fs::remove_file(cluster.path("pki/ca.key")).unwrap();
+
+    let data_dir = place.path().join("new");
+    let restore = ["restore", "--from", &url, "--data-dir", &text(&data_dir)];
+    let restored =
+        cluster.reckon_json(&[&restore[..], &["--keep-workloads", "--revision-gap", "1"]].concat());
+    let seen: u64 = later["metadata"]["resourceVersion"]
+        .as_str()
+        .unwrap()
+        .parse()
+        .unwrap();
+    let begins = restored["revision"].as_u64().unwrap();
+    assert!(
+        begins + 100 < seen,
+        "the agent must be ahead of the new cluster: {seen}, {restored}"
+    );
+    let listen = format!("127.0.0.1:{}", cluster.port);
+    let _server = Process::start(
+        &data_dir,
+        &["--init", "--name", "server-1", "--listen", &listen],
+    );
+    // From here on, with the old kubeconfig.
+    cluster.wait_until_serving(1);
+
+    wait_until_stopped(&later);
+    assert_refused(
+        &cluster.kubectl_with(&["get", "pod", "later"], ""),
+        "not found",
+    );
+    let revived = wait_until_it_answers(&cluster, "deleted");
+    assert_eq!(revived["metadata"]["uid"], deleted["metadata"]["uid"]);
+    cluster.kubectl(&["rollout", "status", "deployment/web", "--timeout=60s"]);
+    assert_eq!((running(&cluster), cluster.pid("agent-1")), (before, agent));
+    assert_eq!(
+        cluster
+            .kubectl(&["logs", "deployment/web"])
+            .matches("started")
+            .count(),
+        1
+    );
+    asking.finish_without_a_failure();
+
+    let kept = cluster.kubectl_json(&["get", "node", "agent-1"]);
+    for field in [
+        "/metadata/uid",
+        "/metadata/labels/disk",
+        "/spec/unschedulable",
+        "/spec/podCIDR",
+        "/spec/taints/0/key",
+    ] {
+        assert!(node.pointer(field).is_some(), "{field}: {node}");
+        assert_eq!(kept.pointer(field), node.pointer(field), "{field}");
+    }
+    cluster.stop();
+}
+
+#[test]
+fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
+    let place = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", text(&place.path().join("backups")));
+    let file = |name: &str, content: &str| {
+        fs::write(place.path().join(name), content).unwrap();
+        text(&place.path().join(name))
+    };
+    let (right, wrong, empty) = (
+        file("right", "secret\n"),
+        file("wrong", "other"),
+        file("empty", "\n"),
+    );
+    // The first release reads log level 2.
+    let mut cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--servers", "1", "--max-level", "2"],
+    });
+    cluster.kubectl(&["create", "configmap", "kept"]);
+    let old_kubeconfig = file(
+        "kubeconfig",
+        &fs::read_to_string(cluster.kubeconfig()).unwrap(),
+    );
+    let create = ["backup", "create", "--to", &url, "--include-ca"];
+    assert_refused(&cluster.reckon(&create), "needs a passphrase");
+    assert_refused(
+        &cluster.reckon(&[&create[..], &["--passphrase-file", &empty]].concat()),
+        "is empty",
+    );
+    cluster.reckon_json(&[&create[..], &["--passphrase-file", &right]].concat());
+    cluster.stop();
+    released_program_restores(&url, &place.path().join("released"));
+
+    let root = cluster.path("");
+    for (data_dir, servers) in [(root.clone(), "3"), (root.join("server-1"), "1")] {
+        fs::remove_dir_all(&root).unwrap();
+        let restore = [
+            "restore",
+            "--from",
+            &url,
+            "--data-dir",
+            &text(&data_dir),
+            "--passphrase-file",
+        ];
+        assert_refused(
+            &cluster.reckon(&[&restore[..], &[&wrong]].concat()),
+            "the passphrase is wrong",
+        );
+        let dry_run = [&restore[..], &[&right, "--dry-run"]].concat();
+        let planned = cluster.reckon_json(&dry_run);
+        assert!(!root.exists(), "nothing was written");
+        let restored = cluster.reckon_json(&[&restore[..], &[&right]].concat());
+        for field in ["at", "objects", "includesCa"] {
+            assert_eq!(planned[field], restored[field], "{planned} {restored}");
+        }
+        assert!(
+            planned["resources"]["configmaps"].as_u64() >= Some(1),
+            "{planned}"
+        );
+        assert_refused(&cluster.reckon(&dry_run), "or an earlier restore");
+
+        cluster.set("--servers", servers);
+        cluster.up();
+        let status = cluster.api(1).get("/reckon/v1/status").body;
+        assert_eq!(status["cluster"], restored["cluster"]);
+        assert_eq!(
+            cluster.status()["members"]
+                .as_array()
+                .unwrap()
+                .len()
+                .to_string(),
+            servers
+        );
+        cluster.kubectl(&["--kubeconfig", &old_kubeconfig, "get", "configmap", "kept"]);
+        cluster.stop();
+    }
+}
+
+/// The CA's files do not keep the released program from reading the history.
+fn released_program_restores(url: &str, data_dir: &Path) {
+    let Ok(released) = std::env::var("RECKON_RELEASED") else {
+        eprintln!(
+            "skipped the released program: RECKON_RELEASED names none; 'make test-full' sets it"
+        );
+        return;
+    };
+    let data_dir = text(data_dir);
+    for command in [
+        &["backup", "verify"][..],
+        &["restore", "--data-dir", &data_dir],
+    ] {
+        let output = Command::new(&released)
+            .args(command)
+            .args(["--from", url])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", said_by(&output));
+    }
+}
