@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use super::history::changes;
 use super::resource::Target;
 use super::{Connection, shutdown_signal};
+use crate::client::Client;
 use crate::exit_code::INTERRUPTED;
-use crate::output;
+use crate::{input, output};
 
 mod from_backup;
 mod live;
@@ -46,14 +47,22 @@ pub struct Args {
     /// The object to restore [default: all objects in the namespace, or in the cluster]
     #[arg(value_name = "KIND/NAME")]
     object: Option<String>,
+    /// The object's name, if the first argument is only a kind
+    name: Option<String>,
     /// The namespace to restore or, with KIND/NAME, the object's namespace
     #[arg(short, long)]
     namespace: Option<String>,
     /// Restore the whole cluster, regardless of the namespace of the kubeconfig context
     #[arg(short = 'A', long, conflicts_with_all = ["object", "namespace"])]
     all_namespaces: bool,
-    /// The revision or RFC 3339 time to restore to [default with --from: the end of the backup]
-    #[arg(long, value_name = "REVISION|TIME", required_unless_present = "from")]
+    /// The revision or time to restore to, such as 1042, 10m or 2026-11-21T08:00+01:00. A time of day needs an offset [default with
+    /// --from: the end of the backup]
+    #[arg(
+        long,
+        value_name = "REVISION|TIME",
+        allow_hyphen_values = true,
+        required_unless_present = "from"
+    )]
     at: Option<String>,
     #[command(flatten)]
     backup: from_backup::Flags,
@@ -66,14 +75,15 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     if let Some(url) = &args.backup.from {
-        let (at, format) = (args.at.clone(), args.connection.output);
+        let (at, format) = (args.moment(None).await?, args.connection.output);
         return from_backup::run(url, &args.backup, at, args.dry_run, format).await;
     }
     let client = args.connection.client()?;
-    let mut asked = json!({ "at": args.at, "dryRun": args.dry_run });
+    let mut asked = json!({ "at": args.moment(Some(&client)).await?, "dryRun": args.dry_run });
     match &args.object {
         Some(object) => {
-            let target = Target::resolve(&client, object, args.namespace.as_deref()).await?;
+            let object = input::object::join(object, args.name.as_deref())?;
+            let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
             target.name_in(&mut asked);
         }
         None => asked["namespace"] = json!(args.whole_namespace(client.namespace.as_deref())?),
@@ -96,6 +106,14 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 impl Args {
+    /// `--at` as a revision or an RFC 3339 time.
+    async fn moment(&self, client: Option<&Client>) -> Result<Option<String>> {
+        match &self.at {
+            Some(at) => input::time::for_writing(at, client).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
     /// What to restore where no object is named; None: the cluster. Whoever has chosen a namespace for all commands does not expect this
     /// one to go beyond it, and to delete what is new there.
     fn whole_namespace(&self, of_context: Option<&str>) -> Result<Option<&str>> {

@@ -135,7 +135,8 @@ fn a_cluster_as_of_a_moment() {
     };
     for (more, part) in [
         (&["--at", "99999999"][..], "the archive ends at revision"),
-        (&["--at", "noon"], "neither a revision nor a time"),
+        (&["--at", "noon"], "is not a revision or a time"),
+        (&["--at", "2026-01-31 12:00"], "has no UTC offset"),
     ] {
         let output = restore(more);
         let said = said_by(&output);
