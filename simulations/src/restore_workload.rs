@@ -122,7 +122,7 @@ impl Done {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a restore's answer in. What it says it has left is not looked for.
+    /// Records a restore for checking. Nothing in this namespace is a reason to skip an object, so `left` excuses no difference.
     fn restored(&self, told: &Value, name: Option<String>) {
         let revisions = told["revisions"].as_array().into_iter().flatten();
         let by = revisions.filter_map(Value::as_u64).max();
@@ -131,9 +131,7 @@ impl Done {
         };
         let mut books = self.lock();
         books.restored += 1;
-        if told["left"] == json!([]) {
-            books.restores.push(Restore { at, by, name });
-        }
+        books.restores.push(Restore { at, by, name });
     }
 }
 

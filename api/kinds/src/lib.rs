@@ -7,6 +7,7 @@
 pub mod admission;
 pub mod age;
 pub mod catalog;
+mod claim;
 pub mod discovery;
 pub mod error;
 pub mod kind;

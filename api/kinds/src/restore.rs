@@ -3,6 +3,7 @@
 //! The restore engine knows no kind. It copies the desired state of a past object and asks the kind's [`RestoreHooks`] wherever that is not
 //! enough: fields that were assigned rather than requested, objects that must not run again, objects that others depend on.
 
+use crate::claim::Claim;
 use serde_json::Value;
 use std::fmt::Debug;
 
@@ -12,6 +13,17 @@ pub enum RestoreOrder {
     /// Other objects cannot be created until these exist.
     First,
     Normal,
+}
+
+/// How a live restore treats the dependents that name an object as their controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dependents {
+    /// No built-in controller creates them, so they are restored like any other object.
+    Restored,
+    /// The kind's controller creates and updates them, so they are left to it.
+    Managed,
+    /// Managed, but the controller keeps old ones that it cannot create again: see [`RestoreHooks::is_history`].
+    ManagedWithHistory,
 }
 
 /// A kind's part in a restore. All methods are pure, and the defaults suit a kind whose objects hold only what their author wrote.
@@ -27,9 +39,19 @@ pub trait RestoreHooks: Debug + Send + Sync {
     /// Removes the fields that tie an object to its earlier life, before it is created again. The caller removes `status`.
     fn prepare_recreate(&self, _object: &mut Value) {}
 
-    /// Removes the claims (IP addresses, ports) from an object that is created again, so that new ones are allocated. Called when
-    /// another object holds one of them.
-    fn clear_claims(&self, _object: &mut Value) {}
+    /// Removes these claims (IP addresses, ports), which the object cannot have again, so that others are allocated in their place.
+    fn clear_claims(&self, _object: &mut Value, _unavailable: &[Claim]) {}
+
+    /// What happens to the objects of `resource` (`apps/replicasets`) whose controller is of this kind.
+    fn dependents(&self, _resource: &str) -> Dependents {
+        Dependents::Restored
+    }
+
+    /// True if a missing managed `dependent` must be created again, because the controller of `owner` would not do so. Both are past
+    /// versions. `present` counts the dependents of that resource which the owner has now.
+    fn is_history(&self, _owner: &Value, _dependent: &Value, _present: usize) -> bool {
+        false
+    }
 
     /// True if the object had run to completion. It is not created again, because it would repeat its work.
     fn has_completed(&self, _object: &Value) -> bool {
@@ -41,7 +63,8 @@ pub trait RestoreHooks: Debug + Send + Sync {
         false
     }
 
-    /// True if a restore may change the immutable fields of a different object (another uid) that has taken the name.
+    /// True if a restore may change the immutable fields of a different object (another uid) that has taken the name. Otherwise it
+    /// deletes that object and creates the past one.
     fn may_overwrite_replacement(&self) -> bool {
         false
     }

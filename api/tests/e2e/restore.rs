@@ -1,5 +1,8 @@
 //! `reckon restore` on a living cluster, as an operator types it: shown, done, seen by those who watch, and undone.
 
+mod scenarios;
+mod terminal;
+
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
@@ -122,17 +125,18 @@ fn one_object_back_and_forth() {
         &format!("Restore as of revision {red}"),
     );
 
-    // A controller would have the last word on it.
-    let uid = cluster.kubectl(&["get", "configmap", "a", "-o", "jsonpath={.metadata.uid}"]);
-    let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "a", "uid": uid, "controller": true});
-    let owned = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "owned", "ownerReferences": [owner]}});
-    cluster.apply(&owned.to_string());
+    // The Deployment's controller would have the last word on its ReplicaSet.
+    cluster.kubectl(&["create", "deployment", "web", "--image=i", "--replicas=0"]);
+    let managed = wait::until("the ReplicaSet", 30, || {
+        let name = cluster.kubectl(&["get", "replicasets", "-o", "name"]);
+        Some(name).filter(|name| !name.is_empty()).ok_or("none")
+    });
     // Whoever has chosen a namespace means no other.
     let choose = "--namespace=default";
     cluster.kubectl(&["config", "set-context", "--current", choose]);
     for (arguments, why) in [
         (
-            ["configmap/owned", "--at", &red],
+            [managed.trim(), "--at", &red],
             "the object is managed by a controller",
         ),
         (

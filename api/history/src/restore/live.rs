@@ -3,75 +3,55 @@
 //! A restore that fits is one atomic event. A larger one takes several, which share an id and each name the previous one as their cause.
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
 
+use super::batch::next_event;
 use super::plan::{Inputs, plan};
 use super::report::Report;
+use super::request::{RestoreRequest, check_exists};
 use super::resume;
 use super::scope::Scope;
 use super::sink::{Sink, copy_state};
-use super::step::{Plan, Skipped, Step};
+use super::step::{Note, Plan, Restored, Step};
+use super::terminating::Wait;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
 use bytes::Bytes;
-use eventstore::{Expected, Key, Proposal, Rejection, View};
+use eventstore::{Rejection, View};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use kinds::error::StatusError;
 use kinds::write::Origin;
 use replica::ProposeError;
 use seams::blocking;
-use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
+pub use super::batch::MAX_CHANGES;
+
 /// Events of one restore, and plans in a row that others' changes made useless.
 const MAX_EVENTS: usize = 1_000;
 const MAX_CONFLICTS: usize = 50;
-/// Changes of one event, which is folded in one go: others' writes wait behind it no longer than behind an entry that is full of single ones.
-pub const MAX_CHANGES: usize = 900;
-/// Their bytes. The other half of a proposal is for its expectations, and for what exchanges addresses and has to go together.
-const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
 /// Lines that wait for a slow reader; then the restore waits too.
 const MAX_QUEUED_LINES: usize = 4;
 /// An empty line says that it goes on, where there is nothing else to say for so long.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct RestoreRequest {
-    /// A revision or a time.
-    at: String,
-    #[serde(default)]
-    namespace: Option<String>,
-    /// `apps/deployments`
-    #[serde(default)]
-    resource: Option<String>,
-    #[serde(default)]
-    name: Option<String>,
-    #[serde(default)]
-    dry_run: bool,
-    /// Of a restore that broke off: it goes on.
-    #[serde(default)]
-    id: Option<Uuid>,
-}
-
 pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     if call.info.verb != "create" {
         return Err(StatusError::method_not_allowed());
     }
-    let body: RestoreRequest = serde_json::from_slice(&call.body)
-        .map_err(|error| StatusError::bad_request(format!("invalid restore request: {error}")))?;
+    let body = RestoreRequest::parse(&call.body)?;
     let (resource, name) = (body.resource.as_deref(), body.name.as_deref());
     let scope = Scope::new(&call.catalog, body.namespace.as_deref(), resource, name)?;
     let then = Moment::named(call.replica(), &body.at, call.deadline).await?;
     // A restore that is being resumed may have deleted the object already.
     if body.id.is_none() {
-        check_exists(call, &scope, &then).await?;
+        check_exists(&scope, &then, &now(call).await?)?;
     }
     let own = call.with(call.request());
     let mut restore = Restore {
@@ -84,7 +64,9 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         then,
         scope,
         dry_run: body.dry_run,
-        restored: BTreeSet::new(),
+        restored: Restored::new(),
+        wait: Wait::new(body.wait_seconds),
+        warnings: Vec::new(),
         revisions: Vec::new(),
         is_resumed: false,
         events: 0,
@@ -115,7 +97,9 @@ struct Restore {
     scope: Scope,
     dry_run: bool,
     sink: Sink,
-    restored: BTreeSet<Key>,
+    restored: Restored,
+    wait: Wait,
+    warnings: Vec<Note>,
     revisions: Vec<u64>,
     /// It broke off before. Who was asked then may have been at one more event when it was asked for again.
     is_resumed: bool,
@@ -153,17 +137,15 @@ impl Restore {
     async fn run(&mut self) -> Result<Value, StatusError> {
         let skipped = self.plan_and_apply().await;
         let skipped = skipped.map_err(|error| with_progress(error, &self.revisions))?;
-        let skipped: Vec<Value> = skipped
-            .iter()
-            .map(|skipped| json!({"key": skipped.key.to_string(), "why": skipped.why}))
-            .collect();
+        let notes = |notes: &[Note]| notes.iter().map(Note::to_json).collect::<Vec<_>>();
         Ok(json!({
-            "id": self.id(), "at": self.at, "dryRun": self.dry_run, "revisions": self.revisions, "left": skipped, "plans": self.plans,
+            "id": self.id(), "at": self.at, "dryRun": self.dry_run, "revisions": self.revisions, "left": notes(&skipped),
+            "plans": self.plans, "warnings": notes(&self.warnings),
         }))
     }
 
     /// Plan by plan, until there is nothing more to do; what is left then.
-    async fn plan_and_apply(&mut self) -> Result<Vec<Skipped>, StatusError> {
+    async fn plan_and_apply(&mut self) -> Result<Vec<Note>, StatusError> {
         self.send_progress(0).await;
         let mut conflicts = 0;
         while self.events < MAX_EVENTS {
@@ -175,7 +157,14 @@ impl Restore {
             let plan = blocking(|| self.plan(&view))?;
             self.plans += 1;
             if plan.steps.is_empty() {
-                return Ok(plan.skipped.into_iter().chain(plan.waiting).collect());
+                if !plan.terminating.is_empty() && !self.wait.is_over() {
+                    self.wait_for(plan.terminating, &view).await?;
+                    continue;
+                }
+                self.warnings.extend(plan.warnings);
+                let terminating = plan.terminating.into_iter();
+                let timed_out = terminating.map(|note| self.wait.timed_out(note));
+                return Ok(timed_out.chain(plan.skipped).chain(plan.waiting).collect());
             }
             let before = self.events;
             self.apply_steps(plan.steps.into(), plan.waiting.len())
@@ -195,12 +184,37 @@ impl Restore {
         )))
     }
 
-    fn plan(&self, view: &View) -> Result<Plan, StatusError> {
+    /// Waits until it is worth planning again. A dry run goes on as if the objects were gone.
+    async fn wait_for(&mut self, objects: Vec<Note>, view: &View) -> Result<(), StatusError> {
+        if self.dry_run {
+            let gone = self.sink.assume_gone(self.at, &objects);
+            gone.map_err(propose_error)?;
+            self.events += 1;
+            // The restore's own deletions are among its items already.
+            let others = objects
+                .into_iter()
+                .filter(|note| !self.restored.contains_key(&note.key));
+            self.warnings
+                .extend(others.map(|note| self.wait.assumed_gone(note)));
+            return Ok(());
+        }
+        let mut line = self.progress(objects.len());
+        line["waitingFor"] = objects.iter().map(|note| note.key.to_string()).collect();
+        self.send(line).await;
+        self.wait
+            .until_changed(self.call.replica(), view, &objects)
+            .await;
+        self.check_client_connected()
+    }
+
+    fn plan(&mut self, view: &View) -> Result<Plan, StatusError> {
         let registry = self.call.registry();
+        // Taken for each plan, because an earlier one may have restored the definition of a resource.
+        let catalog = registry.catalogs().current();
+        self.scope.add_dependents(&catalog, &self.then, view)?;
         plan(&Inputs {
             env: &registry.environment(Origin::Restore, &self.call.request().actor),
-            // Taken for each plan, because an earlier one may have restored the definition of a resource.
-            catalog: &registry.catalogs().current(),
+            catalog: &catalog,
             view,
             past: &self.then,
             scope: &self.scope,
@@ -246,7 +260,8 @@ impl Restore {
                     self.events += 1;
                     self.revisions.extend(revision);
                     self.report.extend(&event);
-                    self.restored.extend(event.into_iter().map(|step| step.key));
+                    self.restored
+                        .extend(event.into_iter().map(|step| (step.key, step.action)));
                     self.send_progress(steps.len() + waiting).await;
                 }
                 // It is planned again whole, so that it stays one event.
@@ -274,18 +289,26 @@ impl Restore {
         Ok(())
     }
 
-    /// How far it is, where somebody reads along.
     async fn send_progress(&mut self, to_do: usize) {
-        let Some(lines) = &self.lines else {
-            return;
+        let line = self.progress(to_do);
+        self.send(line).await;
+    }
+
+    /// A line of the stream. It takes the items that were not sent yet.
+    fn progress(&mut self, to_do: usize) -> Value {
+        let items = match self.lines {
+            Some(_) => std::mem::take(&mut self.report.items),
+            None => Vec::new(),
         };
         let done = self.restored.len();
-        let line = json!({
-            "id": self.id(), "at": self.at, "done": done, "of": done + to_do, "revisions": self.revisions,
-            "items": std::mem::take(&mut self.report.items),
-        });
-        // Whether anybody reads is asked before the next event.
-        drop(lines.send(line).await);
+        json!({"id": self.id(), "at": self.at, "done": done, "of": done + to_do, "revisions": self.revisions, "items": items})
+    }
+
+    async fn send(&self, line: Value) {
+        if let Some(lines) = &self.lines {
+            // A disconnected client is noticed before the next event.
+            drop(lines.send(line).await);
+        }
     }
 
     /// What nobody reads any more ends: somebody may have asked another server to go on with it.
@@ -326,46 +349,4 @@ async fn now(call: &RequestContext) -> Result<View, StatusError> {
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let view = call.replica().linearizable(deadline).await;
     view.map_err(|error| unavailable(&error))
-}
-
-/// A name that exists neither now nor in the past is a typo, not a restore with nothing to do.
-async fn check_exists(
-    call: &RequestContext,
-    scope: &Scope,
-    then: &Moment,
-) -> Result<(), StatusError> {
-    let Some(key) = scope.named() else {
-        return Ok(());
-    };
-    if then.get(&key)?.is_some() || now(call).await?.get(&key).is_some() {
-        return Ok(());
-    }
-    let (group, plural) = key.resource.rsplit_once('/').unwrap_or(("", &key.resource));
-    let mut error = StatusError::not_found(group, plural, &key.name);
-    error.message += &format!(", neither now nor at revision {}", then.revision());
-    Err(error)
-}
-
-/// As many steps as go into one event, one at least. What exchanges something goes together.
-fn next_event(steps: &mut VecDeque<Step>, restored: &BTreeSet<Key>) -> Vec<Step> {
-    let (mut bytes, mut changes) = (0, 0);
-    let mut event: Vec<Step> = Vec::new();
-    while let Some(step) = steps.front() {
-        bytes += step.bytes();
-        changes += step.changes.len();
-        let together = step.swaps_claims && event.last().is_some_and(|last| last.swaps_claims);
-        let full = bytes > MAX_BYTES || changes > MAX_CHANGES;
-        if full && !event.is_empty() && !together {
-            break;
-        }
-        event.extend(steps.pop_front());
-    }
-    // A namespace that was planned to come in the same event, and came in one before.
-    let expectations = event.iter_mut().flat_map(|step| &mut step.expectations);
-    for expectation in expectations {
-        if expectation.is == Expected::Absent && restored.contains(&expectation.key) {
-            expectation.is = Expected::NotTerminating;
-        }
-    }
-    event
 }

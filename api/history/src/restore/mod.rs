@@ -2,6 +2,8 @@
 //!
 //! A restore only appends events, so it is audited, and can be undone, like any other change.
 
+mod batch;
+mod dependents;
 mod desired;
 pub mod live;
 pub mod new_cluster;
@@ -9,7 +11,9 @@ mod owners;
 mod plan;
 mod reallocate;
 mod report;
+mod request;
 mod resume;
 mod scope;
 mod sink;
 mod step;
+mod terminating;

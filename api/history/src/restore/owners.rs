@@ -13,7 +13,27 @@ pub(super) struct Owner<'a> {
     pub uid: &'a str,
 }
 
-/// The references of `past` to those owners that exist in `view` and pass `may_own`. Owners of unknown kinds are dropped.
+/// The owner that one of the references of `dependent` names. None: its kind is not served.
+pub(super) fn resolve<'a>(
+    catalog: &'a Catalog,
+    dependent: &Value,
+    reference: &'a Value,
+) -> Option<Owner<'a>> {
+    let field = |name: &str| text(&reference[name]);
+    let kind = catalog.by_kind(field("apiVersion"), field("kind"))?;
+    let namespace = match kind.namespaced {
+        true => text(&dependent["metadata"]["namespace"]),
+        false => "",
+    };
+    Some(Owner {
+        kind,
+        key: Key::new(kind.resource(), namespace, field("name")),
+        uid: field("uid"),
+    })
+}
+
+/// The references of `past` to those owners that exist in `view` and pass `may_own`. A reference to an unknown kind is kept as
+/// it is, because the garbage collector keeps its dependent too.
 ///
 /// The error is the key of a missing owner for which `is_restorable` holds: the object must wait for that owner's new uid.
 pub(super) fn references(
@@ -23,21 +43,11 @@ pub(super) fn references(
     may_own: impl Fn(&Owner) -> bool,
     is_restorable: impl Fn(&Owner) -> bool,
 ) -> Result<Vec<Value>, Key> {
-    let metadata = &past["metadata"];
     let mut references = Vec::new();
-    for reference in items(&metadata["ownerReferences"]) {
-        let field = |name: &str| text(&reference[name]);
-        let Some(kind) = catalog.by_kind(field("apiVersion"), field("kind")) else {
+    for reference in items(&past["metadata"]["ownerReferences"]) {
+        let Some(owner) = resolve(catalog, past, reference) else {
+            references.push(reference.clone());
             continue;
-        };
-        let namespace = match kind.namespaced {
-            true => text(&metadata["namespace"]),
-            false => "",
-        };
-        let owner = Owner {
-            kind,
-            key: Key::new(kind.resource(), namespace, field("name")),
-            uid: field("uid"),
         };
         if !may_own(&owner) {
             continue;

@@ -2,7 +2,7 @@
 //!
 //! The release and the new claim go into one event, so that no claim ever has two holders, and so that two objects can swap theirs.
 
-use super::step::{Plan, Skipped, Step};
+use super::step::{Note, Plan, Step};
 use eventstore::{Change, Key, Mutation};
 use kinds::write::claims::is_claim;
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ pub(super) fn mark_swaps(plan: &mut Plan) {
         return;
     }
     let takes = |step: &mut Step| taken(step).any(|key| swapped.contains(key));
-    let waiting = plan.steps.extract_if(.., takes).map(|step| Skipped {
+    let waiting = plan.steps.extract_if(.., takes).map(|step| Note {
         key: step.key,
         why: "too many objects need to swap IP addresses or ports in one event; restore fewer objects at a time".to_owned(),
     });

@@ -1,7 +1,7 @@
 //! Resumes an interrupted restore on any server, by reading from the log what was already done under its id.
 
 use super::report::Report;
-use super::step::Action;
+use super::step::{Action, Restored};
 use apiserver::request::RequestContext;
 use apiserver::response::{past_error, propose_error};
 use eventstore::{Cause, Event, Intent, Key, Object, Outcome};
@@ -21,7 +21,7 @@ const TRIES_APART: u32 = 10_000;
 /// What a restore has done so far.
 #[derive(Default)]
 pub(super) struct Progress {
-    pub restored: BTreeSet<Key>,
+    pub restored: Restored,
     pub revisions: Vec<u64>,
     last_try: Option<u32>,
 }
@@ -80,8 +80,8 @@ pub(super) fn done(
         })?;
         done.revisions.push(last);
         for (key, (before, after)) in objects(&event) {
-            show(key, before, after, report);
-            done.restored.insert(key.clone());
+            let action = show(key, before, after, report);
+            done.restored.insert(key.clone(), action);
         }
     }
     Ok(done)
@@ -100,7 +100,7 @@ fn objects(event: &Event) -> BTreeMap<&Key, (Version<'_>, Version<'_>)> {
     objects
 }
 
-fn show(key: &Key, before: Version, after: Version, report: &mut Report) {
+fn show(key: &Key, before: Version, after: Version, report: &mut Report) -> Action {
     let value = |version: Version| version.map_or(Value::Null, |object| object.to_value());
     let (old, new) = (value(before), value(after));
     let living = after.is_some_and(|object| !object.is_terminating());
@@ -110,4 +110,5 @@ fn show(key: &Key, before: Version, after: Version, report: &mut Report) {
         (false, _) => Action::Create,
     };
     report.push(key, action, &action.diff(&old, &new));
+    action
 }

@@ -1,11 +1,13 @@
 //! Which objects a restore covers: the whole cluster, one namespace with its contents, or one object.
+//! If that object has been deleted since, the objects that it owned are covered too.
 
+use super::dependents;
 use apiserver::registry::read_at::Moment;
-use eventstore::{Key, Object};
+use eventstore::{Key, Object, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{Kind, Nature};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Objects of one resource that a plan compares, on either side.
@@ -14,7 +16,11 @@ const MAX_OBJECTS: usize = 200_000;
 pub(super) enum Scope {
     Cluster,
     Namespace(String),
-    Object(Key),
+    Object {
+        key: Key,
+        /// None while the object still has its past uid.
+        dependents: Option<BTreeSet<Key>>,
+    },
 }
 
 impl Scope {
@@ -52,7 +58,31 @@ impl Scope {
                 )));
             }
         };
-        Ok(Self::Object(Key::new(kind.resource(), namespace, name)))
+        Ok(Self::Object {
+            key: Key::new(kind.resource(), namespace, name),
+            dependents: None,
+        })
+    }
+
+    /// Adds what the named object owned, once the past object is gone from `view`: the garbage collector deletes those with it.
+    pub fn add_dependents(
+        &mut self,
+        catalog: &Catalog,
+        past: &Moment,
+        view: &View,
+    ) -> Result<(), StatusError> {
+        if let Self::Object { key, dependents } = self
+            && dependents.is_none()
+            && let Some(was) = past.get(key)?.filter(|was| !was.is_terminating())
+            && view.get(key).is_none_or(|live| live.uid() != was.uid())
+        {
+            *dependents = Some(dependents::find(catalog, past, &was)?);
+        }
+        Ok(())
+    }
+
+    pub fn names_object(&self, object: &Key) -> bool {
+        matches!(self, Self::Object { key, .. } if key == object)
     }
 
     /// The object or the namespace that the request names.
@@ -60,7 +90,7 @@ impl Scope {
         match self {
             Self::Cluster => None,
             Self::Namespace(name) => Some(Key::namespace_object(name.as_str())),
-            Self::Object(key) => Some(key.clone()),
+            Self::Object { key, .. } => Some(key.clone()),
         }
     }
 
@@ -71,14 +101,13 @@ impl Scope {
         kind: &Kind,
     ) -> Result<BTreeMap<Key, Arc<Object>>, StatusError> {
         let resource = kind.resource();
-        if let Some(key) = self.named().filter(|key| *key.resource == *resource) {
-            let object = moment.get(&key)?;
-            return Ok(object.map(|object| (key, object)).into_iter().collect());
-        }
         let namespace = match self {
             Self::Cluster => None,
             Self::Namespace(name) if kind.namespaced => Some(name.as_str()),
-            Self::Namespace(_) | Self::Object(_) => return Ok(BTreeMap::new()),
+            Self::Namespace(_) => return get_each(moment, &resource, self.named().iter()),
+            Self::Object { key, dependents } => {
+                return get_each(moment, &resource, dependents.iter().flatten().chain([key]));
+            }
         };
         let chunk = moment.chunk(&resource, namespace, None, MAX_OBJECTS)?;
         if chunk.more {
@@ -89,4 +118,17 @@ impl Scope {
         let objects = chunk.objects.into_iter();
         Ok(objects.map(|object| (object.key.clone(), object)).collect())
     }
+}
+
+/// The objects of one resource among `keys`.
+fn get_each<'a>(
+    moment: &Moment,
+    resource: &str,
+    keys: impl Iterator<Item = &'a Key>,
+) -> Result<BTreeMap<Key, Arc<Object>>, StatusError> {
+    let mut objects = BTreeMap::new();
+    for key in keys.filter(|key| *key.resource == *resource) {
+        objects.extend(moment.get(key)?.map(|object| (key.clone(), object)));
+    }
+    Ok(objects)
 }

@@ -1,13 +1,16 @@
 //! Where a restore's events go: into the log, or for a dry run into a copy of the state.
 
+use super::batch::MAX_CHANGES;
 use super::reallocate;
-use super::step::Step;
+use super::step::{Note, Step};
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use eventstore::{
-    Entry, Intent, Outcome, Outcomes, Position, Proposal, ProposalId, Salt, State, View,
+    Change, Entry, Intent, Key, Mutation, Outcome, Outcomes, Position, Proposal, ProposalId, Salt,
+    State, View,
 };
 use replica::{Draft, ProposeError, Request};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -56,6 +59,29 @@ impl Sink {
                 Ok(None)
             }
         }
+    }
+
+    /// Completes deletions in a dry run's copy of the state, where no controller or agent does. A namespace goes with its contents.
+    pub fn assume_gone(&mut self, at: u64, objects: &[Note]) -> Result<(), ProposeError> {
+        let Self::DryRun(state, request) = self else {
+            return Ok(());
+        };
+        let gone: BTreeSet<&Key> = objects.iter().map(|note| &note.key).collect();
+        let is_gone = |key: &&Key| {
+            gone.contains(key) || gone.contains(&Key::namespace_object(key.namespace.clone()))
+        };
+        let keys = state.view().objects().map(|object| &object.key);
+        let remove = |key: &Key| Change {
+            key: key.clone(),
+            what: Mutation::Remove,
+        };
+        let changes: Vec<Change> = keys.filter(is_gone).map(remove).collect();
+        for changes in changes.chunks(MAX_CHANGES) {
+            let draft = Draft::objects(Intent::Restore { at }, Vec::new(), changes.to_vec());
+            fold(state, request, draft)?;
+            request.attempt += 1;
+        }
+        Ok(())
     }
 }
 

@@ -3,14 +3,22 @@
 use crate::audit::diff::{full_diff, without_noise};
 use eventstore::{Change, Expectation, Key, encode};
 use kinds::restore::RestoreOrder;
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The last thing that a restore has done to each object.
+pub(super) type Restored = BTreeMap<Key, Action>;
 
 #[derive(Default)]
 pub(super) struct Plan {
     pub steps: Vec<Step>,
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<Note>,
     /// Objects that wait for an owner, or for a claim that another object holds. They count as skipped once no steps remain.
-    pub waiting: Vec<Skipped>,
+    pub waiting: Vec<Note>,
+    /// Live objects that are being deleted, and must be gone before their past versions are created.
+    pub terminating: Vec<Note>,
+    /// Differences from the past that a restore makes by design. Those of the last plan are reported.
+    pub warnings: Vec<Note>,
 }
 
 /// The write of one object, as the write path admitted it.
@@ -69,8 +77,21 @@ impl Action {
     }
 }
 
-/// An object that is not restored, and the reason for the operator.
-pub(super) struct Skipped {
+/// What the operator is told about an object that is not as it was.
+pub(super) struct Note {
     pub key: Key,
     pub why: String,
+}
+
+impl Note {
+    pub fn new(key: &Key, why: impl Into<String>) -> Self {
+        Self {
+            key: key.clone(),
+            why: why.into(),
+        }
+    }
+
+    pub fn to_json(&self) -> Value {
+        json!({"key": self.key.to_string(), "why": self.why})
+    }
 }

@@ -1,8 +1,8 @@
 //! The strategy of a built-in kind, written as a table of functions so that it fits into a `const` row.
 
-use super::claim::{Claim, Want};
 use super::column::name_and_age;
 use super::strategy::{Context, Strategy, keep_all_but_status};
+use crate::claim::{Claim, Want};
 use crate::error::FieldError;
 use crate::restore::{DefaultRestore, RestoreHooks};
 use serde_json::Value;

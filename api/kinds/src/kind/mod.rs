@@ -1,6 +1,5 @@
 //! What a kind is: a [`Resource`] with its versions, [`Strategy`] and [`Conversion`], and [`Kind`], the handle to one version of it.
 
-mod claim;
 pub(crate) mod column;
 mod conversion;
 #[cfg(test)]
@@ -12,7 +11,7 @@ mod row;
 mod strategy;
 mod subresource;
 
-pub use claim::{Claim, Want};
+pub use crate::claim::{Claim, Want};
 pub use column::Column;
 pub use conversion::Conversion;
 pub use handle::{Kind, ResourceError};

@@ -1,7 +1,7 @@
 //! A resource's behaviour beyond its schema: defaults, validation, allocation, table cells.
 
-use super::claim::{Claim, Want};
 use super::column::name_and_age;
+use crate::claim::{Claim, Want};
 use crate::error::FieldError;
 use crate::restore::{DefaultRestore, RestoreHooks};
 use serde_json::Value;

@@ -44,6 +44,25 @@ pub fn released(view: &View, kind: &Kind, owner: &Key, old: &Value, new: &Value)
         .collect()
 }
 
+/// The claims of `object` that cannot be allocated, because another object holds them or they are outside the cluster's ranges.
+pub fn unavailable(
+    env: &Environment,
+    cluster: &Overlay,
+    kind: &Kind,
+    owner: &Key,
+    object: &Value,
+) -> Vec<Claim> {
+    let allocator = Allocator {
+        env,
+        cluster,
+        kind,
+        owner,
+    };
+    let mut claims = kind.strategy.claims(object);
+    claims.retain(|claim| !allocator.is_in_range(claim) || !allocator.is_free(claim));
+    claims
+}
+
 pub(super) fn release(view: &View, owner: &Key, claims: &[Claim], effects: &mut Effects) {
     for key in claims.iter().map(key_of) {
         // Another object may have taken the claim over.
@@ -183,6 +202,16 @@ impl Allocator<'_> {
                 .claims(&holder.to_value())
                 .contains(claim)
         })
+    }
+
+    fn is_in_range(&self, claim: &Claim) -> bool {
+        match claim {
+            Claim::ServiceAddress(IpAddr::V4(address)) => {
+                AddressRange::parse(&self.env.service_cidr).is_ok_and(|range| range.holds(*address))
+            }
+            Claim::ServiceAddress(IpAddr::V6(_)) => false,
+            Claim::NodePort(port) => (PORT_MIN..=PORT_MAX).contains(port),
+        }
     }
 
     fn claim(&self, claim: &Claim, effects: &mut Effects) {

@@ -1,5 +1,7 @@
 //! ReplicaSet: so many pods of one template. And what all kinds with a selector and a template share.
 
+mod restore;
+
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
@@ -34,6 +36,7 @@ pub static KIND: KindRow = KindRow {
         warnings,
         cells,
         field,
+        restore: &restore::ReplicaSetRestore,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT

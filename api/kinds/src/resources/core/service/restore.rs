@@ -1,37 +1,31 @@
-//! How a Service is restored: a live Service keeps its cluster IP, and a re-created one gets its old IP and node ports if they are free.
+//! How a Service is restored: it gets back its cluster IP and each of its node ports, except those that another Service holds.
 
+use crate::kind::Claim;
 use crate::restore::RestoreHooks;
-use serde_json::Value;
-use types::json::take_from;
-
-const CLUSTER_IP_FIELDS: [&str; 2] = ["clusterIP", "clusterIPs"];
+use serde_json::{Map, Value};
 
 #[derive(Debug)]
 pub(super) struct ServiceRestore;
 
 impl RestoreHooks for ServiceRestore {
-    fn keep_assigned(&self, current: &Value, restored: &mut Value) {
-        // Being headless is requested, not assigned, so a change of it is rolled back.
-        if is_headless(restored) != is_headless(current) {
-            return;
-        }
-        if let Some(spec) = restored.get_mut("spec") {
-            for field in CLUSTER_IP_FIELDS {
-                take_from(&current["spec"], spec, field);
-            }
-        }
-    }
-
-    fn clear_claims(&self, service: &mut Value) {
+    fn clear_claims(&self, service: &mut Value, unavailable: &[Claim]) {
         let Some(spec) = service.get_mut("spec").and_then(Value::as_object_mut) else {
             return;
         };
-        for field in CLUSTER_IP_FIELDS.into_iter().chain(["healthCheckNodePort"]) {
-            spec.shift_remove(field);
-        }
-        let ports = spec.get_mut("ports").and_then(Value::as_array_mut);
-        for port in ports.into_iter().flatten().filter_map(Value::as_object_mut) {
-            port.shift_remove("nodePort");
+        for claim in unavailable {
+            match claim {
+                Claim::ServiceAddress(_) => {
+                    spec.shift_remove("clusterIP");
+                    spec.shift_remove("clusterIPs");
+                }
+                Claim::NodePort(number) => {
+                    clear_port(spec, "healthCheckNodePort", *number);
+                    let ports = spec.get_mut("ports").and_then(Value::as_array_mut);
+                    for port in ports.into_iter().flatten().filter_map(Value::as_object_mut) {
+                        clear_port(port, "nodePort", *number);
+                    }
+                }
+            }
         }
     }
 
@@ -41,44 +35,36 @@ impl RestoreHooks for ServiceRestore {
     }
 }
 
-fn is_headless(service: &Value) -> bool {
-    service["spec"]["clusterIP"] == "None"
+fn clear_port(fields: &mut Map<String, Value>, field: &str, number: u16) {
+    if fields.get(field).is_some_and(|port| *port == number) {
+        fields.shift_remove(field);
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::resources::core::service::claims::claims;
     use serde_json::json;
 
-    fn at(ip: &str) -> Value {
-        json!({"spec": {"clusterIP": ip, "clusterIPs": [ip]}})
-    }
-
     #[test]
-    fn live_service_keeps_its_cluster_ip_unless_headlessness_changed() {
-        let external_name = json!({"spec": {}});
-        // Current, past, restored.
-        let rows = [
-            (at("10.96.0.2"), at("10.96.0.9"), at("10.96.0.2")),
-            (at("10.96.0.2"), at("None"), at("None")),
-            (at("None"), at("10.96.0.9"), at("10.96.0.9")),
-            (external_name.clone(), at("10.96.0.9"), external_name),
-        ];
-        for (current, mut past, expected) in rows {
-            ServiceRestore.keep_assigned(&current, &mut past);
-            assert_eq!(past, expected, "{current}");
-        }
-    }
-
-    #[test]
-    fn cleared_service_holds_no_claim() {
-        let mut service = json!({"spec": {
-            "type": "LoadBalancer", "clusterIP": "10.96.0.9", "clusterIPs": ["10.96.0.9"], "healthCheckNodePort": 30_002,
-            "ports": [{"port": 80, "nodePort": 30_001}, {"port": 81}],
+    fn only_the_unavailable_claim_is_cleared() {
+        let service = json!({"spec": {
+            "type": "LoadBalancer", "clusterIP": "10.96.0.9", "clusterIPs": ["10.96.0.9"], "healthCheckNodePort": 30_003,
+            "ports": [
+                {"port": 53, "protocol": "TCP", "nodePort": 30_001}, {"port": 53, "protocol": "UDP", "nodePort": 30_001},
+                {"port": 80, "nodePort": 30_002},
+            ],
         }});
-        ServiceRestore.clear_claims(&mut service);
-        let expected =
-            json!({"spec": {"type": "LoadBalancer", "ports": [{"port": 80}, {"port": 81}]}});
-        assert_eq!(service, expected);
+        let all = claims(&service);
+        assert_eq!(all.len(), 4);
+        for index in 0..all.len() {
+            let (mut cleared, mut expected) = (service.clone(), all.clone());
+            let unavailable = [expected.remove(index)];
+            ServiceRestore.clear_claims(&mut cleared, &unavailable);
+            assert_eq!(claims(&cleared), expected, "{unavailable:?}");
+            let has_address = cleared["spec"]["clusterIP"].is_string();
+            assert_eq!(has_address, index > 0, "{cleared}");
+        }
     }
 }

@@ -2,10 +2,14 @@
 
 mod batches;
 mod hooks;
+mod owned;
 mod reallocate;
+mod replace;
 mod revisions;
+mod rollout_history;
 mod several_events;
 mod skipped;
+mod terminating;
 mod write_path;
 
 use crate::harness::{Server, server};
@@ -17,6 +21,9 @@ use std::time::Duration;
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 const SHOP: &str = "/api/v1/namespaces/shop";
+const PODS: &str = "/api/v1/namespaces/default/pods";
+const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
+const REPLICA_SETS: &str = "/apis/apps/v1/namespaces/default/replicasets";
 
 pub(crate) async fn put(server: &Server, path: &str, object: Value) -> Value {
     let (code, made) = server.json("POST", path, object).await;
@@ -91,6 +98,59 @@ pub(crate) fn items(done: &Value) -> Vec<String> {
         .collect();
     items.sort();
     items
+}
+
+/// The `left` or `warnings` of a response as `key: why`, sorted.
+fn notes(list: &Value) -> Vec<String> {
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let note = |note: &Value| format!("{}: {}", text(&note["key"]), text(&note["why"]));
+    let mut notes: Vec<_> = list.as_array().unwrap().iter().map(note).collect();
+    notes.sort();
+    notes
+}
+
+async fn patch(server: &Server, path: &str, patch: Value) {
+    let (code, answer) = server.json("PATCH", path, patch).await;
+    assert_eq!(code, 200, "{answer}");
+}
+
+async fn delete(server: &Server, path: &str) {
+    let (code, answer) = server.json("DELETE", path, json!({})).await;
+    assert_eq!(code, 200, "{answer}");
+}
+
+/// `object` with `owner` as its only owner.
+fn owned_by(owner: &Value, controller: bool, mut object: Value) -> Value {
+    object["metadata"]["ownerReferences"] = json!([{
+        "apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"], "uid": owner["metadata"]["uid"],
+        "controller": controller,
+    }]);
+    object
+}
+
+fn pod(name: &str, image: &str, mode: &str) -> Value {
+    let container = json!({"name": "c", "image": image, "env": [{"name": "MODE", "value": mode}]});
+    json!({"metadata": {"name": name}, "spec": {"containers": [container]}})
+}
+
+/// The Deployment `web`, which selects the label `app`.
+fn deployment(app: &str, replicas: u32) -> Value {
+    let template = json!({"metadata": {"labels": {"app": app}}, "spec": {"containers": [{"name": "c", "image": "i:1"}]}});
+    let spec = json!({"replicas": replicas, "selector": {"matchLabels": {"app": app}}, "template": template});
+    json!({"metadata": {"name": "web"}, "spec": spec})
+}
+
+/// Waits until the items of the list at `path` pass `check`, and returns them.
+async fn listed(server: &Server, path: &str, check: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    for _ in 0..200 {
+        let (_, list) = server.get(path).await;
+        let items = list["items"].as_array().unwrap();
+        if check(items) {
+            return items.clone();
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    panic!("unexpected list: {:?}", server.get(path).await);
 }
 
 /// Names to (uid, text) of a namespace's config maps.
@@ -239,47 +299,12 @@ async fn one_object_and_its_limits() {
         ),
         (json!({"at": "1", "resource": "configmaps"}), 400),
         (json!({"at": "1", "more": 1}), 400),
+        (json!({"at": "1", "waitSeconds": 31}), 400),
     ] {
         let answer = server
             .json("POST", "/reckon/v1/restore", asked.clone())
             .await;
         assert_eq!(answer.0, code, "{asked}: {}", answer.1);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_its_controllers_is_left_to_it() {
-    let server = server().await;
-    let path = "/api/v1/namespaces/default/configmaps";
-    furnished(&server, "default").await;
-    let owner = put(&server, path, map("owner", "1")).await;
-    let owned = |name: &str| {
-        let mut owned = map(name, "1");
-        owned["metadata"]["ownerReferences"] = json!([{
-            "apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": owner["metadata"]["uid"], "controller": true,
-        }]);
-        owned
-    };
-    put(&server, path, owned("changed")).await;
-    put(&server, path, owned("gone")).await;
-    let at = newest(&server).await.to_string();
-    let patch = json!({"data": {"text": "2"}});
-    let changed = format!("{path}/changed");
-    assert_eq!(server.json("PATCH", &changed, patch).await.0, 200);
-    let gone = format!("{path}/gone");
-    assert_eq!(server.json("DELETE", &gone, json!({})).await.0, 200);
-    put(&server, path, owned("new")).await;
-
-    let all = json!({"at": at, "namespace": "default"});
-    let done = restore(&server, all).await;
-    assert_eq!((&done["items"], &done["left"]), (&json!([]), &json!([])));
-    // Whoever asks for it by its name is told.
-    for name in ["changed", "gone", "new"] {
-        let asked =
-            json!({"at": at, "namespace": "default", "resource": "configmaps", "name": name});
-        let done = restore(&server, asked).await;
-        let left = json!([{"key": format!("configmaps/default/{name}"), "why": "the object is managed by a controller; restore its owner instead"}]);
-        assert_eq!((&done["items"], &done["left"]), (&json!([]), &left));
     }
 }
 
@@ -357,6 +382,9 @@ async fn a_pod_that_had_ended_is_not_run_again() {
     let done = restore(&server, json!({"at": at, "namespace": "default"})).await;
     assert_eq!(items(&done), ["created pods/runs"], "{done}");
     assert_eq!(done["left"], json!([]));
+    let why = "not restored, because the object had completed, and would run again if re-created";
+    let warned = ["broke", "done"].map(|name| format!("pods/default/{name}: {why}"));
+    assert_eq!(notes(&done["warnings"]), warned);
     // Whoever asks for it by its name is told.
     let asked = json!({"at": at, "namespace": "default", "resource": "pods", "name": "done"});
     let done = restore(&server, asked).await;
@@ -419,12 +447,7 @@ async fn what_waits_for_its_owner_is_said() {
             ),
         );
     }
-    for name in ["owner", "owned"] {
-        let done = restore(&server, one(name, false)).await;
-        assert_eq!(
-            items(&done),
-            [format!("created configmaps/{name}")],
-            "{done}"
-        );
-    }
+    let done = restore(&server, one("owner", false)).await;
+    let both = ["created configmaps/owned", "created configmaps/owner"];
+    assert_eq!(items(&done), both, "{done}");
 }

@@ -1,6 +1,6 @@
 //! Services whose ports and addresses others have by the time they are restored.
 
-use super::{furnished, items, newest, put, restore};
+use super::{furnished, items, newest, notes, patch, put, restore};
 use crate::harness::{Server, server};
 use serde_json::{Value, json};
 
@@ -157,31 +157,95 @@ async fn addresses(server: &Server) -> [Value; 2] {
     [db, web].map(|service| service["spec"]["clusterIP"].clone())
 }
 
-/// It belongs to somebody whom the restore does not touch, so that what would have its port stays as it is, and so does who waits for that one's.
+/// `other` is out of scope, so `a` keeps its present port, which `b` then cannot have. Their other fields are restored.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_not_have_its_port_again_is_left_and_the_rest_is_done() {
+async fn live_service_keeps_its_port_if_the_old_one_is_taken() {
     let server = shop(&[("a", 30_001), ("b", 30_002)]).await;
-    let map = json!({"metadata": {"name": "m"}, "data": {"text": "1"}});
-    let maps = format!("{SHOP}/configmaps");
-    put(&server, &maps, map).await;
     let at = newest(&server).await;
     move_to(&server, "a", 30_003).await;
     move_to(&server, "b", 30_004).await;
     move_to(&server, "a", 30_002).await;
     make(&server, "default", "other", 30_001).await;
-    let patch = json!({"data": {"text": "2"}});
-    let (code, _) = server.json("PATCH", &format!("{maps}/m"), patch).await;
-    assert_eq!(code, 200);
+    let a = format!("{SHOP}/services/a");
+    patch(&server, &a, json!({"spec": {"selector": {"app": "wrong"}}})).await;
 
     let asked = json!({"at": at.to_string(), "namespace": "shop"});
     let done = restore(&server, asked).await;
-    assert_eq!(items(&done), ["updated configmaps/m"], "{done}");
-    let left = done["left"].as_array().unwrap();
-    let keys: Vec<&Value> = left.iter().map(|left| &left["key"]).collect();
-    assert_eq!(keys, ["services/shop/a", "services/shop/b"], "{done}");
-    for left in left {
-        let why = left["why"].as_str().unwrap();
-        assert!(why.contains("port is already allocated"), "{why}");
-    }
+    assert_eq!(done["left"], json!([]), "{done}");
+    let warnings = [
+        "services/shop/a: it has node port 30002 instead of node port 30001 (taken, or out of range)",
+        "services/shop/b: it has node port 30004 instead of node port 30002 (taken, or out of range)",
+    ];
+    assert_eq!(notes(&done["warnings"]), warnings);
+    assert_eq!(server.get(&a).await.1["spec"]["selector"], Value::Null);
     check_ports(&server, &[("a", 30_002), ("b", 30_004)]).await;
+}
+
+/// A load balancer's cluster IP, two node ports and health check port.
+async fn gate(server: &Server) -> [Value; 4] {
+    let (_, gate) = server.get(&format!("{SHOP}/services/gate")).await;
+    let fields = [
+        "/clusterIP",
+        "/ports/0/nodePort",
+        "/ports/1/nodePort",
+        "/healthCheckNodePort",
+    ];
+    fields.map(|field| gate["spec"].pointer(field).unwrap().clone())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recreated_service_loses_only_the_claim_that_is_taken_and_says_so() {
+    let server = shop(&[]).await;
+    let services = format!("{SHOP}/services");
+    let ports = json!([{"name": "a", "port": 80}, {"name": "b", "port": 443}]);
+    let spec = json!({"type": "LoadBalancer", "externalTrafficPolicy": "Local", "ports": ports});
+    put(
+        &server,
+        &services,
+        json!({"metadata": {"name": "gate"}, "spec": spec}),
+    )
+    .await;
+    let (was, at) = (gate(&server).await, newest(&server).await);
+    let asked =
+        json!({"at": at.to_string(), "namespace": "shop", "resource": "services", "name": "gate"});
+
+    for (taken, value) in was.iter().enumerate() {
+        delete(&server, "gate").await;
+        let (spec, claim) = match taken {
+            0 => (
+                json!({"clusterIP": value, "ports": [{"port": 80}]}),
+                "cluster IP",
+            ),
+            _ => (
+                json!({"type": "NodePort", "ports": [{"port": 80, "nodePort": value}]}),
+                "node port",
+            ),
+        };
+        put(
+            &server,
+            &services,
+            json!({"metadata": {"name": "other"}, "spec": spec}),
+        )
+        .await;
+        let done = restore(&server, asked.clone()).await;
+        assert_eq!(items(&done), ["created services/gate"], "{done}");
+        let now = gate(&server).await;
+        for field in 0..was.len() {
+            assert_eq!(now[field] == was[field], field != taken, "{was:?} {now:?}");
+        }
+        let [old, new] = [value, &now[taken]].map(|value| value.to_string().replace('"', ""));
+        let warning = [format!(
+            "services/shop/gate: it has {claim} {new} instead of {claim} {old} (taken, or out of range)"
+        )];
+        assert_eq!(notes(&done["warnings"]), warning);
+
+        // A second restore changes nothing while the claim is taken, and gives it back once it is free.
+        let again = restore(&server, asked.clone()).await;
+        assert_eq!((&again["items"], &again["left"]), (&json!([]), &json!([])));
+        assert_eq!(notes(&again["warnings"]), warning);
+        delete(&server, "other").await;
+        let again = restore(&server, asked.clone()).await;
+        assert_eq!(again["warnings"], json!([]));
+        assert_eq!(gate(&server).await, was);
+    }
 }

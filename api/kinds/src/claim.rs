@@ -1,5 +1,6 @@
 //! Cluster-wide values that an object holds exclusively: service IPs and node ports.
 
+use std::fmt;
 use std::net::IpAddr;
 
 /// Something that one object of the cluster may have at a time: the server makes a claim key of it in the same proposal.
@@ -7,6 +8,15 @@ use std::net::IpAddr;
 pub enum Claim {
     ServiceAddress(IpAddr),
     NodePort(u16),
+}
+
+impl fmt::Display for Claim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ServiceAddress(address) => write!(f, "cluster IP {address}"),
+            Self::NodePort(port) => write!(f, "node port {port}"),
+        }
+    }
 }
 
 /// What an object needs to be given before it can be stored.

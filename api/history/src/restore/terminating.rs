@@ -1,0 +1,63 @@
+//! Waits for terminating objects, whose past versions can be created only after they are gone.
+
+use super::step::Note;
+use eventstore::{Key, View};
+use replica::Replica;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The longest that one restore waits, for all terminating objects together.
+pub(super) const MAX_WAIT_S: u64 = 30;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct Wait {
+    limit_s: u64,
+    /// Set by the first wait.
+    deadline: Option<Instant>,
+}
+
+impl Wait {
+    pub fn new(limit_s: u64) -> Self {
+        Self {
+            limit_s,
+            deadline: None,
+        }
+    }
+
+    pub fn is_over(&mut self) -> bool {
+        Instant::now() >= self.deadline()
+    }
+
+    /// Returns when one of the objects differs from its version in `view`, or the time is up.
+    pub async fn until_changed(&mut self, replica: &Replica, view: &View, objects: &[Note]) {
+        let revision = |view: &View, key: &Key| view.get(key).map(|object| object.revision());
+        while !self.is_over() {
+            sleep(POLL_INTERVAL).await;
+            let now = replica.view();
+            let has_changed = |note: &Note| revision(&now, &note.key) != revision(view, &note.key);
+            if objects.iter().any(has_changed) {
+                return;
+            }
+        }
+    }
+
+    /// The reason to report for an object that is still there.
+    pub fn timed_out(&self, Note { key, why }: Note) -> Note {
+        let limit_s = self.limit_s;
+        let why =
+            format!("{why}, and did not go within {limit_s} s; restore again after it is gone");
+        Note { key, why }
+    }
+
+    /// The warning of a dry run, which does not wait.
+    pub fn assumed_gone(&self, Note { key, why }: Note) -> Note {
+        let limit_s = self.limit_s;
+        let why = format!("{why}; the restore would wait up to {limit_s} s for it to go");
+        Note { key, why }
+    }
+
+    fn deadline(&mut self) -> Instant {
+        let limit = Duration::from_secs(self.limit_s);
+        *self.deadline.get_or_insert_with(|| Instant::now() + limit)
+    }
+}
