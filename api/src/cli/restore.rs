@@ -3,14 +3,12 @@
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::history::changes;
+use super::Connection;
 use super::resource::Target;
-use super::{Connection, shutdown_signal};
 use crate::client::Client;
-use crate::exit_code::INTERRUPTED;
-use crate::{input, output};
+use crate::input;
 
 mod from_backup;
 mod live;
@@ -28,10 +26,11 @@ Examples:
 
 Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required.
 
-Objects that changed since that moment are reverted, deleted objects are recreated, and newer objects are deleted. Status, Nodes, \
-Leases and Events are not restored, and objects owned by a controller are left to that controller. If the object that you named is \
-skipped, the exit code is non-zero. A restore is an ordinary change: 'reckon history' shows who ran it, and restoring the revision \
-before it undoes it.
+Objects that changed since that moment are reverted, deleted objects are recreated with what they owned, and newer objects are deleted. \
+An object whose immutable fields differ is deleted and recreated. On a terminal, deletions are listed and need your confirmation. \
+Status, Nodes, Leases and Events are not restored, and what a built-in controller recreates is left to it. A terminating namespace or \
+object is waited for, up to 30 s. If any object is skipped, the exit code is 1. A restore is an ordinary change: 'reckon history' shows \
+who ran it, and restoring the revision before it undoes it.
 
 A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id, each \
 referring to the previous one. Dependents of an owner that must be recreated also go into a later event, because the owner's new uid is \
@@ -70,6 +69,8 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    live: live::Flags,
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -88,21 +89,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         }
         None => asked["namespace"] = json!(args.whole_namespace(client.namespace.as_deref())?),
     }
-    let mut restore = live::Restore::new(asked);
-    let stop = shutdown_signal()?;
-    let answer = tokio::select! {
-        answer = restore.run(&client) => Some(answer?),
-        () = stop => None,
-    };
-    let Some(answer) = answer else {
-        output::eprint_line(&format!("Interrupted: {}.", restore.so_far()));
-        return Ok(ExitCode::from(INTERRUPTED));
-    };
-    output::print(args.connection.output, &answer, || text(&answer))?;
-    Ok(match args.object.is_some() && is_undone(&answer) {
-        true => ExitCode::FAILURE,
-        false => ExitCode::SUCCESS,
-    })
+    live::run(&client, asked, &args.live, args.connection.output).await
 }
 
 impl Args {
@@ -127,125 +114,9 @@ impl Args {
     }
 }
 
-/// What was asked for is left as it is, for a reason that is told.
-fn is_undone(answer: &Value) -> bool {
-    let has = |field: &str| answer[field].as_array().is_some_and(|all| !all.is_empty());
-    answer["dryRun"] != true && !has("items") && has("left")
-}
-
-fn text(answer: &Value) -> String {
-    let mut text = String::new();
-    let items = answer["items"].as_array().map_or(&[][..], Vec::as_slice);
-    for item in items {
-        let verb = match (item["change"].as_str(), answer["dryRun"] == true) {
-            (Some("created"), false) => "recreated",
-            (Some("created"), true) => "would be recreated",
-            (Some("deleted"), false) => "deleted",
-            (Some("deleted"), true) => "would be deleted",
-            (_, false) => "reverted",
-            (_, true) => "would be reverted",
-        };
-        text.push_str(&format!("{} {verb}", key(&item["key"])));
-        if answer["dryRun"] == true {
-            text.push_str(&whole(item));
-        } else if item["change"] == "updated" {
-            text.push_str(&format!(": {}", changes(item)));
-        }
-        text.push('\n');
-    }
-    let left = answer["left"].as_array().map_or(&[][..], Vec::as_slice);
-    for left in left {
-        let part = |field: &str| left[field].as_str().unwrap_or_default();
-        text.push_str(&format!("{} skipped: {}\n", part("key"), part("why")));
-    }
-    if items.is_empty() && left.is_empty() {
-        text.push_str(&format!(
-            "Nothing to restore: no changes since revision {}.\n",
-            answer["at"]
-        ));
-    } else if !items.is_empty() && answer["dryRun"] != true {
-        let revisions: Vec<String> = answer["revisions"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(Value::to_string)
-            .collect();
-        text.push_str(&format!(
-            "Restored to revision {}; written as revision {}.\n",
-            answer["at"],
-            revisions.join(", ")
-        ));
-    }
-    text
-}
-
-/// Every field that would change: one behind the colon, more of them below it.
-fn whole(item: &Value) -> String {
-    if item["diffLeftOut"] == true {
-        return " (diff omitted because of its size: use --dry-run on this object alone to see it)"
-            .to_owned();
-    }
-    let lines = item["diff"].as_array().map_or(&[][..], Vec::as_slice);
-    let lines: Vec<String> = lines
-        .iter()
-        .map(|line| {
-            let path = line["path"].as_str().unwrap_or_default();
-            let value = |value: &Value| value.as_str().map_or(value.to_string(), str::to_owned);
-            match (&line["from"], &line["to"], item["change"] == "updated") {
-                (Value::Null, to, false) => format!("+ {path}: {}", value(to)),
-                (from, Value::Null, false) => format!("- {path}: {}", value(from)),
-                (Value::Null, to, true) => format!("{path}: (none) → {}", value(to)),
-                (from, Value::Null, true) => format!("{path}: {} → (none)", value(from)),
-                (from, to, _) => format!("{path}: {} → {}", value(from), value(to)),
-            }
-        })
-        .collect();
-    match (&lines[..], item["change"] == "updated") {
-        ([], _) => String::new(),
-        ([one], true) => format!(": {one}"),
-        (many, _) => format!(":\n  {}", many.join("\n  ")),
-    }
-}
-
-fn key(key: &Value) -> String {
-    let parts =
-        ["resource", "namespace", "name"].map(|part| key[part].as_str().unwrap_or_default());
-    parts
-        .into_iter()
-        .filter(|part| !part.is_empty())
-        .collect::<Vec<_>>()
-        .join("/")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_dry_run_in_words() {
-        let key = |name: &str| json!({"resource": "configmaps", "namespace": "shop", "name": name});
-        let long = "x".repeat(100);
-        let many: Vec<Value> = (0..5)
-            .map(|n| json!({"path": format!("data.f{n}"), "from": n, "to": null}))
-            .collect();
-        let answer = json!({"at": 120, "dryRun": true, "revisions": [], "left": [{"key": "configmaps/shop/e", "why": "its owner is not there"}], "items": [
-            {"key": key("a"), "change": "updated", "diff": [{"path": "data.colour", "from": "blue", "to": "red"}]},
-            {"key": key("b"), "change": "updated", "diff": many},
-            {"key": key("c"), "change": "created", "diff": [
-                {"path": "kind", "from": null, "to": "ConfigMap"}, {"path": "data", "from": null, "to": {"text": long}},
-            ]},
-            {"key": key("d"), "change": "deleted", "diff": [{"path": "data", "from": {"a": "1"}, "to": null}]},
-            {"key": key("f"), "change": "created", "diff": [], "diffLeftOut": true},
-        ]});
-        let expected = format!(
-            "configmaps/shop/a would be reverted: data.colour: blue → red\nconfigmaps/shop/b would be reverted:\n  data.f0: 0 → \
-             (none)\n  data.f1: 1 → (none)\n  data.f2: 2 → (none)\n  data.f3: 3 → (none)\n  data.f4: 4 → (none)\nconfigmaps/shop/c \
-             would be recreated:\n  + kind: ConfigMap\n  + data: {{\"text\":\"{long}\"}}\nconfigmaps/shop/d would be deleted:\n  - \
-             data: {{\"a\":\"1\"}}\nconfigmaps/shop/f would be recreated (diff omitted because of its size: use --dry-run on this \
-             object alone to see it)\nconfigmaps/shop/e skipped: its owner is not there\n"
-        );
-        assert_eq!(text(&answer), expected);
-    }
 
     #[test]
     fn what_is_restored_whole() {
@@ -289,29 +160,6 @@ mod tests {
                 (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{flags}"),
                 (Err(found), Err(part)) => assert!(found.contains(part), "{flags}: {found}"),
                 (found, expected) => panic!("{flags}: {found:?}, expected {expected:?}"),
-            }
-        }
-    }
-
-    #[test]
-    fn only_what_is_as_it_was_needs_no_restore() {
-        let left = json!({"key": "pods/shop/web-1", "why": "it is its controller's"});
-        for (left, expected, undone) in [
-            (
-                json!([]),
-                "Nothing to restore: no changes since revision 120.\n",
-                false,
-            ),
-            (
-                json!([left]),
-                "pods/shop/web-1 skipped: it is its controller's\n",
-                true,
-            ),
-        ] {
-            for dry_run in [true, false] {
-                let answer = json!({"at": 120, "dryRun": dry_run, "revisions": [], "items": [], "left": left});
-                assert_eq!(text(&answer), expected, "{answer}");
-                assert_eq!(is_undone(&answer), undone && !dry_run, "{answer}");
             }
         }
     }
