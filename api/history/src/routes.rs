@@ -48,6 +48,7 @@ async fn serve(
         "why" => why::serve(call).await,
         "diff" => compare::serve(call).await,
         "blame" => blame::serve(call).await,
+        "replay" => crate::replay::route::serve(call).await,
         "status" => status::serve(call, archiving),
         "verify" => verify::serve(call).await,
         _ => Err(StatusError::no_such_path()),

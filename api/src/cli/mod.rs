@@ -18,6 +18,7 @@ mod kubeconfig;
 mod member;
 mod offline;
 mod parent;
+mod replay;
 mod resource;
 mod restore;
 mod server;
@@ -86,6 +87,8 @@ enum Command {
     History(history::Args),
     /// Trace the causes of an object back to a user's request
     Why(why::Args),
+    /// Make the controllers' recorded decisions again, show them, and compare them with the record
+    Replay(replay::Args),
     /// Show how an object, a namespace or the cluster differs between two revisions or times
     Diff(diff::Args),
     /// Show who set each field of an object, and when
@@ -125,6 +128,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
         Command::History(args) => block_on(history::run(args)),
         Command::Why(args) => block_on(why::run(args)),
+        Command::Replay(args) => block_on(replay::run(args)),
         Command::Diff(args) => block_on(diff::run(args)),
         Command::Blame(args) => block_on(blame::run(args)),
         Command::Restore(args) => block_on(restore::run(args)),

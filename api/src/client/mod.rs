@@ -121,6 +121,17 @@ impl Client {
             .await
     }
 
+    /// Opens a stream of JSON lines on the first server that can serve it.
+    pub async fn lines<'a>(&'a self, path: &'a str) -> Result<Lines<'a>, RequestError> {
+        self.with_failover(RequestKind::Idempotent, |server| {
+            let opened = server.send(Method::GET, path);
+            opened
+                .map(move |answer| Ok(Lines::new(server, answer?)))
+                .boxed()
+        })
+        .await
+    }
+
     /// Tries each server in order, until one succeeds or fails with an error that rules out failover.
     async fn with_failover<'a, T>(
         &'a self,

@@ -38,6 +38,7 @@ mod pods;
 mod process;
 mod recovery;
 mod released_upgrade;
+mod replay;
 mod restore;
 mod retention;
 mod rollout;

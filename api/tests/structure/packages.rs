@@ -29,7 +29,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "history",
-        "apiserver eventstore eventstore-disk kinds raft raft-storage replica seams types",
+        "apiserver eventstore eventstore-disk kinds raft raft-storage reconcilers replica seams types",
     ),
     (
         "server",

@@ -65,7 +65,7 @@ impl Restores {
     }
 }
 
-fn of_envelope(envelope: &Envelope) -> Map<String, Value> {
+pub(crate) fn of_envelope(envelope: &Envelope) -> Map<String, Value> {
     let mut item = Map::new();
     item.insert("revision".into(), json!(envelope.last));
     item.insert("first".into(), json!(envelope.first));
@@ -127,7 +127,7 @@ fn actor(actor: &Actor) -> Value {
 }
 
 /// Its name, and what it says to people.
-fn intent(intent: &Intent) -> (&'static str, String) {
+pub(crate) fn intent(intent: &Intent) -> (&'static str, String) {
     match intent {
         Intent::Create => ("Create", "Create".into()),
         Intent::Update => ("Update", "Update".into()),

@@ -5,7 +5,7 @@
 pub(crate) mod blame;
 pub(crate) mod compare;
 pub(crate) mod diff;
-mod event_json;
+pub(crate) mod event_json;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub mod mask;

@@ -2,4 +2,5 @@
 
 mod archive;
 mod audit;
+mod replay;
 mod restore;

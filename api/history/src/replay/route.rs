@@ -1,0 +1,64 @@
+//! `GET /reckon/v1/replay`: replays this server's history, and answers in JSON lines. It stops when its client disconnects.
+
+use super::{Replay, Request};
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, unavailable};
+use bytes::Bytes;
+use futures::StreamExt;
+use http_body::Frame;
+use http_body_util::{BodyExt, StreamBody};
+use kinds::error::StatusError;
+use tokio::sync::{Semaphore, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+
+/// Each replay takes a core, and memory for a copy of the cluster's objects.
+const MAX_REPLAYS: usize = 2;
+
+static RUNNING: Semaphore = Semaphore::const_new(MAX_REPLAYS);
+
+/// `?[from=][&to=][&controller=][&breakOn=KIND/NAME][&namespace=][&verbose=true][&showSecrets=true]`
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    let replica = call.replica();
+    let current = replica.linearizable(call.deadline).await;
+    current.map_err(|error| unavailable(&error))?;
+    let text = |name| {
+        call.query
+            .get(name)
+            .filter(|text| !text.is_empty())
+            .map(str::to_owned)
+    };
+    let request = Request {
+        from: text("from"),
+        to: text("to"),
+        controller: text("controller"),
+        break_on: text("breakOn"),
+        namespace: text("namespace"),
+        verbose: call.query.flag("verbose"),
+        show_secrets: call.query.flag("showSecrets"),
+    };
+    let replay = Replay::new(
+        replica.store().clone(),
+        call.catalog.clone(),
+        true,
+        &request,
+    )?;
+    let permit = RUNNING.try_acquire().map_err(|_| {
+        let message =
+            format!("this server is already running {MAX_REPLAYS} replays; try again later");
+        StatusError::too_many_requests(message, 5)
+    })?;
+    let worker = replica.seams().runtime.worker("replay");
+    let worker = worker.map_err(|error| StatusError::internal(&error.to_string()))?;
+    let (sender, receiver) = mpsc::channel(Replay::MAX_QUEUED_LINES);
+    tokio::spawn(async move {
+        // The response ends only after the permit is free, so that a client's next replay finds it.
+        replay.run(worker, sender.clone()).await;
+        drop(permit);
+    });
+    let lines =
+        ReceiverStream::new(receiver).map(|line| Ok(Frame::data(Bytes::from(format!("{line}\n")))));
+    Ok(Reply::stream(
+        "application/json",
+        BodyExt::boxed_unsync(StreamBody::new(lines)),
+    ))
+}

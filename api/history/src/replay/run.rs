@@ -1,0 +1,221 @@
+//! Runs a replay on a thread of its own, in bounded steps, and sends its lines to a reader: rounds, decisions, progress and the summary.
+
+use super::lines::{self, Renderer};
+use super::request::Selection;
+use super::{Reason, ReplayError, ReplayedRound, Request, Rounds, Source, Verdict};
+use eventstore_disk::Store;
+use kinds::catalog::Catalog;
+use kinds::error::StatusError;
+use seams::Worker;
+use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, interval_at};
+
+/// Rounds that are replayed, or decisions that are rendered, in one step.
+const STEP_ITEMS: usize = 64;
+/// Progress lines also keep the connection alive.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// A reader that takes no line for this long is dropped.
+const SEND_TIMEOUT: Duration = Duration::from_secs(600);
+
+pub struct Replay {
+    store: Store,
+    catalog: Arc<Catalog>,
+    has_all_sessions: bool,
+    range: RangeInclusive<u64>,
+    selection: Selection,
+    show_secrets: bool,
+    rounds: Rounds,
+    /// The last round, with the positions of its decisions that are still to be shown.
+    showing: Option<(ReplayedRound, VecDeque<usize>)>,
+    counts: Counts,
+    /// The revision of the last round.
+    reached: u64,
+    is_at_breakpoint: bool,
+}
+
+#[derive(Default)]
+struct Counts {
+    equal: u64,
+    equal_by_events: u64,
+    different: u64,
+    not_comparable: BTreeMap<Reason, u64>,
+    decisions: usize,
+}
+
+impl Replay {
+    /// A capacity for the channel that `run` sends to.
+    pub const MAX_QUEUED_LINES: usize = 16;
+
+    pub(super) fn new(
+        store: Store,
+        catalog: Arc<Catalog>,
+        has_all_sessions: bool,
+        request: &Request,
+    ) -> Result<Self, StatusError> {
+        let (selection, range) = (request.selection(&catalog)?, request.range(&store)?);
+        Ok(Self {
+            store,
+            catalog,
+            has_all_sessions,
+            selection,
+            show_secrets: request.show_secrets,
+            rounds: Rounds::starting_at(*range.start()),
+            showing: None,
+            counts: Counts::default(),
+            reached: *range.start(),
+            is_at_breakpoint: false,
+            range,
+        })
+    }
+
+    /// The last line is a summary or an error. It ends early if the reader goes away, or if the future is dropped.
+    pub async fn run(self, worker: Box<dyn Worker>, lines: mpsc::Sender<Value>) {
+        // Dropped before the worker, which waits for its thread.
+        let running = Arc::new(());
+        let started = Instant::now();
+        let mut progress = interval_at(started + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
+        let mut replay = self;
+        let last = loop {
+            let position =
+                json!({"type": "progress", "revision": replay.reached, "to": replay.range.end()});
+            let running = Arc::downgrade(&running);
+            let mut step = std::pin::pin!(seams::run(&*worker, move || {
+                let stepped = replay.step(&|| running.strong_count() == 0);
+                (replay, stepped)
+            }));
+            let stepped = loop {
+                tokio::select! {
+                    () = lines.closed() => return,
+                    // A reader that lags has other lines to read.
+                    _ = progress.tick() => drop(lines.try_send(position.clone())),
+                    stepped = &mut step => break stepped,
+                }
+            };
+            let (batch, is_done) = match stepped {
+                Ok((returned, Ok(stepped))) => {
+                    replay = returned;
+                    stepped
+                }
+                Ok((_, Err(error))) => break failure(&error),
+                Err(error) => break failure(&error),
+            };
+            for line in batch {
+                if lines.send_timeout(line, SEND_TIMEOUT).await.is_err() {
+                    return;
+                }
+            }
+            if is_done {
+                break replay.summary(started.elapsed());
+            }
+        };
+        // The reader may have gone.
+        drop(lines.send_timeout(last, SEND_TIMEOUT).await);
+    }
+
+    /// Returns some lines, and whether they are the last.
+    fn step(&mut self, is_cancelled: &dyn Fn() -> bool) -> Result<(Vec<Value>, bool), ReplayError> {
+        let mut lines = Vec::new();
+        for _ in 0..STEP_ITEMS {
+            if let Some(line) = self.next_decision() {
+                lines.push(line);
+                continue;
+            }
+            self.showing = None;
+            if self.is_at_breakpoint {
+                return Ok((lines, true));
+            }
+            let source = Source {
+                store: &self.store,
+                has_all_sessions: self.has_all_sessions,
+                is_cancelled,
+            };
+            let Some(round) = self.rounds.next(source, *self.range.end())? else {
+                return Ok((lines, true));
+            };
+            self.count(&round);
+            let shown = self.select(&round);
+            if !shown.is_empty() || round.verdict == Verdict::Different {
+                lines.push(lines::round(&round));
+                self.showing = Some((round, shown));
+            }
+        }
+        Ok((lines, false))
+    }
+
+    fn next_decision(&mut self) -> Option<Value> {
+        let (round, shown) = self.showing.as_mut()?;
+        let (position, (world, replayed)) = (shown.pop_front()?, round.replayed.as_ref()?);
+        let renderer = Renderer {
+            store: &self.store,
+            catalog: &self.catalog,
+            show_secrets: self.show_secrets,
+            world,
+        };
+        Some(renderer.decision(round, position, &replayed.decisions[position]))
+    }
+
+    /// The positions of the decisions to show. It also notes whether the round reaches the breakpoint.
+    fn select(&mut self, round: &ReplayedRound) -> VecDeque<usize> {
+        let decisions = round
+            .replayed
+            .iter()
+            .flat_map(|(_, replayed)| &replayed.decisions);
+        let mut shown = VecDeque::new();
+        for (position, ((name, key), decision)) in
+            round.round.decided.iter().zip(decisions).enumerate()
+        {
+            let differs =
+                round.verdict == Verdict::Different && round.mismatches.contains(&position);
+            if differs || self.selection.shows(name, key, decision) {
+                shown.push_back(position);
+            }
+            self.is_at_breakpoint |= self.selection.stops_at(name, key, decision);
+        }
+        shown
+    }
+
+    fn count(&mut self, round: &ReplayedRound) {
+        self.reached = round.revision;
+        let counts = &mut self.counts;
+        counts.decisions += round
+            .replayed
+            .as_ref()
+            .map_or(0, |(_, replayed)| replayed.decisions.len());
+        *match round.verdict {
+            Verdict::Equal => &mut counts.equal,
+            Verdict::EqualByEvents => &mut counts.equal_by_events,
+            Verdict::Different => &mut counts.different,
+            Verdict::NotComparable(reason) => counts.not_comparable.entry(reason).or_default(),
+        } += 1;
+    }
+
+    fn summary(&self, took: Duration) -> Value {
+        let counts = &self.counts;
+        let equal = counts.equal + counts.equal_by_events;
+        let not_comparable: u64 = counts.not_comparable.values().sum();
+        let rounds = equal + counts.different + not_comparable;
+        let reasons = counts.not_comparable.iter();
+        let reasons =
+            reasons.map(|(reason, count)| (lines::reason_name(*reason).to_owned(), json!(count)));
+        let stopped_at = self.is_at_breakpoint.then_some(self.reached);
+        let breakpoint = self.selection.breakpoint.as_ref();
+        let seconds = took.max(Duration::from_millis(1)).as_secs_f64();
+        json!({
+            "type": "summary", "from": self.range.start(), "to": stopped_at.unwrap_or(*self.range.end()),
+            "rounds": rounds, "decisions": counts.decisions, "equal": equal, "equalByEvents": counts.equal_by_events,
+            "different": counts.different, "notComparable": not_comparable, "reasons": Map::from_iter(reasons),
+            "prunedBefore": self.rounds.pruned_before,
+            "breakpoint": breakpoint.map(|key| json!({"key": lines::key(key), "round": stopped_at})),
+            "seconds": seconds, "roundsPerSecond": (rounds as f64 / seconds).round() as u64,
+        })
+    }
+}
+
+fn failure(error: &dyn std::error::Error) -> Value {
+    json!({"type": "error", "message": format!("failed to replay: {error}")})
+}

@@ -1,0 +1,124 @@
+//! The agents' sessions and the log level as of a past revision.
+//!
+//! The store keeps only their current values. The later events tell which have changed since, and the earlier events what those were.
+
+use super::{PAGE_EVENTS, ReplayError, Source};
+use eventstore::{EventKind, Session, Text, View};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How many events are searched backwards. What is older counts as unknown, like what was pruned.
+const MAX_LOOK_BACK_EVENTS: usize = 2_000_000;
+
+pub(super) struct Past {
+    pub sessions: BTreeMap<Text, Session>,
+    /// Nodes that may have had a session that `sessions` lacks.
+    pub unknown: BTreeSet<Text>,
+    /// Any node that `sessions` lacks may have had one.
+    pub all_unknown: bool,
+    pub level: u32,
+    pub is_level_known: bool,
+}
+
+pub(super) fn as_of(source: Source, view: &View, revision: u64) -> Result<Past, ReplayError> {
+    let mut past = unchanged_since(source, view, revision)?;
+    look_back(source, view, revision, &mut past)?;
+    past.all_unknown |= !source.has_all_sessions;
+    Ok(past)
+}
+
+/// The current values, of which all that changed after `revision` is marked as unknown.
+fn unchanged_since(source: Source, view: &View, revision: u64) -> Result<Past, ReplayError> {
+    let sessions = view.sessions();
+    let mut past = Past {
+        sessions: sessions
+            .map(|(node, session)| (node.clone(), session.clone()))
+            .collect(),
+        unknown: BTreeSet::new(),
+        all_unknown: false,
+        level: view.level,
+        is_level_known: true,
+    };
+    let mut reached = revision;
+    loop {
+        let page = source.envelopes(reached + 1, view.revision)?;
+        let Some(last) = page.last() else {
+            return Ok(past);
+        };
+        reached = last.last;
+        for event in page {
+            match event.happened {
+                EventKind::SessionOpened { node, .. } | EventKind::SessionLost { node, .. } => {
+                    past.sessions.remove(&node);
+                    past.unknown.insert(node);
+                }
+                // It ended all sessions, so the current ones are removed by their own events.
+                EventKind::Restored { .. } => past.all_unknown = true,
+                EventKind::VersionRaised { level } if past.is_level_known => {
+                    (past.level, past.is_level_known) = (level - 1, false);
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Reads from `revision` backwards until nothing is unknown, or history ends.
+fn look_back(
+    source: Source,
+    view: &View,
+    revision: u64,
+    past: &mut Past,
+) -> Result<(), ReplayError> {
+    let oldest = view.retention.horizon().max(1);
+    let (mut to, mut searched) = (revision, 0);
+    let mut losses = BTreeMap::new();
+    let lacks_sessions = |past: &Past| past.all_unknown || !past.unknown.is_empty();
+    while to >= oldest
+        && searched < MAX_LOOK_BACK_EVENTS
+        && (lacks_sessions(past) || !past.is_level_known)
+    {
+        // Each event has at least one revision, so this range fits in a page.
+        let from = to.saturating_sub(PAGE_EVENTS as u64 - 1).max(oldest);
+        let page = source.envelopes(from, to)?;
+        to = page.first().map_or(from, |event| event.first) - 1;
+        searched += page.len();
+        for event in page.into_iter().rev() {
+            match event.happened {
+                EventKind::SessionLost { epoch, .. } => {
+                    losses.insert(epoch, event.time);
+                }
+                EventKind::SessionOpened { node, server } => {
+                    if past.unknown.remove(&node) || past.all_unknown {
+                        past.sessions.entry(node).or_insert(Session {
+                            server,
+                            epoch: event.last,
+                            opened: event.time,
+                            lost: losses.remove(&event.last),
+                        });
+                    }
+                }
+                EventKind::VersionRaised { level } => past.found_level(level),
+                EventKind::Bootstrapped { level, .. } => {
+                    past.found_level(level);
+                    past.found_all_sessions();
+                }
+                EventKind::Restored { .. } => past.found_all_sessions(),
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+impl Past {
+    fn found_level(&mut self, level: u32) {
+        if !self.is_level_known {
+            (self.level, self.is_level_known) = (level, true);
+        }
+    }
+
+    fn found_all_sessions(&mut self) {
+        self.unknown.clear();
+        self.all_unknown = false;
+    }
+}
