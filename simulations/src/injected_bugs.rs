@@ -43,10 +43,12 @@ pub enum InjectedBug {
     PassingPanic,
     /// Apply lets go of what is held before it moves the horizon.
     LooseHold,
+    /// A round is recorded with another clock than its decisions read.
+    UnrecordedClock,
 }
 
 impl InjectedBug {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::SkippedSync,
         Self::UncheckedExpectation,
         Self::UncheckedCounter,
@@ -62,6 +64,7 @@ impl InjectedBug {
         Self::ToldEarly,
         Self::PassingPanic,
         Self::LooseHold,
+        Self::UnrecordedClock,
     ];
 
     /// What a repetition's attempt is raised by, so that it looks like another proposal and can still be told for what it is.
@@ -96,7 +99,8 @@ impl InjectedBug {
             | Self::WallClock
             | Self::ForgetfulRestore
             | Self::PassingPanic
-            | Self::LooseHold => true,
+            | Self::LooseHold
+            | Self::UnrecordedClock => true,
         };
         let tamper = move |_: Position, entry: &mut Entry| match self {
             Self::SkippedSync
@@ -141,6 +145,13 @@ impl InjectedBug {
                 assert!(passed, "injected fault");
             }
             Self::LooseHold => let_go(entry),
+            Self::UnrecordedClock => {
+                for proposal in &mut entry.proposals {
+                    if let Command::DigestedRound(round, _) = &mut proposal.act {
+                        round.clock = round.clock.plus_ms(1_000);
+                    }
+                }
+            }
         };
         of_apply.then(|| Arc::new(tamper) as replica::Tamper)
     }

@@ -12,7 +12,8 @@ use crate::invariants::freed::Lives;
 use crate::invariants::linearizable::{AsItGoes, Pasts};
 use crate::invariants::one_leader::OneLeader;
 use crate::invariants::{
-    Violation, converged, left_behind, linearizable, panics, pruned, restored, unfenced, watched,
+    Violation, converged, left_behind, linearizable, panics, pruned, replayed, restored, unfenced,
+    watched,
 };
 use crate::members::Operator;
 use crate::objects::MAPS;
@@ -22,6 +23,7 @@ use crate::workload::informer::Informer;
 use crate::workload::{Answer, Told, ask, prepare};
 use eventstore::{Key, View};
 use history::archive::Archive;
+use history::replay::Rounds;
 use http::Method;
 use replica::config::Retain;
 use serde_json::{Value, json};
@@ -160,6 +162,8 @@ struct Watcher {
     writes: AsItGoes,
     leaders: OneLeader,
     digests: Digests,
+    /// None beside an injected bug that is meant for another invariant, because it may show in replay too.
+    rounds: Option<Rounds>,
     /// A planted bug may make servers differ.
     planted: bool,
 }
@@ -200,7 +204,9 @@ impl Watcher {
                 };
                 let upto = view.revision;
                 self.writes.check(&told.lock().operations, upto, version)?;
-                self.historian.read(store, &view, told)
+                self.historian.read(store, &view, told)?;
+                let rounds = self.rounds.as_mut();
+                rounds.map_or(Ok(()), |rounds| replayed::check(rounds, store))
             }
             None => Ok(()),
         }
@@ -295,6 +301,8 @@ impl Scene {
             ),
             watcher: Watcher {
                 planted: options.planted.is_some(),
+                rounds: matches!(options.planted, None | Some(InjectedBug::UnrecordedClock))
+                    .then(Rounds::default),
                 ..Watcher::default()
             },
             operator,
@@ -360,6 +368,12 @@ impl Scene {
         check_history(cluster, &mut self.watcher, &self.told, &view)?;
         let rng = SimRng::new(seed, 4);
         restore(cluster, faults, &mut self.watcher, &self.archive, &rng).await?;
+        if let (Some(rounds), Some((_, _, parts))) =
+            (&mut self.watcher.rounds, cluster.alive().next())
+        {
+            replayed::check(rounds, parts.replica.store())?;
+            replayed::check_from_the_middle(parts.replica.store())?;
+        }
         self.nodes.iter().for_each(|node| node.abort());
         Ok(view)
     }

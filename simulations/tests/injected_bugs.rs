@@ -147,6 +147,11 @@ fn a_hold_that_does_not_hold_is_caught() {
     check(InjectedBug::LooseHold, 4, &["held history is retained"]);
 }
 
+#[test]
+fn an_input_that_a_round_does_not_record_is_caught() {
+    check(InjectedBug::UnrecordedClock, 1, &["rounds replay"]);
+}
+
 /// Not a check: prints at which step each of some seeds shows each bug, or the one that `RECKON_PLANTED` names.
 #[test]
 #[ignore = "only tells which seeds show a bug early"]

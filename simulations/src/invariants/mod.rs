@@ -15,6 +15,7 @@ pub mod once;
 pub mod one_leader;
 pub mod panics;
 pub mod pruned;
+pub mod replayed;
 pub mod restored;
 pub mod time_goes_on;
 pub mod unfenced;
