@@ -22,6 +22,7 @@ pub use history::past::Version;
 pub use history::prune::Pruned;
 pub use store::outcomes::{Expecting, Settled};
 pub use store::past::Page;
+pub use store::scan::EventBatch;
 pub use store::status::Status;
 pub use store::verify::{Verified, VerifyError};
 pub use store::wait::Progress;

@@ -8,6 +8,7 @@ pub(crate) mod outcomes;
 pub(crate) mod past;
 mod prune;
 mod publish;
+pub(crate) mod scan;
 pub(crate) mod status;
 pub(crate) mod verify;
 pub(crate) mod wait;

@@ -261,7 +261,7 @@ impl Store {
         Ok(result?)
     }
 
-    fn bounded(&self, range: RangeInclusive<u64>) -> Option<(u64, u64)> {
+    pub(super) fn bounded(&self, range: RangeInclusive<u64>) -> Option<(u64, u64)> {
         let (from, to) = range.into_inner();
         let to = to.min(self.published().view.revision);
         (from <= to).then_some((from, to))
