@@ -1,7 +1,7 @@
 //! The routes under `/reckon/v1/`, which the `reckon` command calls: history, why, events, status, verify, holds, backup and restore.
 
 use crate::archive::{self, download};
-use crate::audit::{blame, compare, history, holds, verify, why};
+use crate::audit::{blame, changes, compare, history, holds, verify, why};
 use crate::restore::live;
 use crate::status;
 use apiserver::Routes;
@@ -44,6 +44,7 @@ async fn serve(
     }
     match path {
         "history" => history::serve(call).await,
+        "changes" => changes::serve(call).await,
         "events" => history::events(call).await,
         "why" => why::serve(call).await,
         "diff" => compare::serve(call).await,

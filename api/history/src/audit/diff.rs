@@ -21,6 +21,13 @@ pub(crate) fn full_diff(before: &Value, after: &Value) -> Vec<Value> {
     lines
 }
 
+/// Like `full_diff`, for two values at `path` of an object.
+pub(crate) fn diff_at(path: &str, before: &Value, after: &Value) -> Vec<Value> {
+    let mut lines = Vec::new();
+    walk(path, before, after, usize::MAX, &mut lines);
+    lines
+}
+
 /// An object that comes or goes as a side of `full_diff`, which names its fields one by one; nothing as the other.
 pub(crate) fn without_noise(object: &Value) -> Value {
     let mut fields = object.as_object().cloned().unwrap_or_default();

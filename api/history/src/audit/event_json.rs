@@ -91,10 +91,7 @@ pub(super) fn with_change(
     before: Option<&Object>,
     after: Option<&Object>,
 ) -> Value {
-    item.insert(
-        "key".into(),
-        json!({"resource": &*key.resource, "namespace": &*key.namespace, "name": &*key.name}),
-    );
+    item.insert("key".into(), self::key(key));
     item.insert("changeRevision".into(), json!(revision));
     let (change, lines) = match (before, after) {
         (None, _) => ("created", Vec::new()),
@@ -106,7 +103,11 @@ pub(super) fn with_change(
     Value::Object(item)
 }
 
-fn actor(actor: &Actor) -> Value {
+pub(super) fn key(key: &Key) -> Value {
+    json!({"resource": &*key.resource, "namespace": &*key.namespace, "name": &*key.name})
+}
+
+pub(super) fn actor(actor: &Actor) -> Value {
     match actor {
         Actor::User {
             user,

@@ -3,6 +3,7 @@
 //! A request that reaches before the horizon (the oldest retained revision) is refused, never answered from partial data.
 
 pub(crate) mod blame;
+pub(crate) mod changes;
 pub(crate) mod compare;
 pub(crate) mod diff;
 pub(crate) mod event_json;

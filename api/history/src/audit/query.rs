@@ -5,19 +5,22 @@ use eventstore::Key;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
 
-/// The object that `resource`, `namespace` and `name` of the query name.
-pub(super) fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
+/// The kind that the query's `resource` names.
+pub(super) fn kind(call: &RequestContext) -> Result<&Kind, StatusError> {
     let resource = call.query.text("resource");
-    let name = call.query.text("name");
-    let kind = call
-        .catalog
+    call.catalog
         .by_resource(resource)
         .or_else(|| call.catalog.by_word(resource))
         .ok_or_else(|| {
             StatusError::bad_request(format!(
                 "unknown resource {resource:?}; use a name such as apps/deployments"
             ))
-        })?;
+        })
+}
+
+/// The object that `resource`, `namespace` and `name` of the query name.
+pub(super) fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
+    let (kind, name) = (kind(call)?, call.query.text("name"));
     if name.is_empty() {
         return Err(StatusError::bad_request(
             "name is required, as in resource=apps/deployments&namespace=default&name=web",

@@ -1,0 +1,107 @@
+//! The `field` filter: a path such as `spec.replicas`, `spec.containers[0].image` or `metadata.labels["app.kubernetes.io/name"]`.
+//!
+//! It reads every path that a diff prints. A list without an index, or with `[*]`, stands for all its items.
+
+use crate::audit::diff::{below, diff_at};
+use kinds::error::StatusError;
+use serde_json::Value;
+
+const MAX_STEPS: usize = 100;
+
+pub(super) struct FieldPath(Vec<Step>);
+
+#[derive(PartialEq)]
+enum Step {
+    Key(String),
+    Index(usize),
+    AnyIndex,
+}
+
+impl FieldPath {
+    pub fn parse(text: &str) -> Result<Self, StatusError> {
+        steps(text).map(Self).ok_or_else(|| {
+            StatusError::bad_request(format!(
+                "invalid field {text:?}; use a path such as spec.replicas, spec.containers[0].image or metadata.labels[\"example.com/team\"]"
+            ))
+        })
+    }
+
+    pub fn is_in_status(&self) -> bool {
+        matches!(self.0.first(), Some(Step::Key(key)) if key == "status")
+    }
+
+    /// The differences at and below this field. An absent version is null.
+    pub fn diff(&self, before: &Value, after: &Value) -> Vec<Value> {
+        let mut lines = Vec::new();
+        walk(&self.0, "", before, after, &mut lines);
+        lines
+    }
+}
+
+fn steps(text: &str) -> Option<Vec<Step>> {
+    let mut steps = Vec::new();
+    let mut rest = text;
+    while !rest.is_empty() && steps.len() < MAX_STEPS {
+        let (step, after) = match (rest.strip_prefix('['), rest.strip_prefix('.')) {
+            (Some(inside), _) => bracket(inside)?,
+            (_, Some(name)) => key(name)?,
+            _ if steps.is_empty() => key(rest)?,
+            _ => return None,
+        };
+        steps.push(step);
+        rest = after;
+    }
+    rest.is_empty().then_some(steps)
+}
+
+/// A key and the text after it. As in kubectl's JSONPath, a backslash escapes a dot.
+fn key(text: &str) -> Option<(Step, &str)> {
+    let mut name = String::new();
+    let mut rest = text.chars();
+    while !rest.as_str().starts_with(['.', '[']) {
+        match rest.next() {
+            Some('\\') => name.push(rest.next()?),
+            Some(']' | '{' | '}' | '=' | ',') => return None,
+            Some(other) => name.push(other),
+            None => break,
+        }
+    }
+    (!name.is_empty()).then_some((Step::Key(name), rest.as_str()))
+}
+
+/// The step in brackets and the text after them. `text` starts after the `[`.
+fn bracket(text: &str) -> Option<(Step, &str)> {
+    for (quote, end) in [('"', "\"]"), ('\'', "']")] {
+        if let Some(quoted) = text.strip_prefix(quote) {
+            let (name, rest) = quoted.split_once(end)?;
+            return Some((Step::Key(name.to_owned()), rest));
+        }
+    }
+    match text.split_once(']')? {
+        ("*", rest) => Some((Step::AnyIndex, rest)),
+        (index, rest) => Some((Step::Index(index.parse().ok()?), rest)),
+    }
+}
+
+fn walk(steps: &[Step], path: &str, before: &Value, after: &Value, lines: &mut Vec<Value>) {
+    let Some((step, rest)) = steps.split_first() else {
+        lines.extend(diff_at(path, before, after));
+        return;
+    };
+    let length = |value: &Value| value.as_array().map(Vec::len);
+    let Some(items) = length(before).max(length(after)) else {
+        if let Step::Key(key) = step {
+            walk(rest, &below(path, key), &before[key], &after[key], lines);
+        }
+        return;
+    };
+    for index in 0..items {
+        let steps = match step {
+            Step::Key(_) => steps,
+            Step::Index(wanted) if *wanted != index => continue,
+            Step::Index(_) | Step::AnyIndex => rest,
+        };
+        let path = format!("{path}[{index}]");
+        walk(steps, &path, &before[index], &after[index], lines);
+    }
+}

@@ -1,0 +1,103 @@
+//! Decides which changes a search finds, and which of those are folded into a count.
+//!
+//! Only `labels` and `field` need the objects. Everything else is decided from the event's envelope.
+
+use super::field::FieldPath;
+use super::verb::Verb;
+use eventstore::{Actor, Envelope, Intent, Key, Text};
+use kinds::kind::{Kind, Nature};
+use serde_json::Value;
+use types::selector::LabelSelector;
+
+pub(super) struct Filter {
+    pub resource: Option<Text>,
+    /// None for all namespaces; `""` for a cluster-scoped resource.
+    pub namespace: Option<Text>,
+    pub name: Option<Text>,
+    pub user: Option<Text>,
+    /// Empty for all verbs.
+    pub verbs: Vec<Verb>,
+    pub labels: Option<LabelSelector>,
+    pub field: Option<FieldPath>,
+    pub unfold: bool,
+}
+
+/// The count that a change of a controller, an agent or a server is folded into.
+pub(super) enum Fold {
+    StatusUpdate,
+    Other,
+}
+
+impl Filter {
+    /// The object, if the search is for a single one.
+    pub fn key(&self) -> Option<Key> {
+        Some(Key {
+            resource: self.resource.clone()?,
+            namespace: self.namespace.clone()?,
+            name: self.name.clone()?,
+        })
+    }
+
+    pub fn needs_objects(&self) -> bool {
+        self.labels.is_some() || self.field.is_some()
+    }
+
+    pub fn matches_actor(&self, actor: &Actor) -> bool {
+        self.user.as_ref().is_none_or(|wanted| match actor {
+            Actor::User {
+                user, impersonator, ..
+            } => user == wanted || impersonator.as_ref() == Some(wanted),
+            Actor::Reconciler { name, .. } | Actor::Server { name } => name == wanted,
+            Actor::Agent { node, .. } => node == wanted,
+        })
+    }
+
+    pub fn matches_verb(&self, verb: Verb) -> bool {
+        self.verbs.is_empty() || self.verbs.iter().any(|wanted| wanted.includes(verb))
+    }
+
+    /// A namespace's history includes the Namespace object.
+    pub fn matches_key(&self, key: &Key) -> bool {
+        let is = |wanted: &Option<Text>, text| wanted.as_ref().is_none_or(|wanted| wanted == text);
+        let is_the_namespace = || *key == Key::namespace_object(key.name.clone());
+        !key.hidden()
+            && is(&self.resource, &key.resource)
+            && is(&self.name, &key.name)
+            && (is(&self.namespace, &key.namespace)
+                || (is(&self.namespace, &key.name) && is_the_namespace()))
+    }
+
+    /// Whether the search finds a user's event that changed no API object, such as a hold or a new join token.
+    pub fn matches_without_object(&self, event: &Envelope) -> bool {
+        let mut records = event.happened.changes().iter();
+        matches!(event.actor, Actor::User { .. })
+            && self.resource.is_none()
+            && self.namespace.is_none()
+            && !self.needs_objects()
+            && records.all(|record| record.key.hidden())
+    }
+
+    /// Either version may match, so that adding and removing a label are both found. An absent version is null.
+    pub fn matches_labels(&self, before: &Value, after: &Value) -> bool {
+        self.labels.as_ref().is_none_or(|selector| {
+            let mut versions = [before, after].into_iter();
+            versions
+                .any(|object| !object.is_null() && selector.matches(&object["metadata"]["labels"]))
+        })
+    }
+
+    /// None if the change is listed.
+    pub fn fold(&self, event: &Envelope, verb: Verb, kind: Option<&Kind>) -> Option<Fold> {
+        if self.unfold || matches!(event.actor, Actor::User { .. }) {
+            return None;
+        }
+        if event.intent == Intent::Status && verb != Verb::Delete {
+            return Some(Fold::StatusUpdate);
+        }
+        // Users look for what went with its namespace, its owner or its node.
+        let is_loss = verb == Verb::Delete
+            && matches!(event.intent, Intent::Collect { .. } | Intent::Evict { .. })
+            && kind.is_none_or(|kind| kind.nature == Nature::Desired);
+        (self.resource.is_none() && !is_loss).then_some(Fold::Other)
+    }
+}

@@ -1,0 +1,31 @@
+//! `GET /reckon/v1/changes`: searches history for the changes of an object, a kind, a namespace or the cluster. See docs/audit.md.
+//!
+//! `range` turns times into revisions, `scan` reads one bounded page of that range, `filter` chooses changes, and `item` renders them.
+
+mod deleter;
+mod field;
+mod filter;
+mod follow;
+mod item;
+mod range;
+mod request;
+mod scan;
+mod verb;
+
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, unavailable};
+use kinds::error::StatusError;
+use range::Revisions;
+use request::Search;
+
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    let search = Search::parse(call)?;
+    let view = call.replica().linearizable(call.deadline).await;
+    let view = view.map_err(|error| unavailable(&error))?;
+    let revisions = Revisions::of(call, &search, &view)?;
+    let page = scan::page(call, &search, revisions)?;
+    if search.follow {
+        return Ok(follow::stream(call, search, page));
+    }
+    Ok(Reply::json(200, &page.into_json()))
+}

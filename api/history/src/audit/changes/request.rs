@@ -1,0 +1,114 @@
+//! Parses the query parameters of a search, apart from its range.
+
+use super::field::FieldPath;
+use super::filter::Filter;
+use super::verb::Verb;
+use crate::audit::query::{kind, number};
+use apiserver::request::RequestContext;
+use kinds::error::StatusError;
+use seams::Order;
+use types::selector::LabelSelector;
+
+const DEFAULT_LIMIT: u64 = 100;
+const MAX_LIMIT: u64 = 1_000;
+/// A misspelled filter is refused, because ignoring it would answer another question.
+const PARAMETERS: &[&str] = &[
+    "resource",
+    "namespace",
+    "name",
+    "since",
+    "until",
+    "before",
+    "user",
+    "verb",
+    "labelSelector",
+    "field",
+    "unfold",
+    "showSecrets",
+    "objects",
+    "order",
+    "limit",
+    "continue",
+    "follow",
+    "timeout",
+    "pretty",
+];
+
+pub(super) struct Search {
+    pub filter: Filter,
+    pub order: Order,
+    /// The most items in a page.
+    pub limit: usize,
+    pub follow: bool,
+    pub show_secrets: bool,
+    /// Whether each item includes the whole object.
+    pub objects: bool,
+}
+
+impl Search {
+    pub fn parse(call: &RequestContext) -> Result<Self, StatusError> {
+        let query = &call.query;
+        if let Some(unknown) = query.names().find(|name| !PARAMETERS.contains(name)) {
+            return Err(StatusError::bad_request(format!(
+                "unknown parameter {unknown:?}; the parameters are {}",
+                PARAMETERS.join(", ")
+            )));
+        }
+        let follow = query.flag("follow");
+        let order = match (query.text("order"), follow) {
+            ("oldest", _) | ("", true) => Order::Ascending,
+            ("newest" | "", false) => Order::Descending,
+            ("newest", true) => {
+                let message = "follow lists the oldest change first; remove order=newest";
+                return Err(StatusError::bad_request(message));
+            }
+            (other, _) => {
+                let message = format!("order must be newest or oldest, not {other:?}");
+                return Err(StatusError::bad_request(message));
+            }
+        };
+        let limit = number(call, "limit")?.filter(|limit| *limit > 0);
+        Ok(Self {
+            filter: filter(call)?,
+            order,
+            limit: limit.unwrap_or(DEFAULT_LIMIT).min(MAX_LIMIT) as usize,
+            follow,
+            show_secrets: query.flag("showSecrets"),
+            objects: query.flag("objects"),
+        })
+    }
+}
+
+fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
+    let query = &call.query;
+    let given = |name: &str| Some(query.text(name)).filter(|text| !text.is_empty());
+    let kind = given("resource").map(|_| kind(call)).transpose()?;
+    if kind.is_none() && given("name").is_some() {
+        return Err(StatusError::bad_request(
+            "name needs a resource, as in resource=apps/deployments&namespace=default&name=web",
+        ));
+    }
+    let namespace = match kind {
+        Some(kind) if !kind.namespaced => Some(""),
+        _ => given("namespace"),
+    };
+    let verbs = query.all("verb").flat_map(|verbs| verbs.split(','));
+    let verbs = verbs.filter(|verb| !verb.is_empty()).map(Verb::parse);
+    let labels = given("labelSelector").map(LabelSelector::parse).transpose();
+    let labels = labels
+        .map_err(|error| StatusError::bad_request(format!("invalid label selector: {error}")))?;
+    let field = given("field").map(FieldPath::parse).transpose()?;
+    // Both ask for changes that folding would hide.
+    let asks_for_folded =
+        given("user").is_some() || field.as_ref().is_some_and(FieldPath::is_in_status);
+    Ok(Filter {
+        resource: kind.map(|kind| kind.resource().into()),
+        namespace: namespace.map(Into::into),
+        name: given("name").map(Into::into),
+        user: given("user").map(Into::into),
+        verbs: verbs.collect::<Result<_, _>>()?,
+        labels,
+        field,
+        unfold: query.flag("unfold") || asks_for_folded,
+    })
+}

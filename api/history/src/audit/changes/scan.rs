@@ -1,0 +1,245 @@
+//! Reads one page of a search. A page ends at the search's limit or when its budget is spent, so it may be short or empty and still have a
+//! continue token.
+
+use super::deleter::Deleters;
+use super::filter::Fold;
+use super::item::{self, Item};
+use super::range::{Revisions, before_horizon};
+use super::request::Search;
+use super::verb::Verb;
+use crate::audit::diff::full_diff;
+use apiserver::catalogs::Catalogs;
+use apiserver::request::RequestContext;
+use apiserver::response::past_error;
+use eventstore::{ChangeRecord, Envelope, Object, Retention};
+use eventstore_disk::{ReadError, Store};
+use kinds::catalog::Catalog;
+use kinds::error::StatusError;
+use seams::{Order, blocking};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// The cost at which a page ends, in bytes of events read: about 20,000 events.
+const PAGE_BUDGET: usize = 4 << 20;
+/// The cost of one random read.
+const SEEK_COST: usize = 2 << 10;
+/// The cost of parsing and comparing one byte of an object.
+const PARSE_COST: usize = 2;
+const BATCH_BYTES: usize = 64 << 10;
+/// How often a page is read if pruning keeps removing what it reads.
+const MAX_ATTEMPTS: usize = 3;
+
+pub(super) struct Page {
+    items: Vec<Value>,
+    folded_status_updates: u64,
+    folded_other: u64,
+    /// What the next page scans.
+    pub rest: Revisions,
+    follow: bool,
+    /// The cluster's revision when the page was read, or the end of the range if that is earlier.
+    revision: u64,
+    horizon: u64,
+}
+
+impl Page {
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty() && self.folded_status_updates + self.folded_other == 0
+    }
+
+    pub fn into_json(self) -> Value {
+        let continues = self.follow || !self.rest.is_empty();
+        let mut page = json!({
+            "revision": self.revision,
+            "horizon": self.horizon,
+            "continue": continues.then(|| self.rest.token()),
+            "folded": {"statusUpdates": self.folded_status_updates, "other": self.folded_other},
+        });
+        page["items"] = Value::Array(self.items);
+        page
+    }
+}
+
+pub(super) fn page(
+    call: &RequestContext,
+    search: &Search,
+    revisions: Revisions,
+) -> Result<Page, StatusError> {
+    let (store, catalogs) = (call.replica().store(), call.registry().catalogs());
+    let catalog = catalogs.current();
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        let retention = store.view().retention.clone();
+        let horizon = match &search.filter.resource {
+            Some(resource) => retention.horizon_of(resource),
+            None => retention.horizon(),
+        };
+        if (1..horizon).contains(&revisions.from) {
+            return Err(before_horizon("the start of the search", horizon));
+        }
+        let mut scan = Scan {
+            store,
+            catalogs,
+            catalog: &catalog,
+            retention,
+            search,
+            deleters: Deleters::new(store, &catalog),
+            cost: 0,
+            page: Page {
+                items: Vec::new(),
+                folded_status_updates: 0,
+                folded_other: 0,
+                rest: revisions,
+                follow: search.follow,
+                revision: revisions.to,
+                horizon,
+            },
+        };
+        match blocking(|| scan.run()) {
+            Ok(()) => return Ok(scan.page),
+            Err(ReadError::Compacted { .. }) if attempts < MAX_ATTEMPTS => {}
+            Err(error) => return Err(past_error(error)),
+        }
+    }
+}
+
+struct Scan<'a> {
+    store: &'a Store,
+    catalogs: &'a Catalogs,
+    catalog: &'a Arc<Catalog>,
+    retention: Arc<Retention>,
+    search: &'a Search,
+    deleters: Deleters<'a>,
+    cost: usize,
+    page: Page,
+}
+
+impl Scan<'_> {
+    fn run(&mut self) -> Result<(), ReadError> {
+        let (store, order, key) = (self.store, self.search.order, self.search.filter.key());
+        while !self.is_full() {
+            let Revisions { from, to } = self.page.rest;
+            let from = from.max(self.page.horizon).max(1);
+            let batch = store.scan_events(key.as_ref(), from..=to, order, BATCH_BYTES)?;
+            if batch.events.is_empty() {
+                self.page.rest.from = from.max(to + 1);
+                break;
+            }
+            for event in &batch.events {
+                if !self.visit(&event.envelope)? {
+                    return Ok(());
+                }
+            }
+            // Counted last, so that every page makes progress.
+            let seeks = if key.is_some() { batch.events.len() } else { 1 };
+            self.cost += batch.bytes + seeks * SEEK_COST;
+        }
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.page.items.len() >= self.search.limit || self.cost >= PAGE_BUDGET
+    }
+
+    /// Moves the range past `first..=last`.
+    fn advance(&mut self, first: u64, last: u64) {
+        match self.search.order {
+            Order::Ascending => self.page.rest.from = last + 1,
+            Order::Descending => self.page.rest.to = first - 1,
+        }
+    }
+
+    /// Adds the event's matching changes to the page. False if the page was full before the event's end.
+    fn visit(&mut self, event: &Envelope) -> Result<bool, ReadError> {
+        let filter = &self.search.filter;
+        if filter.matches_actor(&event.actor) {
+            let records = event.happened.changes();
+            for step in 0..records.len() {
+                let record = match self.search.order {
+                    Order::Ascending => &records[step],
+                    Order::Descending => &records[records.len() - 1 - step],
+                };
+                if !self.page.rest.contains(record.revision) || !filter.matches_key(&record.key) {
+                    continue;
+                }
+                if self.is_full() {
+                    return Ok(false);
+                }
+                self.visit_change(event, record)?;
+                self.advance(record.revision, record.revision);
+            }
+            let verb = Verb::of(event, None);
+            if filter.matches_without_object(event) && filter.matches_verb(verb) {
+                if self.is_full() {
+                    return Ok(false);
+                }
+                self.page.items.push(item::without_object(event, verb));
+            }
+        }
+        self.advance(event.first, event.last);
+        Ok(true)
+    }
+
+    fn visit_change(&mut self, event: &Envelope, record: &ChangeRecord) -> Result<(), ReadError> {
+        let (search, resource) = (self.search, &*record.key.resource);
+        let filter = &search.filter;
+        let verb = Verb::of(event, Some(record));
+        if !filter.matches_verb(verb) || record.revision < self.retention.horizon_of(resource) {
+            return Ok(());
+        }
+        let past_catalog;
+        let mut kind = self.catalog.by_resource(resource);
+        if kind.is_none() {
+            past_catalog = self.catalogs.at(record.revision);
+            kind = past_catalog.by_resource(resource);
+        }
+        let fold = filter.fold(event, verb, kind);
+        let is_update = record.before > 0 && record.hash.is_some();
+        let shows_objects = fold.is_none() && (is_update || search.objects);
+        let (before, after) = match filter.needs_objects() || shows_objects {
+            true => self.read_objects(record)?,
+            false => (Value::Null, Value::Null),
+        };
+        let field = filter.field.as_ref();
+        let field_diff = field.map(|field| field.diff(&before, &after));
+        if !filter.matches_labels(&before, &after) || field_diff.as_ref().is_some_and(Vec::is_empty)
+        {
+            return Ok(());
+        }
+        match fold {
+            Some(Fold::StatusUpdate) => self.page.folded_status_updates += 1,
+            Some(Fold::Other) => self.page.folded_other += 1,
+            None => {
+                let diff = field_diff.or_else(|| is_update.then(|| full_diff(&before, &after)));
+                let deleted_by = match verb {
+                    Verb::Delete => self.deleters.find(event, record, &mut self.cost)?,
+                    _ => None,
+                };
+                let last_version = if after.is_null() { before } else { after };
+                let item = Item {
+                    event,
+                    record,
+                    verb,
+                    kind,
+                    diff: diff.unwrap_or_default(),
+                    object: search.objects.then_some(last_version),
+                    deleted_by,
+                };
+                self.page.items.push(item.into_json(search.show_secrets));
+            }
+        }
+        Ok(())
+    }
+
+    /// The versions before and after a change; an absent one is null.
+    fn read_objects(&mut self, record: &ChangeRecord) -> Result<(Value, Value), ReadError> {
+        let change = self.store.change_objects(record)?;
+        let mut parse = |object: Option<Arc<Object>>| {
+            object.map_or(Value::Null, |object| {
+                self.cost += SEEK_COST + PARSE_COST * object.bytes.len();
+                object.to_value()
+            })
+        };
+        Ok((parse(change.before), parse(change.after)))
+    }
+}
