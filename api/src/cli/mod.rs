@@ -21,6 +21,7 @@ mod parent;
 mod replay;
 mod resource;
 mod restore;
+mod search;
 mod server;
 mod simulate;
 mod status;
@@ -83,7 +84,7 @@ enum Command {
     Token(token::Args),
     /// Print a kubeconfig with a new client certificate for a user
     Kubeconfig(kubeconfig::Args),
-    /// List the changes of an object, with their revision, time, actor and intent
+    /// List who changed an object, a kind, a namespace or the cluster, and when
     History(history::Args),
     /// Trace the causes of an object back to a user's request
     Why(why::Args),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use eventstore::json;
 use http::Response;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -68,6 +69,6 @@ impl<'a> Lines<'a> {
     }
 
     fn read(&self, line: &[u8]) -> Result<Value, RequestError> {
-        serde_json::from_slice(line).map_err(|error| self.server.invalid_response(error))
+        json::parse(line, json::MAX_DEPTH).map_err(|error| self.server.invalid_response(error))
     }
 }
