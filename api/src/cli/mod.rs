@@ -11,6 +11,7 @@ mod config_file;
 mod demo_image;
 mod diff;
 mod event_text;
+mod export;
 mod history;
 mod hold;
 mod join;
@@ -86,6 +87,8 @@ enum Command {
     Kubeconfig(kubeconfig::Args),
     /// List who changed an object, a kind, a namespace or the cluster, and when
     History(history::Args),
+    /// Write history as JSON Lines or as a Kubernetes audit log
+    Export(export::Args),
     /// Trace the causes of an object back to a user's request
     Why(why::Args),
     /// Make the controllers' recorded decisions again, show them, and compare them with the record
@@ -128,6 +131,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Token(args) => block_on(token::run(args)),
         Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
         Command::History(args) => block_on(history::run(args)),
+        Command::Export(args) => block_on(export::run(args)),
         Command::Why(args) => block_on(why::run(args)),
         Command::Replay(args) => block_on(replay::run(args)),
         Command::Diff(args) => block_on(diff::run(args)),
