@@ -6,10 +6,11 @@ use std::process::Command;
 use crate::cluster::{Cluster, Options, reckon, run, said_by};
 use crate::hosts::shared;
 
-const SCENARIOS: [&str; 3] = [
+const SCENARIOS: [&str; 4] = [
     "15-restore-service-ports.sh",
     "17-restore-owned.sh",
     "18-restore-deleted-namespace.sh",
+    "19-restore-time-zones.sh",
 ];
 
 /// Each script has its own namespace. They run at the same time, because one of them spends 30 s waiting for a terminating namespace.
