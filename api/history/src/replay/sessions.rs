@@ -88,7 +88,8 @@ fn look_back(
                     losses.insert(epoch, event.time);
                 }
                 EventKind::SessionOpened { node, server } => {
-                    if past.unknown.remove(&node) || past.all_unknown {
+                    let is_wanted = past.unknown.remove(&node) || past.all_unknown;
+                    if is_wanted {
                         past.sessions.entry(node).or_insert(Session {
                             server,
                             epoch: event.last,
