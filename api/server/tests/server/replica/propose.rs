@@ -142,18 +142,14 @@ async fn what_was_done_and_is_damaged_is_unknown_and_its_id_tells() {
     check_unknown_and_told(&server, again, id, first).await;
 }
 
-/// In each table of the state, a bit of every 16 bytes but those behind its blocks, which are in memory.
+/// Flips a bit in every 16 bytes of each table. The indexes are in memory already, so only the data blocks are read again.
 fn garble(server: &Server) {
     let database = current_database(&*server.replica().seams().directory).unwrap();
     let files = fs::read_dir(server.data_dir().join(database)).unwrap();
     let paths = files.map(|file| file.unwrap().path());
     for path in paths.filter(|path| path.extension().is_some_and(|kind| kind == "sst")) {
         let mut content = fs::read(&path).unwrap();
-        let blocks = content.len() / 2;
-        content[..blocks]
-            .iter_mut()
-            .step_by(16)
-            .for_each(|byte| *byte ^= 4);
+        content.iter_mut().step_by(16).for_each(|byte| *byte ^= 4);
         fs::write(&path, content).unwrap();
     }
 }
