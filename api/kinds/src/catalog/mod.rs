@@ -55,7 +55,7 @@ impl Catalog {
     /// The catalog of a cluster without custom resources.
     pub fn builtin() -> Arc<Self> {
         static BUILTIN: LazyLock<Arc<Catalog>> = LazyLock::new(|| {
-            let stored = resources::ROWS.iter().map(|row| row.to_kind()).collect();
+            let stored = resources::rows().map(|row| row.to_kind()).collect();
             Arc::new(Catalog::new(stored, resources::reviews::KINDS))
         });
         BUILTIN.clone()

@@ -1,37 +1,60 @@
 //! The built-in kinds: one row for each, in its group's folder. [`crate::catalog::Catalog::builtin`] is made from them.
 //!
 //! To add one, write a file with `pub static KIND: KindRow = KindRow { …, ..KindRow::DEFAULT }`, its columns and its hooks, and add a line
-//! to `ROWS`.
+//! to its group's `ROWS`.
 
+pub mod admissionregistration;
+pub mod apiextensions;
+pub mod apiregistration;
 pub mod apps;
+pub mod autoscaling;
+pub mod batch;
+pub mod certificates;
 pub mod checks;
 pub mod coordination;
 pub mod core;
 pub mod discovery;
+pub mod flowcontrol;
 pub mod metadata;
+pub mod networking;
+pub mod node;
+pub mod policy;
+pub mod rbac;
 #[cfg(test)]
 pub mod recorded;
+pub mod resource;
 pub mod reviews;
+pub mod scheduling;
 pub mod selector;
+pub mod storage;
 pub mod strategy;
 
 use crate::kind::KindRow;
 
 /// Every kind that is stored. `core/v1` first, then by group, in the order of `kubectl api-resources`.
-pub(crate) static ROWS: &[&KindRow] = &[
-    &core::configmap::KIND,
-    &core::event::KIND,
-    &core::namespace::KIND,
-    &core::node::KIND,
-    &core::pod::KIND,
-    &core::secret::KIND,
-    &core::serviceaccount::KIND,
-    &core::service::KIND,
-    &apps::deployment::KIND,
-    &apps::replicaset::KIND,
-    &coordination::lease::KIND,
-    &discovery::endpointslice::KIND,
-];
+pub(crate) fn rows() -> impl Iterator<Item = &'static KindRow> {
+    let groups = [
+        core::ROWS,
+        admissionregistration::ROWS,
+        apiextensions::ROWS,
+        apiregistration::ROWS,
+        apps::ROWS,
+        autoscaling::ROWS,
+        batch::ROWS,
+        certificates::ROWS,
+        coordination::ROWS,
+        discovery::ROWS,
+        flowcontrol::ROWS,
+        networking::ROWS,
+        node::ROWS,
+        policy::ROWS,
+        rbac::ROWS,
+        resource::ROWS,
+        scheduling::ROWS,
+        storage::ROWS,
+    ];
+    groups.into_iter().flatten().copied()
+}
 
 #[cfg(test)]
 mod tests {
@@ -39,7 +62,7 @@ mod tests {
 
     #[test]
     fn each_row_prints_as_many_cells_as_it_has_columns() {
-        for kind in ROWS {
+        for kind in rows() {
             let object = serde_json::json!({"metadata": {"name": "a"}});
             assert_eq!(
                 (kind.hooks.cells)(&object, 0).len(),

@@ -1,7 +1,7 @@
 //! For tests alone: what a real kube-apiserver answered, where its recordings lie beside the checkout, held against what the
 //! rows and hooks make of the same bodies. And what tests of hooks share.
 
-use super::{ROWS, strategy};
+use super::{rows, strategy};
 use crate::catalog::Catalog;
 use crate::error::{FieldError, StatusError};
 use crate::kind::{Claim, Context, Kind, Want};
@@ -492,7 +492,7 @@ fn compare(path: &str, expected: &Value, ours: &Value, found: &mut Vec<String>) 
 
 #[test]
 fn every_row_has_a_schema() {
-    for kind in ROWS {
+    for kind in rows() {
         let schema = SchemaSet::builtin()
             .get(kind.schema)
             .unwrap_or_else(|| panic!("{} has none", kind.schema));

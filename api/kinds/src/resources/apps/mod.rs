@@ -3,3 +3,7 @@
 pub mod deployment;
 pub mod replicaset;
 pub mod scale;
+
+use crate::kind::KindRow;
+
+pub(super) static ROWS: &[&KindRow] = &[&deployment::KIND, &replicaset::KIND];

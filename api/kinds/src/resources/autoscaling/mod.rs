@@ -1,0 +1,5 @@
+//! The group `autoscaling`.
+
+use crate::kind::KindRow;
+
+pub(super) static ROWS: &[&KindRow] = &[];

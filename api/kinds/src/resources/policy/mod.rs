@@ -1,0 +1,5 @@
+//! The group `policy`.
+
+use crate::kind::KindRow;
+
+pub(super) static ROWS: &[&KindRow] = &[];
