@@ -1,12 +1,13 @@
 //! The Kubernetes API over one replica, without sockets.
 //!
-//! `router` ▸ `filters` (authentication, authorization) ▸ `handlers` ▸ `registry` ▸ a proposal. The packages above add routes, readiness
+//! `router` ▸ `filters` (authentication, authorization) ▸ `flow_control` ▸ `handlers` ▸ `registry` ▸ a proposal. The packages above add routes, readiness
 //! checks, metrics and the way to nodes through [`Extensions`].
 
 pub mod catalogs;
 pub mod conversion;
 pub(crate) mod errors;
 pub mod filters;
+mod flow_control;
 pub mod handlers;
 mod metrics;
 pub mod node_streams;
@@ -17,6 +18,6 @@ mod router;
 mod routes;
 mod state;
 
-pub use router::{Api, Extensions};
+pub use router::{Api, Extensions, LongRunning};
 pub use routes::Routes;
 pub use state::{ApiState, ReadinessCheck, Settings};

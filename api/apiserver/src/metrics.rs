@@ -29,11 +29,18 @@ struct ByVerb {
     verb: String,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Rejection {
+    priority_level: String,
+    reason: &'static str,
+}
+
 pub(crate) struct Metrics {
     registry: Registry,
     requests: Family<Answered, Counter>,
     seconds: Family<ByVerb, Histogram>,
     watches: Gauge,
+    rejections: Family<Rejection, Counter>,
 }
 
 impl Metrics {
@@ -54,6 +61,12 @@ impl Metrics {
         );
         let watches = Gauge::default();
         registry.register("reckon_api_watches", "Open watches", watches.clone());
+        let rejections = Family::default();
+        registry.register(
+            "reckon_api_flowcontrol_rejected_requests",
+            "Requests that flow control answered with 429",
+            rejections.clone(),
+        );
         for collector in collectors {
             registry.register_collector(collector);
         }
@@ -62,6 +75,7 @@ impl Metrics {
             requests,
             seconds,
             watches,
+            rejections,
         }
     }
 
@@ -81,6 +95,15 @@ impl Metrics {
                 })
                 .observe(took.as_secs_f64());
         }
+    }
+
+    pub fn rejected(&self, priority_level: &str, reason: &'static str) {
+        let priority_level = priority_level.to_owned();
+        let labels = Rejection {
+            priority_level,
+            reason,
+        };
+        self.rejections.get_or_create(&labels).inc();
     }
 
     /// Counts a watch for as long as the guard is held.

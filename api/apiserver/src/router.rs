@@ -1,9 +1,10 @@
-//! From an HTTP request to its response: parse the path, authenticate, authorize, read the body, and call the handler.
+//! From an HTTP request to its response: parse the path, authenticate, authorize, read the body, wait for a turn, and call the handler.
 
 use crate::catalogs::Catalogs;
 use crate::filters::actor::actor;
 use crate::filters::authentication;
 use crate::filters::authorization::{self, Attributes};
+use crate::flow_control::FlowControl;
 use crate::handlers::{
     connect, create, delete, delete_collection, discovery, patch, read, subresources, update,
     virtual_kinds, watch,
@@ -21,7 +22,7 @@ use crate::routes::{self, Routes};
 use crate::state::{ApiState, ReadinessCheck, Settings};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::{Request, Response, header};
+use http::{HeaderMap, Request, Response, header};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{ALL_VERBS, Subresource};
@@ -34,8 +35,18 @@ use tokio::time::Instant;
 #[derive(Clone)]
 pub struct Api(Arc<Inner>);
 
+/// Marks a response that a stopping server does not wait for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum LongRunning {
+    /// May end after any event, because clients resume it.
+    Watch,
+    /// A log or a connection to a pod, which must not look complete when it is cut.
+    Stream,
+}
+
 struct Inner {
     state: Arc<ApiState>,
+    flow_control: FlowControl,
     routes: Vec<Box<dyn Routes>>,
 }
 
@@ -58,7 +69,12 @@ impl Api {
             metrics: Metrics::new(extensions.collectors),
         });
         let routes = extensions.routes;
-        Self(Arc::new(Inner { state, routes }))
+        let flow_control = FlowControl::new(&state.replica().view());
+        Self(Arc::new(Inner {
+            state,
+            flow_control,
+            routes,
+        }))
     }
 
     pub fn registry(&self) -> &Registry {
@@ -98,9 +114,10 @@ impl Api {
             audit_id = opened.audit_id.to_string();
         }
         let catalog = state.catalogs().current();
-        let answer = async {
-            let user = user?;
-            authorization::authorize(&user, &Attributes::of(&info))?;
+        let (flow_control, mut flow_headers) = (&self.0.flow_control, HeaderMap::new());
+        let admission = async {
+            let (user, attributes) = (user?, Attributes::of(&info));
+            authorization::authorize(&user, &attributes)?;
             if let Some(why) = state.replica().fenced()
                 && !info.is_about_the_server()
             {
@@ -122,25 +139,45 @@ impl Api {
                 request: std::sync::Mutex::new(opened),
                 deadline,
             };
-            match unread {
-                Some(request) => Box::pin(connect::serve(&call, request)).await,
-                None => self.route(call).await,
+            let admitted = flow_control.admit(&call, &attributes, &mut flow_headers);
+            let admitted = admitted.await?;
+            Ok((call, unread, admitted))
+        };
+        let finish = |answer: Result<Reply, StatusError>| {
+            let (reply, retry_after) = match answer {
+                Ok(reply) => (reply, None),
+                Err(error) => (Reply::error(&error), response::retry_after(&error)),
+            };
+            let took = (!info.long_running()).then(|| started.elapsed());
+            state
+                .metrics
+                .answered(info.verb, resource_label(&catalog, &info), reply.code, took);
+            let reply = if pretty { reply.indented() } else { reply };
+            let mut response = reply.into_response(&audit_id, gzip);
+            if let Some(seconds) = retry_after {
+                response.headers_mut().insert(header::RETRY_AFTER, seconds);
+            }
+            if info.long_running() && response.status().is_success() {
+                response.extensions_mut().insert(match info.verb {
+                    "watch" => LongRunning::Watch,
+                    _ => LongRunning::Stream,
+                });
+            }
+            response
+        };
+        let mut response = match admission.await {
+            Err(error) => finish(Err(error)),
+            Ok((call, unread, admitted)) => {
+                let respond = async {
+                    finish(match unread {
+                        Some(request) => Box::pin(connect::serve(&call, request)).await,
+                        None => self.route(call).await,
+                    })
+                };
+                flow_control.run(admitted, Box::pin(respond)).await
             }
         };
-        let answer = answer.await;
-        let (reply, retry_after) = match answer {
-            Ok(reply) => (reply, None),
-            Err(error) => (Reply::error(&error), response::retry_after(&error)),
-        };
-        let took = (!info.long_running()).then(|| started.elapsed());
-        state
-            .metrics
-            .answered(info.verb, resource_label(&catalog, &info), reply.code, took);
-        let reply = if pretty { reply.indented() } else { reply };
-        let mut response = reply.into_response(&audit_id, gzip);
-        if let Some(seconds) = retry_after {
-            response.headers_mut().insert(header::RETRY_AFTER, seconds);
-        }
+        response.headers_mut().extend(flow_headers);
         response
     }
 

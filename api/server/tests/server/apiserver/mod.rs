@@ -6,6 +6,7 @@ mod bad_moment;
 mod catalog;
 mod connect;
 mod depth;
+mod flow_control;
 mod objects;
 mod serving;
 mod slow_watchers;
