@@ -3,7 +3,7 @@
 use crate::agents::Hub;
 use crate::authority::{self, Authority};
 use crate::controller_loop::{self, BrokenDecisions, LeaderError};
-use crate::listener::{self, Limits, Services};
+use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
 use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
@@ -106,7 +106,7 @@ impl RunError {
     }
 }
 
-/// Runs until `stop` resolves, then hands over leadership and flushes.
+/// Runs until `stop` resolves, then drains its clients, hands over leadership and flushes.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), RunError> {
     let socket = listener::bind(config.listen).map_err(|error| RunError::Listen {
         listen: config.listen,
@@ -149,7 +149,7 @@ pub async fn run_on(
         parts.api.registry().clone(),
         config.clone(),
     ));
-    let peers = network.service();
+    let (peers, drain) = (network.service(), Drain::default());
     let services = Services {
         replica: parts.replica.clone(),
         api: parts.api.clone(),
@@ -157,11 +157,15 @@ pub async fn run_on(
         log: Log::new(parts.replica.clone()),
         peers,
         task_group,
+        drain: drain.clone(),
     };
     tracing::info!(name = config.name, listen = %config.listen, "serving");
     let accepting = tokio::spawn(listener::accept(socket, acceptor, services, limits()));
     let result = tokio::select! {
-        () = stop => Ok(()),
+        () = stop => {
+            drain.run().await;
+            Ok(())
+        }
         fault = parts.replica.failed() => {
             let damaged = parts.replica.damage_warning().is_some();
             Err(RunError::Fault(fault).with_advice(&config.name, damaged))

@@ -9,6 +9,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Sleep, sleep};
+use tokio_util::sync::WaitForCancellationFutureOwned;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 pub(super) struct RequestBody {
     body: Incoming,
@@ -69,6 +71,10 @@ impl Body for RequestBody {
 pub(super) struct ResponseBody {
     pub body: apiserver::response::Body,
     pub _in_flight: Option<InFlight>,
+    /// Makes a stopping server wait for this response.
+    pub _awaited: Option<TaskTrackerToken>,
+    /// Ends a watch early.
+    pub until: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
 }
 
 impl Body for ResponseBody {
@@ -79,6 +85,11 @@ impl Body for ResponseBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        if let Some(until) = &mut self.until
+            && until.as_mut().poll(context).is_ready()
+        {
+            return Poll::Ready(None);
+        }
         Pin::new(&mut self.body).poll_frame(context)
     }
 

@@ -7,7 +7,8 @@ use super::activity::Activity;
 use super::body::ResponseBody;
 use super::coalesce::coalesced;
 use super::peer::Peer;
-use super::{Limits, Listener, Socket, route};
+use super::{Drain, Limits, Listener, Socket, is_agent, route};
+use apiserver::LongRunning;
 use apiserver::request::Caller;
 use futures::FutureExt;
 use http::Request;
@@ -58,18 +59,39 @@ pub(super) async fn serve(
     let (peer, replica) = (client.peer.clone(), listener.services.replica.clone());
     // Peers mostly call Raft, whose tasks run on this strand.
     let task_group = peer.as_ref().map(|_| listener.services.task_group.clone());
+    let certificate = client.caller.certificate.as_deref();
+    let drain = match peer.is_some() || certificate.is_some_and(is_agent) {
+        true => Drain::default(),
+        false => listener.services.drain.clone(),
+    };
+    // A token of its own, so that connections do not contend for one lock.
+    let (draining, _connected) = (drain.started.child_token(), drain.connections.token());
+    if draining.is_cancelled() {
+        return;
+    }
+    let stopping = draining.clone();
     let activity = Activity::new();
     let builder = builder(&limits, client.is_anonymous());
     let requests = activity.clone();
     let service = service_fn(move |request: Request<Incoming>| {
-        let in_flight = requests.begin();
+        let (in_flight, awaited) = (requests.begin(), drain.requests.token());
+        let stopping = stopping.clone();
         // An anonymous client gets no long response, and must not stay active by not reading a short one.
         let may_stream = !client.is_anonymous();
         let answering = route::route(&listener, &client, request);
         async move {
             let response = answering.await;
             let _in_flight = may_stream.then_some(in_flight);
-            Ok::<_, Infallible>(response.map(|body| ResponseBody { body, _in_flight }))
+            let endless = response.extensions().get::<LongRunning>().copied();
+            Ok::<_, Infallible>(response.map(|body| {
+                ResponseBody {
+                    body,
+                    _in_flight,
+                    _awaited: endless.is_none().then_some(awaited),
+                    until: (endless == Some(LongRunning::Watch))
+                        .then(|| Box::pin(stopping.cancelled_owned())),
+                }
+            }))
         }
     });
     let (stream, sending) = coalesced(stream);
@@ -92,6 +114,7 @@ pub(super) async fn serve(
                 biased;
                 ended = http.as_mut() => return ended.err(),
                 () = idle => {}
+                () = draining.cancelled() => {}
             }
             http.as_mut().graceful_shutdown();
             let still_idle = async {

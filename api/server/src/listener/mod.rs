@@ -7,12 +7,14 @@ mod activity;
 mod body;
 mod coalesce;
 mod connection;
+mod drain;
 mod limits;
 mod peer;
 mod route;
 mod slots;
 mod warnings;
 
+pub(crate) use drain::Drain;
 pub use limits::Limits;
 pub(crate) use route::Services;
 

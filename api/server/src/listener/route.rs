@@ -1,8 +1,8 @@
 //! Hands a request to its service. Agents, peers and the plain log have paths of their own; everything else is the API.
 
-use super::Listener;
 use super::body::RequestBody;
 use super::connection::Client;
+use super::{Drain, Listener};
 use crate::agents::{AgentIdentity, Hub};
 use crate::authority::SERVERS_GROUP;
 use crate::log::{self, Log};
@@ -30,6 +30,7 @@ pub(crate) struct Services {
     pub log: Log,
     pub peers: PeerService,
     pub task_group: TaskGroup,
+    pub drain: Drain,
 }
 
 /// Boxed by service, because hyper moves a request's future and the API's is large.

@@ -24,6 +24,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
 /// A certificate's common name and organization; None for no certificate.
@@ -45,6 +46,8 @@ pub struct Server {
     authority: CertifiedIssuer<'static, KeyPair>,
     /// The address of the servers that join. Nothing answers there.
     joiner: TcpListener,
+    /// Cancelling it stops the server.
+    pub stop: CancellationToken,
     _directory: tempfile::TempDir,
 }
 
@@ -82,12 +85,19 @@ impl Server {
                 &data_dir,
             )
         };
-        let stop = std::future::pending();
-        tokio::spawn(server::server::run_on(socket, move || limits, config, stop));
+        let stop = CancellationToken::new();
+        let stopped = stop.clone().cancelled_owned();
+        tokio::spawn(server::server::run_on(
+            socket,
+            move || limits,
+            config,
+            stopped,
+        ));
         let server = Self {
             address,
             authority,
             joiner: bind(([127, 0, 0, 1], 0).into()).unwrap(),
+            stop,
             _directory: directory,
         };
         for _ in 0..200 {

@@ -1,5 +1,6 @@
 //! A real server on a loopback port, with small limits and short timeouts.
 
+mod drain;
 mod fixture;
 mod upgrade;
 
