@@ -2,12 +2,14 @@
 //!
 //! `kind/` defines a resource with its versions, strategy and conversion, `resources/` has the built-in ones, and `catalog/` is the set
 //! that a cluster serves. `schema/`, `patch/`, `table/`, `discovery/` and `openapi/` treat built-in and custom kinds alike.
+//! `custom/` makes a resource from a CustomResourceDefinition.
 //! `write/` turns operations on objects into a proposal, through the plugins of `admission/`.
 
 pub mod admission;
 pub mod age;
 pub mod catalog;
 mod claim;
+pub mod custom;
 pub mod discovery;
 pub mod error;
 pub mod kind;

@@ -51,10 +51,12 @@ impl FieldSelector {
         };
         match self.terms.iter().find(|term| !known(&term.field)) {
             None => Ok(()),
-            Some(term) if kind.selectable().is_empty() => Err(StatusError::bad_request(format!(
-                "{} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"",
-                crate::error::go_quote(&term.field)
-            ))),
+            Some(term) if kind.selectable().is_empty() && !kind.is_custom() => {
+                Err(StatusError::bad_request(format!(
+                    "{} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"",
+                    crate::error::go_quote(&term.field)
+                )))
+            }
             Some(term) => Err(StatusError::bad_request(format!(
                 "field label not supported: {}",
                 term.field

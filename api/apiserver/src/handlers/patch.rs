@@ -23,7 +23,7 @@ pub(crate) async fn change(
 ) -> Result<Reply, StatusError> {
     commit::check_reply(call)?;
     let options = WriteOptions::read(call, "PatchOptions")?;
-    let how = patch_type(&call.content_type())?;
+    let how = patch_type(&call.content_type())?.check(target.kind.schema())?;
     if how == PatchType::Apply {
         return apply::apply(call, target, part, &options).await;
     }

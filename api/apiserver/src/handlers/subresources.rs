@@ -13,8 +13,8 @@ use crate::response::Reply;
 use eventstore::Intent;
 use kinds::error::{FieldError, StatusError};
 use kinds::kind::Subresource;
-use kinds::resources::apps::scale;
 use kinds::resources::core::pod::binding;
+use kinds::resources::scale;
 use kinds::schema::{Schema, SchemaSet};
 use serde_json::{Value, json};
 
@@ -40,7 +40,7 @@ pub(crate) async fn serve(
             Ok(Reply::value(
                 call.accept()?,
                 200,
-                &scale::of(&object.to_value()),
+                &scale::of(&target.kind, &object.to_value())?,
             ))
         }
         (Subresource::Scale, "update" | "patch") => rescale(call, target).await,
@@ -74,14 +74,14 @@ async fn rescale(call: &RequestContext, target: &Target) -> Result<Reply, Status
         body::check_name(target, sent)?;
     }
     let outcome = update::change(call, target, Part::Scale, &options, &|old, _| {
-        let from = old["spec"]["replicas"].as_i64().unwrap_or_default();
+        let from = scale::replicas(&target.kind, old);
         let (asked, warnings) = match &sent {
             Some((sent, warnings)) => (sent.clone(), warnings.clone()),
             None => {
                 let (mut asked, warnings) = kinds::patch::patch(
                     schema,
-                    patch_type(&call.content_type())?,
-                    &scale::of(old),
+                    patch_type(&call.content_type())?.check(target.kind.schema())?,
+                    &scale::before_patch(&target.kind, old)?,
                     &call.body,
                     options.validation,
                 )?;
@@ -101,10 +101,10 @@ async fn rescale(call: &RequestContext, target: &Target) -> Result<Reply, Status
             ));
         }
         let mut new = old.clone();
-        scale::apply(&asked, &mut new);
+        scale::apply(&target.kind, &asked, &mut new)?;
         new["metadata"]["resourceVersion"] = asked["metadata"]["resourceVersion"].clone();
         new["metadata"]["uid"] = asked["metadata"]["uid"].clone();
-        let to = new["spec"]["replicas"].as_i64().unwrap_or_default();
+        let to = scale::replicas(&target.kind, &new);
         Ok(Updated {
             new,
             intent: Intent::Scale { from, to },
@@ -112,10 +112,8 @@ async fn rescale(call: &RequestContext, target: &Target) -> Result<Reply, Status
         })
     })
     .await?;
-    Ok(
-        Reply::value(accept, 200, &scale::of(&outcome.object.to_value()))
-            .with_warnings(outcome.warnings),
-    )
+    let scale = scale::of(&target.kind, &outcome.object.to_value())?;
+    Ok(Reply::value(accept, 200, &scale).with_warnings(outcome.warnings))
 }
 
 /// POST of a Binding: the pod's node, once.

@@ -110,9 +110,11 @@ fn insert_names(resource: &mut Value, kind: &Kind) {
 
 /// The first 8 bytes of SHA-256 over `group/version/Kind` of the storage version. Clients use it to see that the storage version changed.
 fn storage_version_hash(kind: &Kind) -> String {
-    let digest = Sha256::digest(format!(
-        "{}/{}/{}",
-        kind.group, kind.storage_version, kind.kind
-    ));
+    // Kubernetes stores its definitions in a version that it no longer serves.
+    let version = match kind.group.as_str() {
+        "apiextensions.k8s.io" => "v1beta1",
+        _ => &kind.storage_version,
+    };
+    let digest = Sha256::digest(format!("{}/{version}/{}", kind.group, kind.kind));
     STANDARD.encode(&digest[..8])
 }

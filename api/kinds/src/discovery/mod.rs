@@ -2,7 +2,7 @@
 //! (`APIGroupDiscoveryList`), which kubectl asks for first.
 
 mod entries;
-mod order;
+pub(crate) mod order;
 #[cfg(test)]
 mod tests;
 pub mod version;

@@ -33,10 +33,10 @@ pub(super) fn group_key(group: &str) -> (usize, &str) {
 }
 
 /// (stability, major, minor)
-type Priority = (u8, u32, u32);
+pub(crate) type Priority = (u8, u32, u32);
 
 /// Kubernetes' version priority: GA, then beta, then alpha, each with the highest number first, then all other names by name.
-pub(super) fn version_key(version: &str) -> (Reverse<Option<Priority>>, &str) {
+pub(crate) fn version_key(version: &str) -> (Reverse<Option<Priority>>, &str) {
     (Reverse(priority(version)), version)
 }
 

@@ -46,12 +46,10 @@ pub const fn name_column(priority: i32) -> Column {
     }
 }
 
-pub const AGE: Column = column(
-    "Age",
-    "string",
-    0,
-    "CreationTimestamp is a timestamp representing the server time when this object was created. It is not guaranteed to be set in happens-before order across separate operations. Clients may not set this value. It is represented in RFC3339 form and is in UTC.\n\nPopulated by the system. Read-only. Null for lists. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata",
-);
+pub const AGE: Column = column("Age", "string", 0, CREATION_TIMESTAMP);
+
+/// The description of a column that shows `metadata.creationTimestamp`.
+pub const CREATION_TIMESTAMP: &str = "CreationTimestamp is a timestamp representing the server time when this object was created. It is not guaranteed to be set in happens-before order across separate operations. Clients may not set this value. It is represented in RFC3339 form and is in UTC.\n\nPopulated by the system. Read-only. Null for lists. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata";
 
 /// For a kind of which there is nothing more to say.
 pub const NAME_AND_AGE: &[Column] = &[NAME, AGE];

@@ -114,9 +114,22 @@ impl Kind {
 
     /// The schema of the kind's list.
     pub fn list_schema(&self) -> Option<&Schema> {
-        self.own()
-            .schemas
-            .get(&format!("{}List", self.schema().name))
+        let package = self.schema().name.strip_suffix(&self.kind)?;
+        let name = format!("{package}{}", self.list_kind());
+        self.own().schemas.get(&name)
+    }
+
+    /// `PodList`, or a CustomResourceDefinition's `listKind`.
+    pub fn list_kind(&self) -> String {
+        match self.schema().definition() {
+            Some(definition) => definition.list_kind.clone(),
+            None => format!("{}List", self.kind),
+        }
+    }
+
+    /// True if a CustomResourceDefinition defines it.
+    pub fn is_custom(&self) -> bool {
+        self.schema().definition().is_some()
     }
 
     pub fn columns(&self) -> &[Column] {

@@ -15,6 +15,7 @@ pub struct Hooks {
     pub prepare_update: fn(&Value, &mut Value, &Context),
     pub prepare_status: fn(&Value, &mut Value, &Context),
     pub validate: fn(&Value) -> Vec<FieldError>,
+    pub validate_create: fn(&Value) -> Vec<FieldError>,
     pub validate_update: fn(&Value, &Value) -> Vec<FieldError>,
     pub validate_status: fn(&Value, &Value) -> Vec<FieldError>,
     pub claims: fn(&Value) -> Vec<Claim>,
@@ -23,6 +24,7 @@ pub struct Hooks {
     pub warnings: fn(Option<&Value>, &Value) -> Vec<String>,
     pub cells: fn(&Value, now_ms: i64) -> Vec<Value>,
     pub begin_delete: fn(&mut Value),
+    pub hold_for_contents: fn(&mut Value, now: &str) -> bool,
     pub delete_grace: fn(&Value, Option<i64>) -> Option<i64>,
     pub field: fn(&Value, &str) -> Option<String>,
     pub sensitive_fields: &'static [&'static str],
@@ -37,6 +39,7 @@ impl Hooks {
         prepare_update: |_, _, _| {},
         prepare_status: |old, new, _| keep_all_but_status(old, new),
         validate: |_| Vec::new(),
+        validate_create: |_| Vec::new(),
         validate_update: |_, _| Vec::new(),
         validate_status: |_, _| Vec::new(),
         claims: |_| Vec::new(),
@@ -45,6 +48,7 @@ impl Hooks {
         warnings: |_, _| Vec::new(),
         cells: name_and_age,
         begin_delete: |_| {},
+        hold_for_contents: |_, _| false,
         delete_grace: |_, _| None,
         field: |_, _| None,
         sensitive_fields: &[],
@@ -71,6 +75,10 @@ impl Strategy for Hooks {
 
     fn validate(&self, object: &Value) -> Vec<FieldError> {
         (self.validate)(object)
+    }
+
+    fn validate_create(&self, object: &Value) -> Vec<FieldError> {
+        (self.validate_create)(object)
     }
 
     fn validate_update(&self, old: &Value, new: &Value) -> Vec<FieldError> {
@@ -103,6 +111,10 @@ impl Strategy for Hooks {
 
     fn begin_delete(&self, object: &mut Value) {
         (self.begin_delete)(object);
+    }
+
+    fn hold_for_contents(&self, object: &mut Value, now: &str) -> bool {
+        (self.hold_for_contents)(object, now)
     }
 
     fn delete_grace(&self, object: &Value, requested_s: Option<i64>) -> Option<i64> {

@@ -41,6 +41,11 @@ pub trait Strategy: Send + Sync {
         Vec::new()
     }
 
+    /// Validates a new object. `validate` runs too.
+    fn validate_create(&self, _object: &Value) -> Vec<FieldError> {
+        Vec::new()
+    }
+
     /// Validates the change itself, such as immutable fields. `validate` runs too.
     fn validate_update(&self, _old: &Value, _new: &Value) -> Vec<FieldError> {
         Vec::new()
@@ -77,6 +82,12 @@ pub trait Strategy: Send + Sync {
 
     /// Changes the body when a graceful deletion starts, apart from the timestamps and the generation.
     fn begin_delete(&self, _object: &mut Value) {}
+
+    /// For a kind whose contents a controller must delete first: adds that controller's finalizer at the first DELETE, and returns true.
+    /// The deletion then has no grace period and no propagation policy, and keeps the generation. `now` is RFC 3339.
+    fn hold_for_contents(&self, _object: &mut Value, _now: &str) -> bool {
+        false
+    }
 
     /// The grace period in seconds, given the request's `gracePeriodSeconds`. None if the kind is not deleted gracefully.
     fn delete_grace(&self, _object: &Value, _requested_s: Option<i64>) -> Option<i64> {

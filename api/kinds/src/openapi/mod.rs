@@ -3,6 +3,7 @@
 //! kubectl reads in them whether a kind takes `fieldValidation`, and by which keys lists merge. Each document is rendered on first use and
 //! kept as bytes.
 
+mod custom;
 mod format;
 mod paths;
 pub mod protobuf;

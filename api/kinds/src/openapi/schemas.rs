@@ -1,5 +1,6 @@
 //! The schemas of an OpenAPI document: `definitions` in v2, `components.schemas` in v3.
 
+use super::custom;
 use super::format::Format::{self, V2, V3};
 use super::format::{META, reference};
 use super::paths::body_of;
@@ -43,8 +44,9 @@ pub(super) fn schemas(kinds: &[Kind], format: Format) -> Map<String, Value> {
 }
 
 fn render(schema: &Schema, format: Format) -> Value {
-    if let Some(source) = schema.source() {
-        return render_custom(schema, source, format);
+    if let Some(mut out) = custom::render(schema, format) {
+        add_kind(schema, &mut out);
+        return out;
     }
     let row = &schema.row;
     let mut out = json!({});
@@ -90,45 +92,6 @@ fn render(schema: &Schema, format: Format) -> Value {
         out["x-kubernetes-unions"] = unions.iter().map(union).collect();
     }
     out
-}
-
-/// A custom kind is served as it was given, with the fields that every object has.
-fn render_custom(schema: &Schema, source: &Value, format: Format) -> Value {
-    let mut out = source.clone();
-    for name in ["kind", "apiVersion", "metadata"] {
-        out["properties"][name] = render_field(&schema.row["fields"][name], format);
-    }
-    if format == V2 {
-        downgrade(&mut out);
-    }
-    add_kind(schema, &mut out);
-    out
-}
-
-/// Removes what OpenAPI v2 cannot express, so that clients that validate against it refuse no valid object.
-fn downgrade(node: &mut Value) {
-    let Some(map) = node.as_object_mut() else {
-        return;
-    };
-    let is_set = |key: &str| map.get(key).is_some_and(|value| value == true);
-    if is_set("nullable") || is_set("x-kubernetes-preserve-unknown-fields") {
-        map.retain(|key, _| !matches!(key.as_str(), "type" | "items" | "properties" | "required"));
-    }
-    map.retain(|key, _| {
-        !matches!(
-            key.as_str(),
-            "nullable" | "allOf" | "anyOf" | "oneOf" | "not"
-        )
-    });
-    for (key, value) in map {
-        match (key.as_str(), value) {
-            ("properties", Value::Object(properties)) => {
-                properties.values_mut().for_each(downgrade)
-            }
-            ("items" | "additionalProperties", inner) => downgrade(inner),
-            _ => {}
-        }
-    }
 }
 
 fn add_kind(schema: &Schema, out: &mut Value) {

@@ -369,8 +369,11 @@ fn is_reset(entries: &[Value]) -> bool {
 
 /// What this path of writing can't change, and so does not own.
 pub(super) fn reset_fields(schema: &Schema, subresource: &str) -> Set {
+    let definition = schema.definition();
+    let has_status = definition.map_or(schema.field("status").is_some(), |own| own.has_status);
     match subresource {
-        "" if schema.field("status").is_some() => Set::of(&[&["status"]]),
+        "" if has_status => Set::of(&[&["status"]]),
+        "status" if definition.is_some() => Set::of(&[&["metadata"], &["spec"]]),
         "status" => Set::of(&[&["spec"]]),
         _ => Set::default(),
     }

@@ -32,6 +32,18 @@ pub enum PatchType {
 }
 
 impl PatchType {
+    /// Refuses a strategic merge patch of a custom resource, or of one of its subresources, with 415.
+    pub fn check(self, resource: &Schema) -> Result<Self, StatusError> {
+        if self == Self::Strategic && resource.definition().is_some() {
+            return Err(StatusError::unsupported_media_type(&[
+                "application/json-patch+json",
+                "application/merge-patch+json",
+                "application/apply-patch+yaml",
+            ]));
+        }
+        Ok(self)
+    }
+
     /// From a `Content-Type` header, parameters and all; None is 415.
     pub fn of(content_type: &str) -> Option<Self> {
         match content_type

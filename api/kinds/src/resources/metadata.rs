@@ -11,7 +11,7 @@ use types::names;
 /// Longest generated name (Kubernetes: `names.SimpleNameGenerator`).
 const GENERATED_MAX: usize = 63;
 const ANNOTATIONS_MAX_BYTES: usize = 256 << 10;
-const STANDARD_FINALIZERS: &[&str] = &["kubernetes", "orphan", "foregroundDeletion"];
+pub const STANDARD_FINALIZERS: &[&str] = &["kubernetes", "orphan", "foregroundDeletion"];
 
 /// What the log stamps, or the start of a deletion sets. No client's word counts here.
 const STAMPED: &[&str] = &[
@@ -77,9 +77,37 @@ pub fn prepare_update(old: &Value, new: &mut Value) {
 }
 
 pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
-    let metadata = &object["metadata"];
+    let rules = Rules {
+        name: kind.name_rule,
+        namespaced: kind.namespaced,
+        finalizers_need_domain: !kind.is_custom() && kind.group != "apiextensions.k8s.io",
+    };
+    validate_by(rules, &object["metadata"])
+}
+
+/// The metadata of a resource that is embedded in a custom resource. It needs no name.
+pub fn validate_embedded(metadata: &Value) -> Vec<FieldError> {
+    let rules = Rules {
+        name: NameRule::PathSegment,
+        namespaced: !text(&metadata["namespace"]).is_empty(),
+        finalizers_need_domain: false,
+    };
+    let mut errors = validate_by(rules, metadata);
+    errors.retain(|error| error.path != "metadata.name" || !text(&metadata["name"]).is_empty());
+    errors
+}
+
+/// What differs between kinds.
+#[derive(Clone, Copy)]
+struct Rules {
+    name: NameRule,
+    namespaced: bool,
+    finalizers_need_domain: bool,
+}
+
+fn validate_by(rules: Rules, metadata: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    validate_name(kind, metadata, &mut found);
+    validate_name(rules, metadata, &mut found);
     if metadata["generation"]
         .as_i64()
         .is_some_and(|generation| generation < 0)
@@ -93,7 +121,7 @@ pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
     validate_labels(&metadata["labels"], "metadata.labels", &mut found);
     validate_annotations(&metadata["annotations"], "metadata.annotations", &mut found);
     validate_owners(&metadata["ownerReferences"], &mut found);
-    validate_finalizers(&metadata["finalizers"], &mut found);
+    validate_finalizers(rules, &metadata["finalizers"], &mut found);
     found.0
 }
 
@@ -155,24 +183,20 @@ pub fn validate_annotations(annotations: &Value, path: &str, found: &mut Finding
     }
 }
 
-fn validate_name(kind: &Kind, metadata: &Value, found: &mut Findings) {
+fn validate_name(rules: Rules, metadata: &Value, found: &mut Findings) {
     let prefix = text(&metadata["generateName"]);
     if !prefix.is_empty() {
         found.all(
             "metadata.generateName",
             prefix,
-            object_name(kind.name_rule, prefix, true),
+            object_name(rules.name, prefix, true),
         );
     }
     match text(&metadata["name"]) {
         "" => found.required("metadata.name", "name or generateName is required"),
-        name => found.all(
-            "metadata.name",
-            name,
-            object_name(kind.name_rule, name, false),
-        ),
+        name => found.all("metadata.name", name, object_name(rules.name, name, false)),
     }
-    match (kind.namespaced, text(&metadata["namespace"])) {
+    match (rules.namespaced, text(&metadata["namespace"])) {
         (true, "") => found.required("metadata.namespace", ""),
         (true, namespace) => found.all("metadata.namespace", namespace, names::label(namespace)),
         (false, "") => {}
@@ -220,10 +244,14 @@ fn validate_owners(owners: &Value, found: &mut Findings) {
     }
 }
 
-fn validate_finalizers(finalizers: &Value, found: &mut Findings) {
+fn validate_finalizers(rules: Rules, finalizers: &Value, found: &mut Findings) {
     let path = "metadata.finalizers";
     for (index, finalizer) in items(finalizers).iter().enumerate() {
         let name = text(finalizer);
+        if !rules.finalizers_need_domain {
+            found.all(path, name, names::qualified_name(name));
+            continue;
+        }
         let at = format!("{path}[{index}]");
         found.all(&at, name, names::qualified_name(name));
         if !name.contains('/') && !STANDARD_FINALIZERS.contains(&name) {

@@ -16,6 +16,7 @@ pub fn create(kind: &Kind, object: &mut Value, context: &Context) -> Checked<Vec
     kind.strategy.prepare_create(object, context);
     let mut errors = metadata::validate(kind, object);
     errors.extend(kind.strategy.validate(object));
+    errors.extend(kind.strategy.validate_create(object));
     refuse(kind, object, errors)?;
     Ok(kind.strategy.warnings(None, object))
 }

@@ -3,7 +3,7 @@
 //! The result describes structure: types, defaults, list and map types, unknown fields. Value constraints (patterns, bounds, CEL) are
 //! served in OpenAPI, and are for the kind's strategy to check.
 
-use super::SchemaSet;
+use super::{Definition, SchemaSet};
 use serde_json::{Map, Value, json};
 
 const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
@@ -22,42 +22,63 @@ pub struct SchemaError {
 
 impl SchemaSet {
     /// The schemas of a kind and of its list. `openapi` must be structural (KEP-2335): every node has a type, and none is a `$ref`.
-    /// `apiVersion`, `kind` and `metadata` are added.
+    /// `apiVersion`, `kind` and `metadata` are added. Objects are decoded like those of a built-in kind: a wrong type is a 400.
     pub fn from_openapi(
         group: &str,
         version: &str,
         kind: &str,
         openapi: &Value,
     ) -> Result<Self, SchemaError> {
-        if openapi["type"] != "object" {
+        Self::compile([group, version, kind], None, openapi)
+    }
+
+    pub(super) fn compile(
+        [group, version, kind]: [&str; 3],
+        definition: Option<&Definition>,
+        openapi: &Value,
+    ) -> Result<Self, SchemaError> {
+        let list_kind =
+            definition.map_or_else(|| format!("{kind}List"), |own| own.list_kind.clone());
+        let is_free = openapi["type"].is_null() && openapi[PRESERVES_UNKNOWN] == true;
+        if openapi["type"] != "object" && !is_free {
             return Err(invalid(kind, "the root must have type object"));
         }
         let package: Vec<&str> = group.rsplit('.').chain([version]).collect();
         let mut compiler = Compiler {
             package: package.join("."),
             rows: Map::new(),
+            preserves_unknown: false,
+            is_definition: definition.is_some(),
         };
         let name = format!("{}.{kind}", compiler.package);
 
         let mut root = compiler.object(kind, openapi)?;
-        let mut fields = type_and_metadata(OBJECT_META);
-        for (key, field) in root["fields"].as_object().into_iter().flatten() {
-            fields.entry(key).or_insert_with(|| field.clone());
-        }
-        root["fields"] = fields.into();
+        add_resource_fields(&mut root);
         root["gvk"] = json!([group, version, kind]);
-        root["source"] = openapi.clone();
+        root["source"] = openapi.to_string().into();
 
         let mut fields = type_and_metadata(LIST_META);
         let items = json!({"type": "array", "items": {"ref": name}, "always": true});
         fields.insert("items".into(), items);
-        let gvk = json!([group, version, format!("{kind}List")]);
+        let gvk = json!([group, version, list_kind]);
         let list = json!({"gvk": gvk, "type": "object", "required": ["items"], "fields": fields});
 
-        compiler.rows.insert(format!("{name}List"), list);
+        let list_name = format!("{}.{list_kind}", compiler.package);
+        compiler.rows.insert(list_name, list);
         compiler.rows.insert(name, root);
         Ok(Self::read(compiler.rows, Some(Self::builtin())))
     }
+}
+
+/// Gives the row of a root or of an embedded resource the fields that every object has.
+fn add_resource_fields(row: &mut Value) {
+    let mut fields = type_and_metadata(OBJECT_META);
+    if let Value::Object(own) = row["fields"].take() {
+        for (key, field) in own {
+            fields.entry(key).or_insert(field);
+        }
+    }
+    row["fields"] = fields.into();
 }
 
 fn type_and_metadata(metadata: &str) -> Map<String, Value> {
@@ -73,21 +94,33 @@ struct Compiler {
     /// `com.example.v1`
     package: String,
     rows: Map<String, Value>,
+    /// True below an object that preserves unknown fields, where server-side apply accepts any field.
+    preserves_unknown: bool,
+    /// The rows of a CustomResourceDefinition serve only field ownership. Its objects are pruned by the structural schema.
+    is_definition: bool,
 }
 
 impl Compiler {
     fn object(&mut self, path: &str, node: &Value) -> Result<Value, SchemaError> {
+        let inherited = self.preserves_unknown;
+        self.preserves_unknown |= node[PRESERVES_UNKNOWN] == true;
         let mut fields = Map::new();
         for (key, property) in node["properties"].as_object().into_iter().flatten() {
             fields.insert(key.clone(), self.field(&format!("{path}.{key}"), property)?);
         }
         fields.sort_keys();
-        let mut row = json!({"type": "object", "fields": fields});
+        let is_open = fields.is_empty() || node["additionalProperties"] == true;
+        let mut row = json!({"type": "object"});
+        row["fields"] = fields.into();
         copy(node, "required", &mut row, "required");
         copy(node, "x-kubernetes-map-type", &mut row, "map");
-        if node[PRESERVES_UNKNOWN] == true {
+        if node[PRESERVES_UNKNOWN] == true || (self.is_definition && (inherited || is_open)) {
             row["preserves_unknown"] = json!(true);
         }
+        if node["x-kubernetes-embedded-resource"] == true {
+            add_resource_fields(&mut row);
+        }
+        self.preserves_unknown = inherited;
         Ok(row)
     }
 
@@ -131,7 +164,9 @@ impl Compiler {
                 let values = self.type_of(&format!("{path}[]"), values)?;
                 Ok(json!({"type": "object", "values": values}))
             }
-            Some("object") if *values == true => Ok(json!({"type": "object", "values": {}})),
+            Some("object") if *values == true && node["properties"].is_null() => {
+                Ok(json!({"type": "object", "values": {}}))
+            }
             Some("object") => {
                 let mut row = self.object(path, node)?;
                 row["anonymous"] = json!(true);

@@ -9,7 +9,7 @@
 mod tests;
 
 use super::walk::{self, Words, name_of};
-use super::{Schema, SchemaSet, json, protobuf, yaml};
+use super::{Schema, SchemaSet, json, protobuf, unstructured, yaml};
 use crate::error::{FieldError, StatusError, go_json, go_quote};
 use serde_json::{Value, json};
 
@@ -93,6 +93,11 @@ pub fn decode(
             )
         }
         Body::Yaml(text) => yaml::parse(text).map_err(|error| unrecognized(&error))?,
+        Body::Protobuf(_) if schema.definition().is_some() => {
+            return Err(StatusError::unsupported_media_type(
+                unstructured::MEDIA_TYPES,
+            ));
+        }
         Body::Protobuf(text) => {
             let envelope = protobuf::open(text).map_err(|error| unrecognized(&error))?;
             message = Some(envelope.message);
@@ -109,6 +114,9 @@ pub fn decode(
             go_quote(&version)
         ))
     };
+    if schema.definition().is_some() {
+        unstructured::check_type(schema, &value, text)?;
+    }
     let target = match &schema.gvk {
         None => schema,
         // A custom kind has no schema for another version here; the version is refused below.
@@ -211,9 +219,13 @@ pub fn decode_patched(
     }
 }
 
-/// Brings a value into the schema's canonical form. The error is Go's text for a wrong type.
+/// Brings a value into the schema's canonical form. The error is Go's text for a wrong type. A custom resource is only pruned,
+/// because its types are checked by validation.
 pub fn convert(schema: &Schema, value: Value) -> Result<Converted, String> {
-    walk::walk(schema, value, Words::Json)
+    match schema.structural() {
+        Some(node) => unstructured::convert(node, value),
+        None => walk::walk(schema, value, Words::Json),
+    }
 }
 
 /// The same for a strategic merge patch's result, whose type errors kube-apiserver words in another way; unknown fields come sorted.

@@ -5,6 +5,10 @@ use serde_json::Value;
 
 /// Sets what is absent and has a default in the schema, at any depth, in structs that are there.
 pub fn default(schema: &Schema, value: &mut Value) {
+    if let Some(node) = schema.structural() {
+        node.apply_defaults(value);
+        return;
+    }
     let (Shape::Struct(fields), Value::Object(map)) = (&schema.shape, value) else {
         return;
     };

@@ -6,18 +6,23 @@
 mod custom;
 pub mod decode;
 pub mod defaults;
+mod definition;
 pub mod json;
 pub mod protobuf;
 mod scalars;
 mod set;
+pub mod structural;
+pub(crate) mod unstructured;
 pub(crate) mod walk;
 pub mod yaml;
 
 pub use custom::SchemaError;
+pub use definition::{Definition, ScalePaths};
 pub use set::{Reference, SchemaSet};
 
 use serde_json::Value;
 use std::collections::HashMap;
+use std::sync::OnceLock;
 
 /// One named type: `io.k8s.api.core.v1.PodSpec`.
 #[derive(Debug)]
@@ -33,6 +38,8 @@ pub struct Schema {
     pub preserves_unknown: bool,
     /// The row as compiled, for OpenAPI.
     pub(crate) row: Value,
+    /// Set for the kind of a CustomResourceDefinition.
+    defined: OnceLock<Box<definition::Defined>>,
 }
 
 #[derive(Debug)]
@@ -103,13 +110,14 @@ pub enum Type {
 }
 
 impl Schema {
-    /// The OpenAPI schema that a custom kind was built from.
-    pub(crate) fn source(&self) -> Option<&Value> {
-        self.row.get("source")
+    /// The OpenAPI schema that a custom kind was built from. It is kept as text, which takes a tenth of the memory.
+    pub(crate) fn source(&self) -> Option<Value> {
+        let text = self.row.get("source")?.as_str()?;
+        Some(json::parse(text.as_bytes()).ok()?.value)
     }
 
     fn is_custom(&self) -> bool {
-        self.source().is_some()
+        self.row.get("source").is_some()
     }
 
     /// True for a nested object of a custom kind, which has no name of its own in OpenAPI.

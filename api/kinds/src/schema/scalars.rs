@@ -1,9 +1,10 @@
-//! Bytes and times: what of their texts Kubernetes takes, in which form it writes them, and how it refuses the rest.
+//! Numbers, bytes and times: what of their texts Kubernetes takes, in which form it writes them, and how it refuses the rest.
 
 use crate::error::go_quote;
 use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use chrono::{DateTime, SecondsFormat, Utc};
+use serde_json::Number;
 
 /// Kubernetes reads base64 loosely: stray bits in the last symbol do no harm.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -12,6 +13,19 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true)
         .with_decode_padding_mode(DecodePaddingMode::RequireCanonical),
 );
+
+/// A number as Go writes it back: `2.0` and `2e3` are integers, and an integer beyond int64 is a float.
+pub(super) fn number(number: Number) -> Number {
+    match number.as_f64() {
+        Some(float) if !number.is_i64() => {
+            match float.fract() == 0.0 && float.abs() < i64::MAX as f64 {
+                true => Number::from(float as i64),
+                false => Number::from_f64(float).unwrap_or(number),
+            }
+        }
+        _ => number,
+    }
+}
 
 /// Base64 in its one form.
 pub(super) fn bytes(text: &str) -> Result<String, String> {

@@ -48,6 +48,10 @@ impl SchemaSet {
         self.0.get(name).map(Reference::schema)
     }
 
+    pub(super) fn reference(&self, name: &str) -> Option<&Reference> {
+        self.0.get(name)
+    }
+
     pub fn of_kind(&self, group: &str, version: &str, kind: &str) -> Option<&Schema> {
         self.reference_to(group, version, kind)
             .map(Reference::schema)
@@ -117,7 +121,12 @@ fn read_schema(name: String, row: Value, resolve: Resolve) -> Schema {
         required: strings(row.get("required")),
         preserves_unknown: row.get("preserves_unknown").is_some(),
         name,
-        row,
+        // An anonymous schema is never rendered, and a large custom kind has thousands.
+        row: match row.get("anonymous") {
+            Some(_) => serde_json::json!({"anonymous": true}),
+            None => row,
+        },
+        defined: OnceLock::new(),
     }
 }
 

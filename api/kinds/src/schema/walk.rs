@@ -4,13 +4,17 @@
 
 use super::decode::Converted;
 use super::json::MAX_STRICT_ERRORS;
-use super::{Field, Fields, Schema, Shape, Type, scalars};
+use super::{Field, Fields, Schema, SchemaSet, Shape, Type, scalars};
 use crate::error::go_quote;
 use serde_json::{Map, Value, json};
+use std::sync::LazyLock;
 use types::quantity::Quantity;
 
 /// A schema may contain itself, and a struct takes far more stack to walk than a level of free-form JSON.
 const MAX_STRUCT_DEPTH: usize = 100;
+
+const SCHEMA_PROPS: &str =
+    "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps";
 
 /// In whose words a wrong type is told.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -151,7 +155,7 @@ impl<'a> Walk<'a> {
                     return Ok(None);
                 }
             },
-            (Type::Double, Value::Number(number)) => Value::Number(number),
+            (Type::Double, Value::Number(number)) => Value::Number(scalars::number(number)),
             (Type::Int32 | Type::Int64, Value::Number(number)) => match number.as_i64() {
                 Some(whole) if *ty == Type::Int64 || i32::try_from(whole).is_ok() => {
                     Value::Number(number)
@@ -223,6 +227,9 @@ impl<'a> Walk<'a> {
                 self.wrong_type(name_of(&other), &other, ty, go);
                 return Ok(None);
             }
+            (Shape::Any, value) if schema.name.starts_with(SCHEMA_PROPS) => {
+                return self.schema_union(schema, value);
+            }
             (Shape::Any, value) => value,
             (Shape::Quantity, value) => {
                 let text = match &value {
@@ -258,6 +265,27 @@ impl<'a> Walk<'a> {
             }
         };
         Ok(Some(value))
+    }
+
+    /// The types of a CustomResourceDefinition that hold a schema or something else: `JSONSchemaPropsOrBool` and the like.
+    /// Kubernetes drops unknown fields inside them without reporting them.
+    fn schema_union(&mut self, union: &Schema, value: Value) -> Result<Option<Value>, String> {
+        static SCHEMA: LazyLock<Type> = LazyLock::new(|| {
+            let named = SchemaSet::builtin().reference(SCHEMA_PROPS);
+            named.cloned().map_or(Type::Any, Type::Named)
+        });
+        static STRING: Type = Type::String;
+        let reported = self.strict.len();
+        let value = match (&union.name[SCHEMA_PROPS.len()..], value) {
+            (_, value @ Value::Object(_)) => self.value(&SCHEMA, None, value)?,
+            ("OrBool", value @ Value::Bool(_)) => Some(value),
+            ("OrBool", _) => return Err("boolean or JSON schema expected".to_owned()),
+            ("OrArray", Value::Array(items)) => Some(self.list(&SCHEMA, None, items)?),
+            ("OrStringArray", Value::Array(items)) => Some(self.list(&STRING, None, items)?),
+            _ => None,
+        };
+        self.strict.truncate(reported);
+        Ok(value)
     }
 
     fn enter_key(&mut self, key: &str) -> usize {

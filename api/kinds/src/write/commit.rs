@@ -101,6 +101,10 @@ impl Pending {
         let is_container = self.kind.has(Subresource::Finalize);
         let outcome = if let Some(deletion) = stored.object.stamps.deletion {
             deletion::repeat(deletion.grace_s, options.grace_s, self.is_held())
+        } else if (self.kind.strategy).hold_for_contents(&mut self.object, &env.now.to_string()) {
+            return Effect::Marked {
+                grace_s: Deletion::WITHOUT_GRACE,
+            };
         } else {
             let grace_s = self
                 .kind

@@ -1,0 +1,104 @@
+//! Validates the defaults of a structural schema: each must survive pruning, and be a valid value of its field.
+
+use crate::error::FieldError;
+use crate::resources::apiextensions::embedded;
+use crate::resources::checks::Findings;
+use crate::schema::structural::{ERRORS_MAX, Node};
+use crate::schema::unstructured::coerce_embedded;
+use serde_json::{Value, json};
+
+/// The way from an embedded resource down to a value in its type or metadata: field names, and None for a list's item.
+type Trail<'a> = Vec<Option<&'a str>>;
+
+pub(super) fn validate(openapi: &Value, path: &str, found: &mut Findings) {
+    visit(&Node::root(openapi), &Trail::new(), path, found);
+}
+
+fn visit<'a>(node: &'a Node, trail: &Trail<'a>, path: &str, found: &mut Findings) {
+    if found.0.len() >= ERRORS_MAX {
+        return;
+    }
+    if let Some(default) = node.default_value() {
+        let at = format!("{path}.default");
+        let errors = match trail.is_empty() {
+            true => check_outside_metadata(node, default, &at),
+            false => check_in_metadata(trail, default, &at),
+        };
+        found.0.extend(if errors.is_empty() {
+            node.validate(&at, None, default)
+        } else {
+            errors
+        });
+    }
+    let properties = node
+        .properties
+        .iter()
+        .map(|(name, property)| (Some(name.as_str()), property));
+    for (name, child) in node
+        .items
+        .as_deref()
+        .map(|item| (None, item))
+        .into_iter()
+        .chain(properties)
+    {
+        let mut trail = trail.clone();
+        if !trail.is_empty()
+            || (node.is_embedded && matches!(name, Some("apiVersion" | "kind" | "metadata")))
+        {
+            trail.push(name);
+        }
+        let at = name.map_or_else(
+            || format!("{path}.items"),
+            |name| format!("{path}.properties[{name}]"),
+        );
+        visit(child, &trail, &at, found);
+    }
+}
+
+fn check_outside_metadata(node: &Node, default: &Value, path: &str) -> Vec<FieldError> {
+    let mut value = default.clone();
+    if !node.prune(&mut value).unknown.is_empty() {
+        return vec![FieldError::invalid(
+            path,
+            default.clone(),
+            "must not have unknown fields",
+        )];
+    }
+    resource_errors(node, value, path)
+}
+
+/// Puts the default into an otherwise valid resource, and validates that.
+fn check_in_metadata(trail: &Trail, default: &Value, path: &str) -> Vec<FieldError> {
+    let mut resource = trail
+        .iter()
+        .rev()
+        .fold(default.clone(), |value, step| match step {
+            Some(name) => json!({*name: value}),
+            None => json!([value]),
+        });
+    for (key, value) in [("apiVersion", "validation/v1"), ("kind", "Validation")] {
+        if resource.get(key).is_none() {
+            resource[key] = json!(value);
+        }
+    }
+    let node = Node::new(&json!({"x-kubernetes-embedded-resource": true}));
+    let invalid = |error| {
+        FieldError::invalid(
+            path,
+            default.clone(),
+            format!("must result in valid metadata: {error}"),
+        )
+    };
+    resource_errors(&node, resource, "")
+        .into_iter()
+        .take(1)
+        .map(invalid)
+        .collect()
+}
+
+fn resource_errors(node: &Node, mut value: Value, path: &str) -> Vec<FieldError> {
+    match coerce_embedded(node, &mut value, path, &mut Vec::new()) {
+        Ok(()) => embedded::validate(node, &value, path),
+        Err(error) => vec![error],
+    }
+}
