@@ -6,6 +6,10 @@ mod scheduling;
 mod security;
 mod volume;
 
+pub use container::resources;
+pub use scheduling::{node_selector, toleration};
+pub use volume::{host_path, no_way_up};
+
 use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
 use crate::resources::metadata;

@@ -37,16 +37,7 @@ fn node_affinity(affinity: &Value, path: &str, found: &mut Findings) {
         format!("{path}.requiredDuringSchedulingIgnoredDuringExecution"),
     );
     if !required.is_null() {
-        let terms = items(&required["nodeSelectorTerms"]);
-        if terms.is_empty() {
-            found.required(
-                format!("{at}.nodeSelectorTerms"),
-                "must have at least one node selector term",
-            );
-        }
-        for (index, term) in terms.iter().enumerate() {
-            node_term(term, &format!("{at}.nodeSelectorTerms[{index}]"), found);
-        }
+        node_selector(required, &at, found);
     }
     let at = format!("{path}.preferredDuringSchedulingIgnoredDuringExecution");
     for (index, term) in items(&affinity["preferredDuringSchedulingIgnoredDuringExecution"])
@@ -59,6 +50,19 @@ fn node_affinity(affinity: &Value, path: &str, found: &mut Findings) {
             &format!("{at}[{index}].preference"),
             found,
         );
+    }
+}
+
+pub fn node_selector(selector: &Value, path: &str, found: &mut Findings) {
+    let terms = items(&selector["nodeSelectorTerms"]);
+    if terms.is_empty() {
+        found.required(
+            format!("{path}.nodeSelectorTerms"),
+            "must have at least one node selector term",
+        );
+    }
+    for (index, term) in terms.iter().enumerate() {
+        node_term(term, &format!("{path}.nodeSelectorTerms[{index}]"), found);
     }
 }
 
@@ -183,7 +187,7 @@ fn weight(weight: &Value, path: String, found: &mut Findings) {
     }
 }
 
-fn toleration(toleration: &Value, path: &str, found: &mut Findings) {
+pub fn toleration(toleration: &Value, path: &str, found: &mut Findings) {
     let (key, operator, value, effect) = (
         text(&toleration["key"]),
         text(&toleration["operator"]),

@@ -135,7 +135,7 @@ fn require(source: &Value, key: &str, path: &str, found: &mut Findings) {
     }
 }
 
-fn host_path(source: &Value, path: &str, found: &mut Findings) {
+pub fn host_path(source: &Value, path: &str, found: &mut Findings) {
     let value = text(&source["path"]);
     if value.is_empty() {
         return found.required(format!("{path}.path"), "");
@@ -285,7 +285,7 @@ pub fn descending(value: &str, path: &str, found: &mut Findings) {
     no_way_up(value, path, found);
 }
 
-fn no_way_up(value: &str, path: &str, found: &mut Findings) {
+pub fn no_way_up(value: &str, path: &str, found: &mut Findings) {
     if value.split('/').any(|part| part == "..") {
         found.invalid(path, value, "must not contain '..'");
     }
