@@ -91,3 +91,13 @@ pub trait RestoreHooks: Debug + Send + Sync {
 pub struct DefaultRestore;
 
 impl RestoreHooks for DefaultRestore {}
+
+/// The hooks of a kind whose only distinction is that running workloads depend on it.
+#[derive(Clone, Copy, Debug)]
+pub struct KeptWithWorkloads;
+
+impl RestoreHooks for KeptWithWorkloads {
+    fn is_kept_with_workloads(&self) -> bool {
+        true
+    }
+}

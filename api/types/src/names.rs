@@ -207,6 +207,27 @@ pub fn cidr(value: &str) -> Vec<String> {
     }
 }
 
+/// `acme.io/foo`: the name of a controller.
+pub fn domain_prefixed_path(value: &str) -> Vec<String> {
+    let Some((domain, path)) = value
+        .split_once('/')
+        .filter(|(domain, path)| !domain.is_empty() && !path.is_empty())
+    else {
+        return vec!["must be a domain-prefixed path (such as \"acme.io/foo\")".to_owned()];
+    };
+    let mut messages = subdomain(domain);
+    if !path
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"/-._~%!$&'()*+,;=:".contains(&byte))
+    {
+        messages.push(
+            r"Invalid path (regex used for validation is '[A-Za-z0-9/\-._~%!$&'()*+,;=:]+')"
+                .to_owned(),
+        );
+    }
+    messages
+}
+
 /// A name that fits into a URL path. `prefix`: it is a `generateName`.
 pub fn path_segment(value: &str, prefix: bool) -> Vec<String> {
     let mut messages = Vec::new();

@@ -3,13 +3,16 @@
 //! A plugin is a pure function of the request and the cluster's objects. It may add expectations and changes to the proposal, which
 //! keeps its decision exact under concurrent writes. To add one, implement [`Plugin`] and list it in [`Chain::builtin`].
 
+mod default_class;
 mod default_toleration_seconds;
 mod namespace_lifecycle;
 mod node_binds;
 mod overlay;
 mod plugin;
 mod priority;
+mod runtime_class;
 mod service_account;
+pub(crate) mod storage_protection;
 
 pub use namespace_lifecycle::IMMORTAL_NAMESPACES;
 pub use overlay::Overlay;
@@ -31,6 +34,10 @@ impl Chain {
             )),
             Arc::new(priority::Priority),
             Arc::new(service_account::ServiceAccount),
+            Arc::new(default_class::STORAGE),
+            Arc::new(storage_protection::StorageProtection),
+            Arc::new(runtime_class::RuntimeClass),
+            Arc::new(default_class::INGRESS),
             Arc::new(node_binds::NodeBinds),
         ])
     }

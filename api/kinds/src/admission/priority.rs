@@ -1,42 +1,104 @@
-//! Priority: a new pod's priority follows from its class. Only the two system classes exist.
+//! Priority: a new pod's priority and preemption policy follow from its PriorityClass, or from the cluster's default class.
+//! There is at most one default class, and the system's classes cannot be deleted.
 
-use super::{Attributes, Overlay, Plugin};
+use super::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
 use crate::kind::Checked;
+use crate::resources::scheduling::priorityclass::{DEFAULT_POLICY, RESOURCE, SystemClass, value};
+use eventstore::Key;
 use serde_json::{Value, json};
+use types::json::text;
 
 pub(super) struct Priority;
 
 impl Plugin for Priority {
     fn handles(&self, request: &Attributes) -> bool {
-        request.creates("pods")
+        request.creates("pods") || &*request.key.resource == RESOURCE
     }
 
-    fn mutate(&self, request: &Attributes, object: &mut Value, _: &Overlay) -> Checked<()> {
-        let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) else {
+    fn mutate(&self, request: &Attributes, object: &mut Value, cluster: &Overlay) -> Checked<()> {
+        let Some(spec) = object.get_mut("spec").filter(|spec| spec.is_object()) else {
             return Ok(());
         };
-        let class = spec.get("priorityClassName").and_then(Value::as_str);
-        let computed = match class.unwrap_or_default() {
-            "" => 0,
-            "system-node-critical" => 2_000_001_000,
-            "system-cluster-critical" => 2_000_000_000,
-            class => {
-                return Err(
-                    request.forbidden(&format!("no PriorityClass with name {class} was found"))
-                );
-            }
+        let class = match text(&spec["priorityClassName"]) {
+            "" => default_classes(cluster)
+                .min_by_key(value)
+                .unwrap_or_default(),
+            name => class_named(name, cluster).ok_or_else(|| {
+                request.forbidden(&format!("no PriorityClass with name {name} was found"))
+            })?,
         };
-        if let Some(priority) = spec.get("priority").and_then(Value::as_i64)
-            && priority != computed
+        let refuse = |what: String, computed: String| {
+            Err(request.forbidden(&format!(
+                "the {what} must not be provided in pod spec; priority admission controller computed {computed} from the given PriorityClass name"
+            )))
+        };
+        let (priority, policy) = (
+            value(&class),
+            class["preemptionPolicy"].as_str().unwrap_or(DEFAULT_POLICY),
+        );
+        if let Some(given) = spec["priority"].as_i64().filter(|given| *given != priority) {
+            return refuse(
+                format!("integer value of priority ({given})"),
+                priority.to_string(),
+            );
+        }
+        if let Some(given) = spec["preemptionPolicy"]
+            .as_str()
+            .filter(|given| *given != policy)
         {
-            return Err(request.forbidden(&format!(
-                "the integer value of priority ({priority}) must not be provided in pod spec; priority admission controller computed {computed} from the given PriorityClass name"
-            )));
+            return refuse(
+                format!("string value of PreemptionPolicy ({given})"),
+                policy.to_owned(),
+            );
         }
-        spec.insert("priority".into(), json!(computed));
-        if spec.get("preemptionPolicy").is_none_or(Value::is_null) {
-            spec.insert("preemptionPolicy".into(), json!("PreemptLowerPriority"));
+        if !class.is_null() {
+            spec["priorityClassName"] = class["metadata"]["name"].clone();
         }
+        spec["priority"] = json!(priority);
+        spec["preemptionPolicy"] = json!(policy);
         Ok(())
     }
+
+    fn validate(
+        &self,
+        request: &Attributes,
+        class: &Value,
+        cluster: &Overlay,
+        _: &mut Effects,
+    ) -> Checked<()> {
+        let name = request.key.name.as_str();
+        if request.verb == Verb::Delete && SystemClass::named(name).is_some() {
+            return Err(request.forbidden("this is a system priority class and cannot be deleted"));
+        }
+        // A restore may write the old default before it changes the new one.
+        let was_default = request.old.is_some_and(|old| old["globalDefault"] == true);
+        if class["globalDefault"] != true || was_default || request.origin == Origin::Restore {
+            return Ok(());
+        }
+        match default_classes(cluster).next() {
+            Some(other) => Err(request.forbidden(&format!(
+                "PriorityClass {} is already marked as default. Only one default can exist",
+                text(&other["metadata"]["name"])
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A system class resolves even before it is stored.
+fn class_named(name: &str, cluster: &Overlay) -> Option<Value> {
+    let stored = cluster
+        .get(&Key::new(RESOURCE, "", name))
+        .map(|class| class.to_value());
+    stored.or_else(|| SystemClass::named(name).map(SystemClass::to_object))
+}
+
+/// Two concurrent writers can each make a default. As in Kubernetes, pods then get the lower one.
+fn default_classes(cluster: &Overlay) -> impl Iterator<Item = Value> {
+    let classes = cluster
+        .list(RESOURCE, "")
+        .filter(|class| SystemClass::named(&class.key.name).is_none());
+    classes
+        .map(|class| class.to_value())
+        .filter(|class| class["globalDefault"] == true)
 }

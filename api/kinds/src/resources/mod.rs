@@ -16,18 +16,23 @@ pub mod coordination;
 pub mod core;
 pub mod discovery;
 pub mod flowcontrol;
+pub mod formats;
 pub mod metadata;
 pub mod networking;
 pub mod node;
+pub mod node_labels;
 pub mod policy;
 pub mod rbac;
 #[cfg(test)]
 pub mod recorded;
 pub mod resource;
 pub mod reviews;
+#[cfg(test)]
+pub mod sample;
 pub mod scale;
 pub mod scheduling;
 pub mod selector;
+pub mod status;
 pub mod storage;
 pub mod strategy;
 

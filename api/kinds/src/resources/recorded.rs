@@ -362,8 +362,9 @@ fn sorted_causes(status: &Value) -> Value {
     json!(causes)
 }
 
-/// What the server's admission adds to a pod.
+/// What the server's admission adds to a new object.
 fn admit(kind: &Kind, object: &mut Value) {
+    crate::admission::storage_protection::protect(&kind.resource(), object);
     if kind.plural != "pods" {
         return;
     }

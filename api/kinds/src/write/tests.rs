@@ -1,5 +1,7 @@
 //! Transactions against a real state: what they propose, and what apply makes of it.
 
+mod classes;
+
 use super::*;
 use crate::admission::{Attributes, Chain, Effects, Plugin, Random};
 use crate::catalog::Catalog;

@@ -4,6 +4,8 @@ pub mod configmap;
 pub mod event;
 pub mod namespace;
 pub mod node;
+pub mod persistentvolume;
+pub mod persistentvolumeclaim;
 pub mod pod;
 pub mod secret;
 pub mod service;
@@ -16,6 +18,8 @@ pub(super) static ROWS: &[&KindRow] = &[
     &event::KIND,
     &namespace::KIND,
     &node::KIND,
+    &persistentvolumeclaim::KIND,
+    &persistentvolume::KIND,
     &pod::KIND,
     &secret::KIND,
     &serviceaccount::KIND,

@@ -1,5 +1,23 @@
 //! The group `rbac.authorization.k8s.io`.
 
-use crate::kind::KindRow;
+pub mod binding;
+pub mod role;
 
-pub(super) static ROWS: &[&KindRow] = &[];
+use crate::kind::{KindRow, NameRule};
+
+const GROUP: &str = "rbac.authorization.k8s.io";
+
+/// What the four kinds have in common.
+const ROW: KindRow = KindRow {
+    group: GROUP,
+    name_rule: NameRule::PathSegment,
+    put_creates: true,
+    ..KindRow::DEFAULT
+};
+
+pub(super) static ROWS: &[&KindRow] = &[
+    &binding::CLUSTER_KIND,
+    &role::CLUSTER_KIND,
+    &binding::KIND,
+    &role::KIND,
+];
