@@ -44,8 +44,11 @@ pub fn apply(
     apply: Apply<'_>,
 ) -> Result<(Value, Vec<String>), StatusError> {
     let schema = kind.schema();
-    let (config, repeated) = yaml::parse(body)
-        .map_err(|error| StatusError::bad_request(format!("error decoding YAML: {error}")))?;
+    let (config, repeated) = yaml::parse(body).map_err(|error| {
+        StatusError::bad_request(format!(
+            "error decoding YAML: error converting YAML to JSON: {error}"
+        ))
+    })?;
     check_kind(schema, &config)?;
     if config
         .pointer("/metadata/managedFields")
@@ -100,8 +103,8 @@ pub fn apply(
     managers.write(&mut value);
     match apply.validation {
         FieldValidation::Strict if !repeated.is_empty() => Err(StatusError::bad_request(format!(
-            "error strict decoding patch: {}",
-            repeated.join(", ")
+            "error strict decoding YAML: error converting YAML to JSON: {}",
+            yaml::strict_error(&repeated)
         ))),
         FieldValidation::Ignore => Ok((value, Vec::new())),
         _ => Ok((value, repeated)),

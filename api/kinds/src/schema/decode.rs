@@ -92,7 +92,12 @@ pub fn decode(
                     .collect(),
             )
         }
-        Body::Yaml(text) => yaml::parse(text).map_err(|error| unrecognized(&error))?,
+        Body::Yaml(text) => match yaml::parse(text).map_err(|error| unrecognized(&error))? {
+            (value, repeated) if validation == FieldValidation::Strict && !repeated.is_empty() => {
+                (value, vec![yaml::strict_error(&repeated)])
+            }
+            parsed => parsed,
+        },
         Body::Protobuf(_) if schema.definition().is_some() => {
             return Err(StatusError::unsupported_media_type(
                 unstructured::MEDIA_TYPES,

@@ -39,6 +39,23 @@ pub fn parse(text: &[u8]) -> Result<Parsed, String> {
     }
 }
 
+/// A float as it reads after Go has written it as JSON: a whole number has no fraction. The error is Go's for NaN and infinity.
+pub(super) fn from_float(float: f64) -> Result<Value, String> {
+    /// Above this a float no longer tells one whole number from the next.
+    const EXACT_BELOW: f64 = 9_007_199_254_740_992.0;
+    if float.fract() == 0.0 && float.abs() < EXACT_BELOW {
+        return Ok(Value::from(float as i64));
+    }
+    Number::from_f64(float).map(Value::Number).ok_or_else(|| {
+        let shown = match float {
+            f64::INFINITY => "+Inf",
+            f64::NEG_INFINITY => "-Inf",
+            _ => "NaN",
+        };
+        format!("json: unsupported value: {shown}")
+    })
+}
+
 struct Reader<'a> {
     text: &'a [u8],
     at: usize,

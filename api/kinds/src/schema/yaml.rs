@@ -1,195 +1,77 @@
-//! YAML bodies, read as Kubernetes reads them: YAML 1.1 booleans and octals, the first document alone; the last of repeated
-//! keys counts, and is told under strict validation.
+//! YAML bodies, read as Kubernetes reads them, and YAML answers.
 //!
-//! JSON is YAML, and most of what comes as YAML is JSON (kubectl's server-side apply), so that is tried first. Depth,
-//! anchors and their expansion are bounded by the parser's own budget.
+//! Kubernetes' parser follows YAML 1.1 and is more lenient than the YAML 1.2 parsers of Rust, so the parser is here: `on` is true, `010`
+//! is 8, a quoted string may continue at any indentation, and only the first document counts. Errors have Kubernetes' texts.
+
+mod cursor;
+mod emit;
+mod flow;
+mod parser;
+mod resolve;
+mod scalars;
+#[cfg(test)]
+mod tests;
+
+pub use emit::to_string;
+pub use parser::{MAX_ALIAS_BYTES, MAX_DEPTH};
 
 use super::json;
-use crate::error::go_quote;
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_json::{Map, Value};
-use serde_saphyr::{DuplicateKeyPolicy, Options};
-use std::fmt;
+use serde_json::Value;
+use std::borrow::Cow;
 
-/// The value, and what strict validation has against it. The error is that of the conversion to JSON.
+/// The value, and a line for each key that came twice; the last one counts.
 pub fn parse(text: &[u8]) -> Result<(Value, Vec<String>), String> {
+    // Most of what is sent as YAML is JSON, such as kubectl's server-side apply.
     if text.trim_ascii_start().starts_with(b"{")
-        && let Ok(parsed) = json::parse(text)
+        && let Ok(mut parsed) = json::parse(text)
+        && parsed.duplicates.is_empty()
     {
-        let tell = |path: &String| format!("duplicate field {}", go_quote(path));
-        return Ok((parsed.value, parsed.duplicates.iter().map(tell).collect()));
+        whole_numbers(&mut parsed.value);
+        return Ok((parsed.value, Vec::new()));
     }
-    let text = std::str::from_utf8(text)
-        .map_err(|_| convert_error("control characters are not allowed"))?;
-    let mut value =
-        first(text, DuplicateKeyPolicy::LastWins).map_err(|error| convert_error(&error))?;
-    whole_numbers(&mut value);
-    let repeated = first(text, DuplicateKeyPolicy::Error).err();
-    let tell = |error| format!("yaml: unmarshal errors:\n  {error}");
-    Ok((value, repeated.map(tell).into_iter().collect()))
+    parser::parse(&normalized(text)?)
 }
 
-fn first(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Value, String> {
-    let options: Options =
-        serde_saphyr::options! { duplicate_keys: duplicate_keys, legacy_octal_numbers: true };
-    let documents: Vec<Literal> = serde_saphyr::from_multiple_with_options(text, options)
-        .map_err(|error| one_line(&error))?;
-    let first = documents.into_iter().next();
-    Ok(first.map_or(Value::Null, |document| document.0))
+/// The error of strict validation for repeated keys.
+pub fn strict_error(repeated: &[String]) -> String {
+    format!("yaml: unmarshal errors:\n  {}", repeated.join("\n  "))
 }
 
-/// A value as it was written. `Value`'s own reader would parse the string under serde_json's raw-value key, to any depth.
-struct Literal(Value);
-
-impl<'de> Deserialize<'de> for Literal {
-    fn deserialize<D: Deserializer<'de>>(parser: D) -> Result<Self, D::Error> {
-        parser.deserialize_any(LiteralVisitor).map(Self)
+/// The text without a byte order mark, and with `\n` for every line break.
+fn normalized(bytes: &[u8]) -> Result<String, String> {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        char::decode_utf16(units)
+            .collect::<Result<String, _>>()
+            .ok()
+            .map(Cow::Owned)
+    };
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => std::str::from_utf8(rest).ok().map(Cow::Borrowed),
+    };
+    let text = text.ok_or("yaml: invalid Unicode character")?;
+    let text = text.replace("\r\n", "\n").replace(['\r', '\u{85}'], "\n");
+    if text
+        .chars()
+        .any(|c| c.is_control() && !matches!(c, '\n' | '\t'))
+    {
+        return Err("yaml: control characters are not allowed".to_owned());
     }
+    Ok(text)
 }
 
-struct LiteralVisitor;
-
-impl<'de> Visitor<'de> for LiteralVisitor {
-    type Value = Value;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("any valid JSON value")
-    }
-
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_none<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let mut items = Vec::new();
-        while let Some(Literal(item)) = access.next_element()? {
-            items.push(item);
-        }
-        Ok(Value::Array(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let mut map = Map::new();
-        while let Some((key, Literal(value))) = access.next_entry::<String, _>()? {
-            map.insert(key, value);
-        }
-        Ok(Value::Object(map))
-    }
-}
-
-fn convert_error(text: &str) -> String {
-    format!("error converting YAML to JSON: yaml: {text}")
-}
-
-/// The parser tells the place after its text and draws it over several lines; a Status has room for one.
-fn one_line(error: &serde_saphyr::Error) -> String {
-    let text = error.without_snippet().to_string();
-    let text = text.lines().next().unwrap_or_default();
-    let text = text.split(" at line ").next().unwrap_or_default();
-    let line = error
-        .location()
-        .map(|location| format!("line {}: ", location.line()));
-    format!("{}{text}", line.unwrap_or_default())
-}
-
-/// `1.0` is written as `1` in JSON, which an integer field takes.
+/// `1.0` becomes `1`, which an integer field takes.
 fn whole_numbers(value: &mut Value) {
-    /// Above this a float no longer tells one whole number from the next.
-    const EXACT_BELOW: f64 = 9_007_199_254_740_992.0;
     match value {
-        Value::Number(number) => {
-            let whole = number.as_f64().filter(|float| {
-                number.is_f64() && float.fract() == 0.0 && float.abs() < EXACT_BELOW
-            });
-            if let Some(whole) = whole {
-                *value = Value::from(whole as i64);
+        Value::Number(number) if number.is_f64() => {
+            if let Some(Ok(whole)) = number.as_f64().map(json::from_float) {
+                *value = whole;
             }
         }
         Value::Array(items) => items.iter_mut().for_each(whole_numbers),
         Value::Object(map) => map.values_mut().for_each(whole_numbers),
         _ => {}
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn yaml_becomes_json_as_kubernetes_makes_it() {
-        let bomb: String = (1..12)
-            .map(|n| {
-                format!(
-                    "a{n}: &a{n} [{}]\n",
-                    vec![format!("*a{}", n - 1); 9].join(",")
-                )
-            })
-            .collect();
-        let bomb = format!("a0: &a0 [x, x, x, x]\n{bomb}");
-        let deep = "[".repeat(100_000);
-        let rows: [(&str, Result<Value, &str>); 12] = [
-            (
-                "a: 0x10\nb: 010\nc: ~\nd: 2001-01-01\ne: 1.0\nf: .5\ng: on\nh: 'on'\n",
-                Ok(
-                    json!({"a": 16, "b": 8, "c": null, "d": "2001-01-01", "e": 1, "f": 0.5, "g": true, "h": "on"}),
-                ),
-            ),
-            (
-                "data:\n  1: a\n  true: b\n",
-                Ok(json!({"data": {"1": "a", "true": "b"}})),
-            ),
-            ("---\na: 1\n---\nb: 2\n", Ok(json!({"a": 1}))),
-            ("a: &x [1]\nb: *x\n", Ok(json!({"a": [1], "b": [1]}))),
-            ("{\"a\": 1}", Ok(json!({"a": 1}))),
-            ("", Ok(Value::Null)),
-            ("a: b: c", Err("line 1: ")),
-            ("a: 1\n  b: 2\n", Err("line 2: ")),
-            ("a: [", Err("line 1: ")),
-            ("{broken", Err("line 1: ")),
-            (&bomb, Err("line 6: budget breached")),
-            (&deep, Err("line 1: recursion limit exceeded")),
-        ];
-        for (text, expected) in rows {
-            match (parse(text.as_bytes()), expected) {
-                (Ok((value, repeated)), Ok(expected)) => {
-                    assert_eq!((value, repeated), (expected, vec![]), "{text}")
-                }
-                (Err(error), Err(expected)) => {
-                    let expected = convert_error(expected);
-                    assert!(
-                        error.starts_with(&expected) && !error.contains('\n'),
-                        "{text:.40}: {error}"
-                    );
-                }
-                (found, expected) => panic!("{text:.40}: {found:?}, expected {expected:?}"),
-            }
-        }
-        let (value, repeated) = parse(b"a: 1\na: 2\n").unwrap();
-        assert_eq!((value, repeated.len()), (json!({"a": 2}), 1));
     }
 }

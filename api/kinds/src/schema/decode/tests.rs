@@ -201,9 +201,7 @@ fn yaml_is_read_as_kubernetes_reads_it() {
         ),
         (
             "a: [",
-            Err(
-                "the object provided is unrecognized (must be of type ConfigMap): error converting YAML to JSON: yaml: ",
-            ),
+            Err("the object provided is unrecognized (must be of type ConfigMap): yaml: "),
             0,
         ),
     ];
