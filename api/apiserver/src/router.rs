@@ -67,6 +67,7 @@ impl Api {
             node_streams: extensions.node_streams,
             readiness: extensions.readiness,
             metrics: Metrics::new(extensions.collectors),
+            watch_cache: Arc::default(),
         });
         let routes = extensions.routes;
         let flow_control = FlowControl::new(&state.replica().view());
@@ -146,7 +147,10 @@ impl Api {
         let finish = |answer: Result<Reply, StatusError>| {
             let (reply, retry_after) = match answer {
                 Ok(reply) => (reply, None),
-                Err(error) => (Reply::error(&error), response::retry_after(&error)),
+                Err(error) => (
+                    Reply::error_for(&accept, &error),
+                    response::retry_after(&error),
+                ),
             };
             let took = (!info.long_running()).then(|| started.elapsed());
             state

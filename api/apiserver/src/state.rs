@@ -4,6 +4,7 @@ use crate::catalogs::Catalogs;
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
 use crate::registry::Registry;
+use crate::response::watch_cache::WatchCache;
 use replica::Replica;
 use std::sync::Arc;
 
@@ -28,6 +29,7 @@ pub struct ApiState {
     pub(crate) node_streams: Arc<dyn NodeStreams>,
     pub(crate) readiness: Vec<ReadinessCheck>,
     pub(crate) metrics: Metrics,
+    pub(crate) watch_cache: Arc<WatchCache>,
 }
 
 impl ApiState {

@@ -1,6 +1,6 @@
 //! Decodes a request's body, and checks that it names the object that the path names.
 
-use crate::request::negotiate::{Encoding, body_encoding, is_protobuf};
+use crate::request::negotiate::{Encoding, body_encoding};
 use crate::request::{RequestContext, Target};
 use kinds::error::StatusError;
 use kinds::schema::Schema;
@@ -13,11 +13,8 @@ pub(super) fn decode_body(
     schema: &Schema,
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), StatusError> {
-    let content_type = call.content_type();
-    if is_protobuf(&content_type) {
-        return decode::decode(schema, decode::Body::Protobuf(&call.body), validation);
-    }
-    let body = match body_encoding(&content_type)? {
+    let body = match body_encoding(&call.content_type())? {
+        Encoding::Protobuf => decode::Body::Protobuf(&call.body),
         Encoding::Json => decode::Body::Json(&call.body),
         Encoding::Yaml => decode::Body::Yaml(&call.body),
     };

@@ -1,6 +1,6 @@
 //! Reads `DeleteOptions` from a request's body or query.
 
-use crate::request::negotiate::{Encoding, body_encoding, is_protobuf};
+use crate::request::negotiate::{Encoding, body_encoding};
 use crate::request::query::options_invalid;
 use crate::request::{RequestContext, Target};
 use eventstore::Intent;
@@ -112,20 +112,20 @@ impl DeleteRequest {
 
 /// A DELETE's body, whatever kind it calls itself.
 fn read_body(call: &RequestContext) -> Result<Value, StatusError> {
-    if is_protobuf(&call.content_type()) {
-        let schema = SchemaSet::builtin()
-            .get(DELETE_OPTIONS)
-            .expect("the schema table has the options of a DELETE: a test reads them");
-        let read = protobuf::open(&call.body)
-            .and_then(|envelope| protobuf::read(schema, envelope.message));
-        return read.map_err(StatusError::bad_request);
-    }
     let refuse = |error: String| {
         StatusError::bad_request(format!(
             "couldn't get version/kind; json parse error: {error}"
         ))
     };
     match body_encoding(&call.content_type())? {
+        Encoding::Protobuf => {
+            let schema = SchemaSet::builtin()
+                .get(DELETE_OPTIONS)
+                .expect("the schema table has the options of a DELETE: a test reads them");
+            let read = protobuf::open(&call.body)
+                .and_then(|envelope| protobuf::read(schema, envelope.message));
+            read.map_err(StatusError::bad_request)
+        }
         Encoding::Json => json_schema::parse(&call.body)
             .map(|parsed| parsed.value)
             .map_err(refuse),

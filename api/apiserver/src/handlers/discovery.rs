@@ -5,7 +5,7 @@ use crate::request::negotiate::{Accept, Encoding};
 use crate::request::request_info::ResourcePath;
 use crate::response::Reply;
 use bytes::Bytes;
-use kinds::discovery::{self, version};
+use kinds::discovery::{self, Aggregated, version};
 use kinds::error::StatusError;
 use kinds::openapi::protobuf;
 use serde_json::{Value, json};
@@ -32,20 +32,18 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let catalog = &call.catalog;
     match parts.as_slice() {
         ["api"] => Ok(match Accept::aggregated(&call.accept_header()) {
-            Some(form) => aggregated(
-                catalog.discovery().aggregated_core(form),
-                &form.content_type(),
-            ),
+            Some((encoding, form)) => {
+                aggregated(catalog.discovery().aggregated_core(form), encoding, form)
+            }
             None => document(
                 call,
                 &discovery::core_versions(&call.api.settings().advertise),
             )?,
         }),
         ["apis"] => Ok(match Accept::aggregated(&call.accept_header()) {
-            Some(form) => aggregated(
-                catalog.discovery().aggregated_groups(form),
-                &form.content_type(),
-            ),
+            Some((encoding, form)) => {
+                aggregated(catalog.discovery().aggregated_groups(form), encoding, form)
+            }
             None => document(call, catalog.discovery().groups())?,
         }),
         ["api", version] => found(call, catalog.discovery().resources("", version)),
@@ -120,7 +118,7 @@ fn document(call: &RequestContext, value: &Value) -> Result<Reply, StatusError> 
 
 /// The cached JSON, unless the client asks for YAML.
 fn openapi_v3(call: &RequestContext, json: Bytes) -> Result<Reply, StatusError> {
-    if call.accept().unwrap_or(Accept::JSON).encoding == Encoding::Json {
+    if call.accept().unwrap_or(Accept::JSON).encoding != Encoding::Yaml {
         return Ok(Reply::new(200, Encoding::Json.content_type(), json));
     }
     let value =
@@ -128,8 +126,10 @@ fn openapi_v3(call: &RequestContext, json: Bytes) -> Result<Reply, StatusError> 
     document(call, &value)
 }
 
-fn aggregated(value: &Value, content_type: &str) -> Reply {
-    Reply::new(200, content_type, value.to_string())
+fn aggregated(value: &Value, encoding: Encoding, form: Aggregated) -> Reply {
+    let mut reply = Reply::encoded(encoding, 200, value);
+    reply.content_type += &form.parameters();
+    reply
 }
 
 fn platform() -> String {

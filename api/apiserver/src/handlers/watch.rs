@@ -9,14 +9,14 @@ use crate::conversion;
 use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
-use crate::response::{Reply, errors, full};
+use crate::response::{Reply, encoder, errors, full};
 use eventstore::{Object, View};
 use eventstore_disk::{ReadError, WatchRequest};
 use feed::{BOOKMARK_EVERY, Feed, ends, expired};
 use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
 use kinds::error::{FieldError, StatusError};
-use printer::{Printer, error_frame};
+use printer::Printer;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -60,7 +60,10 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         target: target.clone(),
         include,
         with_columns: true,
+        encoder: encoder(accept, &target.kind),
+        cache: call.api.watch_cache.clone(),
     };
+    let content_type = printer.content_type();
     let body = match call.replica().store().watch(request) {
         Ok(watch) => {
             let until = Instant::now() + Duration::from_secs(timeout_s);
@@ -93,11 +96,11 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         }
         // Kubernetes says this inside the stream, and clients wait for it there.
         Err(error @ (ReadError::Compacted { .. } | ReadError::Lost { .. })) => {
-            full(error_frame(&expired(&error, from)))
+            full(printer.error(&expired(&error, from)))
         }
         Err(error) => return Err(errors::past(error)),
     };
-    Ok(Reply::stream("application/json", body))
+    Ok(Reply::stream(content_type, body))
 }
 
 /// The objects of the initial ADDED events.

@@ -1,7 +1,7 @@
 //! What a handler knows about its request, and the object or collection that the path names.
 
 use super::headers::text;
-use super::negotiate::Accept;
+use super::negotiate::{Accept, Endpoint};
 use super::request_info::RequestInfo;
 use super::{Query, User};
 use crate::registry::Registry;
@@ -102,7 +102,16 @@ impl RequestContext {
             .iter()
             .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
             .collect();
-        Accept::read(&header.join(","))
+        let path = self.info.resource.as_ref();
+        let kind = path.and_then(|path| {
+            self.catalog
+                .by_plural(&path.group, &path.version, &path.resource)
+        });
+        let endpoint = Endpoint {
+            verb: self.info.verb,
+            is_custom: kind.is_some_and(Kind::is_custom),
+        };
+        Accept::read(&header.join(","), endpoint)
     }
 
     pub fn accept_header(&self) -> String {

@@ -1,22 +1,31 @@
 //! Which form an answer takes (`Accept`) and a body has (`Content-Type`).
 //!
-//! JSON and YAML are spoken. Protobuf is understood and not spoken: clients that send it name JSON next in `Accept`, and get that.
-//! The lists in the error texts name all three, for clients compare these texts.
+//! Built-in kinds have JSON, YAML and protobuf. Custom resources have protobuf only as partial metadata; tables have no protobuf, and
+//! watches no YAML. The error texts are kube-apiserver's, which name all three encodings in any case.
 
 use kinds::discovery::Aggregated;
 use kinds::error::StatusError;
 use kinds::patch::PatchType;
 
-const SPOKEN: &[&str] = &[
-    "application/json",
-    "application/yaml",
-    "application/vnd.kubernetes.protobuf",
-];
+const JSON: &str = "application/json";
+const YAML: &str = "application/yaml";
+const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
+pub(crate) const PROTOBUF_WATCH: &str = "application/vnd.kubernetes.protobuf;stream=watch";
+const TYPES: &[&str] = &[JSON, YAML, PROTOBUF];
+const WATCH_TYPES: &[&str] = &["application/json;stream=watch", PROTOBUF_WATCH];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
     Json,
     Yaml,
+    Protobuf,
+}
+
+/// What decides the encodings of an endpoint.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Endpoint<'a> {
+    pub verb: &'a str,
+    pub is_custom: bool,
 }
 
 /// What an object becomes on its way out.
@@ -37,9 +46,18 @@ pub struct Accept {
 impl Encoding {
     pub const fn content_type(self) -> &'static str {
         match self {
-            Self::Json => "application/json",
-            Self::Yaml => "application/yaml",
+            Self::Json => JSON,
+            Self::Yaml => YAML,
+            Self::Protobuf => PROTOBUF,
         }
+    }
+
+    /// The encoding of an error: the first choice that asks for no other form, or JSON.
+    pub fn of_status(accept: &str) -> Self {
+        let mut whole = clauses(accept).filter(|clause| clause.form() == Some(Form::Whole));
+        whole
+            .find_map(|clause| clause.encoding())
+            .unwrap_or(Self::Json)
     }
 }
 
@@ -50,63 +68,67 @@ impl Accept {
     };
 
     /// The first of the client's choices that is served.
-    pub fn read(header: &str) -> Result<Self, StatusError> {
-        let mut wrong_form = false;
+    pub fn read(header: &str, endpoint: Endpoint<'_>) -> Result<Self, StatusError> {
+        if header.trim().is_empty() {
+            return Ok(Self::JSON);
+        }
+        let mut names_a_type = false;
         for clause in clauses(header) {
             let Some(encoding) = clause.encoding() else {
                 continue;
             };
-            match clause.form() {
-                Some(form) => return Ok(Self { encoding, form }),
-                None => wrong_form = true,
+            names_a_type = true;
+            match (encoding, clause.form()) {
+                (_, None) | (Encoding::Protobuf, Some(Form::Table)) => {}
+                (Encoding::Protobuf, Some(Form::Whole)) if endpoint.is_custom => {}
+                (Encoding::Yaml, _) if endpoint.verb == "watch" => {
+                    return Err(StatusError::not_acceptable_transformation(WATCH_TYPES));
+                }
+                (encoding, Some(form)) => return Ok(Self { encoding, form }),
             }
         }
-        if header.trim().is_empty() {
-            return Ok(Self::JSON);
-        }
-        Err(if wrong_form {
-            StatusError::not_acceptable_transformation(SPOKEN)
-        } else {
-            StatusError::not_acceptable(SPOKEN)
+        Err(match endpoint.verb {
+            _ if names_a_type || endpoint.is_custom => {
+                StatusError::not_acceptable_transformation(TYPES)
+            }
+            "list" | "watch" => StatusError::not_acceptable(&[TYPES, WATCH_TYPES].concat()),
+            _ => StatusError::not_acceptable(TYPES),
         })
     }
 
     /// The aggregated discovery document asked for, if one is and before any other form.
-    pub fn aggregated(header: &str) -> Option<Aggregated> {
+    pub fn aggregated(header: &str) -> Option<(Encoding, Aggregated)> {
         for clause in clauses(header) {
-            if clause.encoding() != Some(Encoding::Json) {
+            let Some(encoding) = clause.encoding() else {
                 continue;
-            }
-            match (
-                clause.parameter("as"),
-                clause.parameter("g"),
-                clause.parameter("v"),
-            ) {
-                (Some("APIGroupDiscoveryList"), Some("apidiscovery.k8s.io"), Some("v2")) => {
-                    return Some(Aggregated::V2);
-                }
-                (Some("APIGroupDiscoveryList"), Some("apidiscovery.k8s.io"), Some("v2beta1")) => {
-                    return Some(Aggregated::V2Beta1);
-                }
-                (None, ..) => return None,
-                _ => {}
-            }
+            };
+            let form = match ["as", "g", "v"].map(|name| clause.parameter(name)) {
+                [
+                    Some("APIGroupDiscoveryList"),
+                    Some("apidiscovery.k8s.io"),
+                    Some("v2"),
+                ] => Aggregated::V2,
+                [
+                    Some("APIGroupDiscoveryList"),
+                    Some("apidiscovery.k8s.io"),
+                    Some("v2beta1"),
+                ] => Aggregated::V2Beta1,
+                [None, ..] => return None,
+                _ => continue,
+            };
+            return Some((encoding, form));
         }
         None
     }
 }
 
-/// Whether a body is in protobuf, as newer clients send built-in kinds.
-pub(crate) fn is_protobuf(content_type: &str) -> bool {
-    media_type(content_type) == "application/vnd.kubernetes.protobuf"
-}
-
 /// How a body is encoded, for what is no patch. An absent header means JSON.
 pub(crate) fn body_encoding(content_type: &str) -> Result<Encoding, StatusError> {
     match media_type(content_type).as_str() {
-        "" | "application/json" => Ok(Encoding::Json),
-        "application/yaml" => Ok(Encoding::Yaml),
-        _ => Err(StatusError::unsupported_media_type(SPOKEN)),
+        "" | JSON => Ok(Encoding::Json),
+        YAML => Ok(Encoding::Yaml),
+        PROTOBUF => Ok(Encoding::Protobuf),
+        _ => Err(StatusError::unsupported_media_type(TYPES)),
     }
 }
 
@@ -136,8 +158,9 @@ struct Clause<'a> {
     parameters: Vec<(&'a str, &'a str)>,
 }
 
+/// By falling quality, then with named types before wildcards, then as written.
 fn clauses(header: &str) -> impl Iterator<Item = Clause<'_>> {
-    header
+    let clauses = header
         .split(',')
         .filter(|clause| !clause.trim().is_empty())
         .map(|clause| {
@@ -151,10 +174,24 @@ fn clauses(header: &str) -> impl Iterator<Item = Clause<'_>> {
                     .map(|(name, value)| (name.trim(), value.trim()))
                     .collect(),
             }
-        })
+        });
+    let mut clauses = Vec::from_iter(clauses);
+    clauses.sort_by_cached_key(Clause::rank);
+    clauses.into_iter()
 }
 
 impl Clause<'_> {
+    fn rank(&self) -> (i32, usize) {
+        let quality: f32 = self
+            .parameter("q")
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(1.0);
+        (
+            (quality * -1000.0) as i32,
+            self.media_type.matches('*').count(),
+        )
+    }
+
     fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters
             .iter()
@@ -164,8 +201,9 @@ impl Clause<'_> {
 
     fn encoding(&self) -> Option<Encoding> {
         match self.media_type.as_str() {
-            "application/json" | "application/*" | "*/*" => Some(Encoding::Json),
-            "application/yaml" => Some(Encoding::Yaml),
+            JSON | "application/*" | "*/*" => Some(Encoding::Json),
+            YAML => Some(Encoding::Yaml),
+            PROTOBUF => Some(Encoding::Protobuf),
             _ => None,
         }
     }
@@ -190,62 +228,51 @@ mod tests {
 
     #[test]
     fn the_first_choice_that_is_served_wins() {
-        let json = Ok(Accept::JSON);
-        let form = |form| {
-            Ok(Accept {
-                encoding: Encoding::Json,
-                form,
-            })
-        };
+        use Encoding::{Json, Protobuf, Yaml};
+        use Form::{Partial, Table, Whole};
+        let only = "only the following media types are accepted: JSON, YAML, PROTO";
+        let none = "406: Not Acceptable\n\nAvailable representations: JSON, YAML, PROTO";
+        let none_for_list = format!("{none}, JSON;stream=watch, PROTO;stream=watch");
+        let only_streams =
+            "only the following media types are accepted: JSON;stream=watch, PROTO;stream=watch";
+        // Accept, verb, is custom
+        #[rustfmt::skip]
         let rows = [
-            ("", json),
-            ("*/*", json),
-            ("application/json", json),
-            ("application/vnd.kubernetes.protobuf,application/json", json),
-            ("application/json;stream=watch", json),
-            (
-                "application/yaml",
-                Ok(Accept {
-                    encoding: Encoding::Yaml,
-                    form: Form::Whole,
-                }),
-            ),
-            (
-                "application/json;as=Table;v=v1;g=meta.k8s.io,application/json",
-                form(Form::Table),
-            ),
-            (
-                "application/json;as=Table;v=v1;g=example.com,application/json",
-                json,
-            ),
-            (
-                "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
-                form(Form::Partial),
-            ),
-            ("text/html, */*;q=0.8", json),
-            (
-                "text/csv",
-                Err(
-                    "NotAcceptable: 406: Not Acceptable\n\nAvailable representations: application/json, application/yaml, application/vnd.kubernetes.protobuf",
-                ),
-            ),
-            (
-                "application/vnd.kubernetes.protobuf",
-                Err(
-                    "NotAcceptable: 406: Not Acceptable\n\nAvailable representations: application/json, application/yaml, application/vnd.kubernetes.protobuf",
-                ),
-            ),
-            (
-                "application/json;as=Chart;g=meta.k8s.io;v=v1",
-                Err(
-                    "NotAcceptable: only the following media types are accepted: application/json, application/yaml, application/vnd.kubernetes.protobuf",
-                ),
-            ),
+            ("", "get", false, Ok((Json, Whole))),
+            ("*/*", "get", false, Ok((Json, Whole))),
+            ("YAML", "get", false, Ok((Yaml, Whole))),
+            ("PROTO", "list", false, Ok((Protobuf, Whole))),
+            ("PROTO,JSON", "watch", false, Ok((Protobuf, Whole))),
+            ("PROTO,JSON", "get", true, Ok((Json, Whole))),
+            ("*/*, PROTO", "get", false, Ok((Protobuf, Whole))),
+            ("PROTO;q=0.5, JSON", "get", false, Ok((Json, Whole))),
+            ("text/html, */*;q=0.8", "get", false, Ok((Json, Whole))),
+            ("JSON;stream=watch", "watch", false, Ok((Json, Whole))),
+            ("PROTO;as=Table;v=v1;g=meta.k8s.io,JSON;as=Table;v=v1;g=meta.k8s.io", "get", false, Ok((Json, Table))),
+            ("JSON;as=Table;v=v1;g=example.com,JSON", "get", false, Ok((Json, Whole))),
+            ("JSON;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1", "list", false, Ok((Json, Partial))),
+            ("PROTO;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1", "list", true, Ok((Protobuf, Partial))),
+            ("text/csv", "create", false, Err(none)),
+            ("text/csv", "list", false, Err(none_for_list.as_str())),
+            ("text/csv", "list", true, Err(only)),
+            ("PROTO", "list", true, Err(only)),
+            ("JSON;as=Chart;g=meta.k8s.io;v=v1", "get", false, Err(only)),
+            ("YAML", "watch", false, Err(only_streams)),
         ];
-        for (header, expected) in rows {
-            let read = Accept::read(header)
-                .map_err(|error| format!("{}: {}", error.reason, error.message));
-            assert_eq!(read, expected.map_err(str::to_owned), "{header}");
+        let expand = |text: &str| {
+            text.replace("JSON", JSON)
+                .replace("YAML", YAML)
+                .replace("PROTO", PROTOBUF)
+        };
+        for (header, verb, is_custom, expected) in rows {
+            let read = Accept::read(&expand(header), Endpoint { verb, is_custom });
+            let read = read.map(|accept| (accept.encoding, accept.form));
+            let expected = expected.map_err(|text| (406, expand(text)));
+            assert_eq!(
+                read.map_err(|error| (error.code, error.message)),
+                expected,
+                "{header}"
+            );
         }
     }
 
@@ -271,6 +298,7 @@ mod tests {
             ),
         ];
         for (header, expected) in rows {
+            let expected = expected.map(|form| (Encoding::Json, form));
             assert_eq!(Accept::aggregated(header), expected, "{header}");
         }
     }

@@ -1,27 +1,36 @@
 //! From what a handler answers to bytes: encoding, form, headers.
 //!
-//! An object as it is stored is served as its own bytes, without a look inside; only tables, partial metadata and YAML parse it.
+//! An object as it is stored is served as its own bytes, without a look inside; protobuf is transcoded from them, and only tables,
+//! partial metadata in JSON and YAML parse them.
 //! A long list is made piece by piece while it is sent.
 
 pub(crate) use crate::errors;
+mod json_list;
 pub(crate) mod pretty;
+mod protobuf_list;
+pub(crate) mod watch_cache;
 
 pub use errors::{past as past_error, propose as propose_error, unavailable};
+pub(crate) use json_list::list_value;
 
 use crate::request::negotiate::{Accept, Encoding, Form};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use eventstore::Object;
 use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
+use json_list::ListPieces;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
+use kinds::schema::protobuf::{self, Encoder};
+use kinds::schema::yaml;
 use kinds::table::{self, IncludeObject};
 use pretty::Indenter;
+use protobuf_list::ProtobufList;
 use replica::AUDIT_ID;
 use seams::blocking;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::io::Write;
 use std::sync::Arc;
 
@@ -31,8 +40,6 @@ pub type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 const GZIP_FROM_BYTES: usize = 128 << 10;
 /// Objects that are gone through where a call runs; more of them, as a page of kubectl's has, out of other calls' way.
 const FEW: usize = 100;
-/// A list is sent in pieces of about this size.
-const PIECE_BYTES: usize = 128 << 10;
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// What a handler answers.
@@ -43,12 +50,15 @@ pub struct Reply {
     pub content: Content,
     /// Texts for `Warning` headers.
     pub warnings: Vec<String>,
+    /// Further headers. They replace those that every answer has.
+    pub headers: Vec<(&'static str, String)>,
 }
 
 pub enum Content {
     Bytes(Bytes),
     /// A list that is made while it is sent.
     List(ListPieces),
+    ProtobufList(ProtobufList),
     /// Has no length and ends when it ends.
     Stream(Body),
     /// A pod's response, with its own status and headers.
@@ -59,7 +69,7 @@ impl std::fmt::Debug for Content {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Bytes(_) => "Bytes",
-            Self::List(_) => "List",
+            Self::List(_) | Self::ProtobufList(_) => "List",
             Self::Stream(_) => "Stream",
             Self::Relayed(_) => "Relayed",
         })
@@ -85,11 +95,16 @@ impl ResponseObject {
 
 impl Reply {
     pub fn new(code: u16, content_type: &str, bytes: impl Into<Bytes>) -> Self {
+        Self::of(code, content_type, Content::Bytes(bytes.into()))
+    }
+
+    fn of(code: u16, content_type: &str, content: Content) -> Self {
         Self {
             code,
             content_type: content_type.to_owned(),
-            content: Content::Bytes(bytes.into()),
+            content,
             warnings: Vec::new(),
+            headers: Vec::new(),
         }
     }
 
@@ -99,11 +114,20 @@ impl Reply {
 
     /// A value in the encoding asked for, whatever the form: reviews, statuses, scales.
     pub fn value(accept: Accept, code: u16, value: &Value) -> Self {
-        Self::new(
-            code,
-            accept.encoding.content_type(),
-            encode(accept.encoding, value),
-        )
+        Self::encoded(accept.encoding, code, value)
+    }
+
+    /// A value that has no protobuf message is sent as JSON; clients decode by the answer's type.
+    pub fn encoded(encoding: Encoding, code: u16, value: &Value) -> Self {
+        let bytes = match encoding {
+            Encoding::Json => None,
+            Encoding::Yaml => Some(yaml::to_string(value).into_bytes()),
+            Encoding::Protobuf => protobuf::encode(value),
+        };
+        match bytes {
+            Some(bytes) => Self::new(code, encoding.content_type(), bytes),
+            None => Self::json(code, value),
+        }
     }
 
     pub fn json(code: u16, value: &Value) -> Self {
@@ -111,21 +135,17 @@ impl Reply {
     }
 
     pub fn stream(content_type: &str, body: Body) -> Self {
-        Self {
-            code: 200,
-            content_type: content_type.to_owned(),
-            content: Content::Stream(body),
-            warnings: Vec::new(),
-        }
+        Self::of(200, content_type, Content::Stream(body))
     }
 
     pub fn relayed(response: Response<Body>) -> Self {
-        Self {
-            code: response.status().as_u16(),
-            content_type: String::new(),
-            content: Content::Relayed(Box::new(response)),
-            warnings: Vec::new(),
-        }
+        let code = response.status().as_u16();
+        Self::of(code, "", Content::Relayed(Box::new(response)))
+    }
+
+    pub fn with_header(mut self, name: &'static str, value: impl Into<String>) -> Self {
+        self.headers.push((name, value.into()));
+        self
     }
 
     pub fn with_warnings(mut self, warnings: Vec<String>) -> Self {
@@ -142,6 +162,13 @@ impl Reply {
         include: IncludeObject,
         now_ms: i64,
     ) -> Self {
+        if let (Some(encoder), ResponseObject::Stored(object)) = (encoder(accept, kind), shown) {
+            return Self::new(
+                code,
+                accept.encoding.content_type(),
+                encoder.object(&object.bytes),
+            );
+        }
         match (accept, shown) {
             (
                 Accept {
@@ -169,12 +196,17 @@ impl Reply {
     ) -> Self {
         if accept == Accept::JSON {
             let content = Content::List(ListPieces::new(kind, &metadata, objects));
-            return Self {
-                code: 200,
-                content_type: accept.encoding.content_type().to_owned(),
-                content,
-                warnings: Vec::new(),
-            };
+            return Self::of(200, accept.encoding.content_type(), content);
+        }
+        if let Some(encoder) = encoder(accept, kind) {
+            let list = through(objects.len(), || {
+                ProtobufList::new(encoder, &metadata, objects)
+            });
+            return Self::of(
+                200,
+                accept.encoding.content_type(),
+                Content::ProtobufList(list),
+            );
         }
         through(objects.len(), || {
             let values: Vec<Value> = objects.iter().map(|object| object.to_value()).collect();
@@ -191,16 +223,18 @@ impl Reply {
         Self::json(error.code, &error.to_value())
     }
 
+    /// An error in the encoding that the request's `Accept` header asks for.
+    pub fn error_for(accept: &str, error: &StatusError) -> Self {
+        Self::encoded(Encoding::of_status(accept), error.code, &error.to_value())
+    }
+
     /// A field a line, where it is JSON and has an end.
     pub fn indented(mut self) -> Self {
         if self.content_type == Encoding::Json.content_type() {
             self.content = match self.content {
                 Content::Bytes(bytes) => Content::Bytes(Indenter::default().push(&bytes).into()),
-                Content::List(pieces) => Content::List(ListPieces {
-                    indenter: Some(Indenter::default()),
-                    ..pieces
-                }),
-                stream @ (Content::Stream(_) | Content::Relayed(_)) => stream,
+                Content::List(pieces) => Content::List(pieces.indented()),
+                other => other,
             };
         }
         self
@@ -220,6 +254,9 @@ impl Reply {
             "no-cache, private",
         );
         insert(&mut headers, AUDIT_ID, audit_id);
+        for (name, value) in &self.headers {
+            insert(&mut headers, name, value);
+        }
         for warning in &self.warnings {
             let text = format!("299 - {}", kinds::error::go_quote(warning));
             if let Ok(value) = HeaderValue::from_str(&text) {
@@ -232,14 +269,16 @@ impl Reply {
                 full(compress([bytes]))
             }
             Content::Bytes(bytes) => full(bytes),
-            Content::List(pieces) if gzip && pieces.len() > GZIP_FROM_BYTES => {
-                insert(&mut headers, header::CONTENT_ENCODING.as_str(), "gzip");
-                full(compress(pieces))
-            }
-            Content::List(pieces) => StreamBody::new(futures::stream::iter(
-                pieces.map(|piece| Ok(Frame::data(piece))),
-            ))
-            .boxed_unsync(),
+            Content::List(pieces) => list_body(
+                gzip && pieces.len() > GZIP_FROM_BYTES,
+                Box::new(pieces),
+                &mut headers,
+            ),
+            Content::ProtobufList(pieces) => list_body(
+                gzip && pieces.len() > GZIP_FROM_BYTES,
+                Box::new(pieces),
+                &mut headers,
+            ),
             Content::Stream(body) => body,
             Content::Relayed(mut response) => {
                 insert(response.headers_mut(), AUDIT_ID, audit_id);
@@ -287,23 +326,26 @@ pub(crate) fn in_form(
     }
 }
 
-/// A list of built-in objects names no kind in its items.
-pub(crate) fn list_value(kind: &Kind, metadata: Value, mut values: Vec<Value>) -> Value {
-    for map in values.iter_mut().filter_map(Value::as_object_mut) {
-        map.shift_remove("kind");
-        map.shift_remove("apiVersion");
+/// The protobuf encoder for stored objects of a kind, if the client gets protobuf.
+pub(crate) fn encoder(accept: Accept, kind: &Kind) -> Option<Encoder> {
+    match (accept.encoding, accept.form) {
+        (Encoding::Protobuf, Form::Whole) => Encoder::of(kind.schema()),
+        (Encoding::Protobuf, Form::Partial) => Some(Encoder::partial()),
+        _ => None,
     }
-    json!({"kind": format!("{}List", kind.kind), "apiVersion": kind.api_version(), "metadata": metadata, "items": values})
 }
 
-pub(crate) fn encode(encoding: Encoding, value: &Value) -> Bytes {
-    match encoding {
-        Encoding::Json => value.to_string().into(),
-        // JSON is YAML too: should the printer fail, the client can still read it.
-        Encoding::Yaml => serde_saphyr::to_string(value)
-            .unwrap_or_else(|_| value.to_string())
-            .into(),
+fn list_body(
+    gzip: bool,
+    pieces: Box<dyn Iterator<Item = Bytes> + Send>,
+    headers: &mut HeaderMap,
+) -> Body {
+    if gzip {
+        insert(headers, header::CONTENT_ENCODING.as_str(), "gzip");
+        return full(compress(pieces));
     }
+    let frames = pieces.map(|piece| Ok(Frame::data(piece)));
+    StreamBody::new(futures::stream::iter(frames)).boxed_unsync()
 }
 
 fn insert(headers: &mut HeaderMap, name: &'static str, value: &str) {
@@ -331,125 +373,4 @@ fn compress(pieces: impl IntoIterator<Item = Bytes>) -> Bytes {
         debug_assert!(written.is_ok());
         encoder.finish().unwrap_or_default().into()
     })
-}
-
-/// The bytes of a list, piece by piece: `{"kind":"PodList",…,"items":[` and each object without its kind, from the bytes that are stored.
-pub struct ListPieces {
-    head: Option<Bytes>,
-    /// `{"kind":"Pod","apiVersion":"v1",`, with which each stored object begins and none in a list does.
-    prefix: Vec<u8>,
-    objects: std::vec::IntoIter<Arc<Object>>,
-    bytes: usize,
-    first: bool,
-    ended: bool,
-    indenter: Option<Indenter>,
-}
-
-impl ListPieces {
-    fn new(kind: &Kind, metadata: &Value, objects: Vec<Arc<Object>>) -> Self {
-        let head = format!(
-            r#"{{"kind":"{}List","apiVersion":"{}","metadata":{metadata},"items":["#,
-            kind.kind,
-            kind.api_version()
-        );
-        let prefix = format!(
-            r#"{{"kind":"{}","apiVersion":"{}","#,
-            kind.kind,
-            kind.api_version()
-        )
-        .into_bytes();
-        let bytes = head.len()
-            + objects
-                .iter()
-                .map(|object| object.bytes.len())
-                .sum::<usize>();
-        Self {
-            head: Some(head.into()),
-            prefix,
-            objects: objects.into_iter(),
-            bytes,
-            first: true,
-            ended: false,
-            indenter: None,
-        }
-    }
-
-    /// How long it will be, or a little less.
-    fn len(&self) -> usize {
-        self.bytes
-    }
-}
-
-impl Iterator for ListPieces {
-    type Item = Bytes;
-
-    fn next(&mut self) -> Option<Bytes> {
-        if self.ended {
-            return None;
-        }
-        let mut piece = BytesMut::with_capacity(self.bytes.min(PIECE_BYTES + PIECE_BYTES / 4));
-        if let Some(head) = self.head.take() {
-            piece.extend_from_slice(&head);
-        }
-        while piece.len() < PIECE_BYTES {
-            let Some(object) = self.objects.next() else {
-                piece.extend_from_slice(b"]}\n");
-                self.ended = true;
-                break;
-            };
-            if !self.first {
-                piece.extend_from_slice(b",");
-            }
-            self.first = false;
-            match object.bytes.strip_prefix(self.prefix.as_slice()) {
-                Some(rest) => {
-                    piece.extend_from_slice(b"{");
-                    piece.extend_from_slice(rest);
-                }
-                None => piece.extend_from_slice(&object.bytes),
-            }
-        }
-        Some(match &mut self.indenter {
-            Some(indenter) => indenter.push(&piece).into(),
-            None => piece.freeze(),
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use eventstore::{Body as Cut, Key, Salt, Stamps, Time};
-
-    fn object(name: &str, text: &str) -> Arc<Object> {
-        let body = Cut::cut(&json!({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": name, "namespace": "a"}, "data": {"k": text}})).unwrap();
-        let stamps = Stamps {
-            uid: uuid::Uuid::nil(),
-            revision: 7,
-            created: Time::from_s(0),
-            deletion: None,
-        };
-        Arc::new(Object::stamp(
-            Key::new("configmaps", "a", name),
-            &body,
-            stamps,
-            Salt([0; 16]),
-        ))
-    }
-
-    #[test]
-    fn a_list_is_its_objects_without_their_kind() {
-        let kind = &kinds::resources::core::configmap::KIND.to_kind();
-        for (count, long) in [(0, 1), (1, 1), (3, 1), (5, 100_000)] {
-            let objects: Vec<_> = (0..count)
-                .map(|index| object(&format!("c{index}"), &"x".repeat(long)))
-                .collect();
-            let values: Vec<Value> = objects.iter().map(|object| object.to_value()).collect();
-            let metadata = json!({"resourceVersion": "9"});
-            let pieces: Vec<Bytes> = ListPieces::new(kind, &metadata, objects).collect();
-            let read: Value = serde_json::from_slice(&pieces.concat()).unwrap();
-            assert_eq!(read, list_value(kind, metadata, values), "{count}");
-            assert_eq!(pieces.len() > 1, count * long > PIECE_BYTES, "{count}");
-        }
-    }
 }

@@ -26,10 +26,10 @@ impl Aggregated {
         }
     }
 
-    /// What the answer's `Content-Type` must be, to the letter: client-go compares it.
-    pub fn content_type(self) -> String {
+    /// What follows the media type in the answer's `Content-Type`. client-go compares it exactly.
+    pub fn parameters(self) -> String {
         format!(
-            "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList",
+            ";g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList",
             self.version()
         )
     }

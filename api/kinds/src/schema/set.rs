@@ -52,6 +52,11 @@ impl SchemaSet {
         self.0.get(name)
     }
 
+    /// Every schema of the set, by name.
+    pub fn schemas(&self) -> impl Iterator<Item = &Schema> {
+        self.0.values().map(Reference::schema)
+    }
+
     pub fn of_kind(&self, group: &str, version: &str, kind: &str) -> Option<&Schema> {
         self.reference_to(group, version, kind)
             .map(Reference::schema)

@@ -3,7 +3,7 @@
 //! A slow client is waited for: its feed holds one batch, and catches up from history.
 
 use super::events::{Event, converted_events, seen};
-use super::printer::{AROUND_BYTES, Printer, error_frame};
+use super::printer::{AROUND_BYTES, Printer};
 use crate::catalogs::Catalogs;
 use crate::metrics::OpenWatch;
 use crate::request::negotiate::Form;
@@ -112,12 +112,12 @@ impl Feed {
                     Ok(batch) => {
                         if let Err(error) = self.take(batch.changes).await {
                             self.over = true;
-                            return Some(error_frame(&error));
+                            return Some(self.printer.error(&error));
                         }
                     }
                     Err(error) => {
                         self.over = true;
-                        return Some(error_frame(&match &error {
+                        return Some(self.printer.error(&match &error {
                             ReadError::Compacted { .. } => expired(&error, self.watch.cursor()),
                             _ => errors::past(error),
                         }));

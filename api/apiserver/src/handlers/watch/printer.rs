@@ -1,13 +1,16 @@
-//! Writes watch events as lines of JSON, in the form that the client asked for.
+//! Writes watch events as lines of JSON or frames of protobuf, in the form that the client asked for.
 
 use crate::request::Target;
-use crate::request::negotiate::{Accept, Form};
+use crate::request::negotiate::{Accept, Encoding, Form, PROTOBUF_WATCH};
+use crate::response::watch_cache::WatchCache;
 use bytes::{Bytes, BytesMut};
 use eventstore::Object;
 use kinds::error::StatusError;
+use kinds::schema::protobuf::{self, Encoder};
 use kinds::table::{self, IncludeObject};
 use replica::Replica;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// The most bytes that an event has besides its object.
 pub(super) const AROUND_BYTES: usize = 32;
@@ -18,10 +21,26 @@ pub(super) struct Printer {
     pub include: IncludeObject,
     /// The first table of a watch has the columns.
     pub with_columns: bool,
+    /// None for JSON.
+    pub encoder: Option<Encoder>,
+    pub cache: Arc<WatchCache>,
 }
 
 impl Printer {
+    pub fn content_type(&self) -> &'static str {
+        match self.encoder {
+            Some(_) => PROTOBUF_WATCH,
+            None => Encoding::Json.content_type(),
+        }
+    }
+
     pub fn event(&mut self, into: &mut BytesMut, what: &str, object: &Object, replica: &Replica) {
+        if let Some(encoder) = self.encoder {
+            let encoded = self
+                .cache
+                .get(object, self.accept.form, &|| encoder.object(&object.bytes));
+            return protobuf::watch_frame(into, what, &encoded);
+        }
         let kind = &self.target.kind;
         match self.accept.form {
             Form::Whole => frame(into, what, &object.bytes),
@@ -63,19 +82,22 @@ impl Printer {
                 json!({"kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": metadata, "columnDefinitions": Value::Null, "rows": []})
             }
         };
-        one("BOOKMARK", &object)
+        self.one("BOOKMARK", &object)
     }
-}
 
-pub(super) fn error_frame(error: &StatusError) -> Bytes {
-    one("ERROR", &error.to_value())
-}
+    pub fn error(&self, error: &StatusError) -> Bytes {
+        self.one("ERROR", &error.to_value())
+    }
 
-/// A frame that is sent alone.
-fn one(what: &str, object: &Value) -> Bytes {
-    let mut bytes = BytesMut::new();
-    frame(&mut bytes, what, object.to_string().as_bytes());
-    bytes.freeze()
+    /// A frame that is sent alone.
+    fn one(&self, what: &str, object: &Value) -> Bytes {
+        let mut bytes = BytesMut::new();
+        match self.encoder.and_then(|_| protobuf::encode(object)) {
+            Some(encoded) => protobuf::watch_frame(&mut bytes, what, &encoded),
+            None => frame(&mut bytes, what, object.to_string().as_bytes()),
+        }
+        bytes.freeze()
+    }
 }
 
 /// `{"type":"ADDED","object":{…}}` and a line's end.

@@ -6,6 +6,7 @@ mod bad_moment;
 mod catalog;
 mod connect;
 mod depth;
+mod encodings;
 mod flow_control;
 mod objects;
 mod serving;
