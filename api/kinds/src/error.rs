@@ -120,13 +120,9 @@ impl StatusError {
     /// 422 with the causes. `kind` is the kind (`Deployment`), or the plural where Kubernetes says that.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: impl AsRef<[FieldError]>) -> Self {
         let errors = errors.as_ref();
-        let mut texts: Vec<String> = Vec::new();
-        for error in errors {
-            let text = error.to_string();
-            if !texts.contains(&text) {
-                texts.push(text);
-            }
-        }
+        let mut seen = std::collections::BTreeSet::new();
+        let texts = errors.iter().map(FieldError::to_string);
+        let texts: Vec<String> = texts.filter(|text| seen.insert(text.clone())).collect();
         let mut message = format!("{} {} is invalid", qualified(group, kind), go_quote(name));
         match texts.as_slice() {
             [] => {}

@@ -12,7 +12,7 @@ use super::fields::{Element, Set, path_text};
 use super::managed::{self, Entry, Id, Managers};
 use super::prune::prune;
 use super::typed::Node;
-use super::typed::{check, compare, merge as merging, paths};
+use super::typed::{check, compare, merge as merging, paths, quantities};
 use super::versions::Changes;
 use crate::error::{StatusError, go_quote};
 use crate::kind::Kind;
@@ -202,6 +202,7 @@ fn merge(
     };
     managers.entries.insert(id.clone(), own);
     let mut merged = merging::merge(node, live, config);
+    quantities::keep_spelling(schema, live, &mut merged);
     if let Some(last) = last.filter(|last| !last.set.is_empty()) {
         merged = prune(kind, &merged, &managers, &last)?;
     }
@@ -251,7 +252,8 @@ fn last_applied(kind: &Kind, live: &Value) -> Option<Set> {
     let text = live["metadata"]["annotations"][LAST_APPLIED]
         .as_str()
         .filter(|text| !text.is_empty())?;
-    let config = crate::schema::json::parse(text.as_bytes()).ok()?.value;
+    let mut config = crate::schema::json::parse(text.as_bytes()).ok()?.value;
+    quantities::keep_spelling(kind.schema(), live, &mut config);
     let node = Node::root(kind.schema());
     if config["apiVersion"] != kind.api_version().as_str() || check::misfit(node, &config).is_some()
     {

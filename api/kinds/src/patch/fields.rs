@@ -107,12 +107,19 @@ impl Set {
 
     pub fn union(&self, other: &Set) -> Set {
         let mut union = self.clone();
-        union.members.extend(other.members.iter().cloned());
-        for (element, set) in &other.children {
-            let child = union.children.entry(element.clone()).or_default();
-            *child = child.union(set);
-        }
+        union.extend(other);
         union
+    }
+
+    /// A union in place, whose cost follows the size of `other` alone.
+    pub fn extend(&mut self, other: &Set) {
+        self.members.extend(other.members.iter().cloned());
+        for (element, set) in &other.children {
+            self.children
+                .entry(element.clone())
+                .or_default()
+                .extend(set);
+        }
     }
 
     pub fn intersection(&self, other: &Set) -> Set {

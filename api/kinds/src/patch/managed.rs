@@ -330,11 +330,12 @@ impl Managers {
                 .entries
                 .remove(&bucket)
                 .or_else(|| self.entries.remove(&older));
-            if let (Some(entry), Some(merged)) = (self.entries.remove(&id), merged) {
+            if let (Some(entry), Some(mut merged)) = (self.entries.remove(&id), merged) {
+                merged.set.extend(&entry.set);
                 self.entries.insert(
                     bucket,
                     Entry {
-                        set: entry.set.union(&merged.set),
+                        set: merged.set,
                         ..entry
                     },
                 );

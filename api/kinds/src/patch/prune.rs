@@ -32,7 +32,8 @@ pub(super) fn prune(
             .entries
             .values()
             .filter(|entry| entry.api_version == api_version);
-        let owned = entries.fold(Set::default(), |owned, entry| owned.union(&entry.set));
+        let mut owned = Set::default();
+        entries.for_each(|entry| owned.extend(&entry.set));
         if owned.is_empty() && version.version() != previous.version() {
             continue;
         }

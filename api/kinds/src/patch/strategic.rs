@@ -13,6 +13,7 @@ use crate::schema::decode::{Converted, FieldValidation, convert_as_unstructured,
 use crate::schema::walk::name_of;
 use crate::schema::{Field, Schema, Shape, Type, json};
 use serde_json::{Map, Value};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 type Object = Map<String, Value>;
 
@@ -55,6 +56,9 @@ pub fn patch(
     }
 }
 
+/// How many items of one list in a patch may have the same merge key. Each is merged into the whole stored item.
+pub const MAX_REPEATED_KEYS: usize = 32;
+
 const PATCH: &str = "$patch";
 const RETAIN_KEYS: &str = "$retainKeys";
 const SET_ORDER: &str = "$setElementOrder";
@@ -64,6 +68,8 @@ const DELETE_FROM: &str = "$deleteFromPrimitiveList";
 enum Refusal {
     /// 400
     Malformed(&'static str),
+    /// 400
+    Repeats,
     /// 422
     Unprocessable,
     /// 500 with the text
@@ -74,6 +80,9 @@ impl Refusal {
     fn status(self) -> StatusError {
         match self {
             Self::Malformed(text) => StatusError::bad_request(text),
+            Self::Repeats => StatusError::bad_request(format!(
+                "a list in the patch has more than {MAX_REPEATED_KEYS} items with the same merge key"
+            )),
             Self::Unprocessable => StatusError::unprocessable(),
             Self::Failed(text) => StatusError::unknown(text),
         }
@@ -183,7 +192,7 @@ fn merge_map(mut original: Object, mut patch: Object, place: Place) -> Result<Ob
             false => (key, false),
         };
         if value.is_null() {
-            original.shift_remove(&name);
+            original.swap_remove(&name);
             continue;
         }
         let merged = match (original.get_mut(&name).map(Value::take), value) {
@@ -214,7 +223,7 @@ fn merge_map(mut original: Object, mut patch: Object, place: Place) -> Result<Ob
                 original.insert(name, value);
             }
             None => {
-                original.shift_remove(&name);
+                original.swap_remove(&name);
             }
         }
     }
@@ -229,7 +238,8 @@ fn retain_keys(original: &mut Object, patch: &mut Object) -> Result<(), Refusal>
     let Value::Array(retained) = retained else {
         return Err(BAD_RETAIN_KEYS);
     };
-    let named = |key: &str| retained.iter().any(|name| name == key);
+    let retained: BTreeSet<&str> = retained.iter().filter_map(Value::as_str).collect();
+    let named = |key: &str| retained.contains(key);
     let directive = |key: &str| key.starts_with(DELETE_FROM) || key.starts_with(SET_ORDER);
     if patch
         .iter()
@@ -249,7 +259,7 @@ fn merge_ordered(original: &mut Object, patch: &mut Object, place: Place) -> Res
         .cloned()
         .collect();
     for directive in orders {
-        let order = match patch.shift_remove(&directive) {
+        let order = match patch.swap_remove(&directive) {
             Some(Value::Array(order)) => order,
             other => return Err(expected("[]interface {}", &other.unwrap_or_default())),
         };
@@ -278,7 +288,7 @@ fn taken_list(map: &mut Object, name: &str) -> Result<Option<Vec<Value>>, Refusa
     match map.get_mut(name).map(Value::take) {
         None => Ok(None),
         Some(Value::Array(list)) => {
-            map.shift_remove(name);
+            map.swap_remove(name);
             Ok(Some(list))
         }
         Some(other) => Err(expected("[]interface {}", &other)),
@@ -327,17 +337,14 @@ fn merge_list(
     }
     if !first.is_object() {
         if deletes {
-            return Ok(original
-                .into_iter()
-                .filter(|item| !patch.contains(item))
-                .collect());
+            return Ok(partition(original, &patch, "")?.1);
         }
-        let mut merged = Vec::new();
-        for item in original.iter().chain(&patch) {
-            if !merged.contains(item) {
-                merged.push(item.clone());
-            }
-        }
+        let mut seen = HashSet::new();
+        let merged = original
+            .iter()
+            .chain(&patch)
+            .filter(|item| seen.insert(*item));
+        let merged = merged.cloned().collect();
         let (patched, others) = partition(merged, &patch, "")?;
         return in_order(patched, others, &patch, &original, "");
     }
@@ -349,15 +356,22 @@ fn merge_list(
     }
     let (original, patch) = directives(original, patch, &rule.key)?;
     let mut merged = original.clone();
+    let mut places = positions(&original, &rule.key);
+    let mut counts: HashMap<&Value, usize> = HashMap::new();
     for item in &patch {
-        let key = identity(item, &rule.key)?;
-        let place = merged
-            .iter()
-            .position(|other| other.get(&rule.key) == Some(key));
-        match (place, item) {
-            (Some(place), Value::Object(new)) => {
-                let old = merged[place].as_object().cloned().unwrap_or_default();
-                merged[place] = Value::Object(merge_map(old, new.clone(), rule.place)?);
+        let id = identity(item, &rule.key)?;
+        if *counts
+            .entry(id)
+            .and_modify(|count| *count += 1)
+            .or_insert(1)
+            > MAX_REPEATED_KEYS
+        {
+            return Err(Refusal::Repeats);
+        }
+        let place = *places.entry(id).or_insert(merged.len());
+        match (merged.get_mut(place), item) {
+            (Some(Value::Object(old)), Value::Object(new)) => {
+                *old = merge_map(std::mem::take(old), new.clone(), rule.place)?;
             }
             _ => merged.push(item.clone()),
         }
@@ -372,7 +386,7 @@ fn directives(
     patch: Vec<Value>,
     key: &str,
 ) -> Result<(Vec<Value>, Vec<Value>), Refusal> {
-    let (mut plain, mut replace) = (Vec::new(), false);
+    let (mut plain, mut replace, mut deleted) = (Vec::new(), false, HashSet::new());
     for item in patch {
         let Value::Object(map) = &item else {
             return Err(expected("map[string]interface {}", &item));
@@ -380,8 +394,7 @@ fn directives(
         match map.get(PATCH).map(|directive| directive.as_str()) {
             None => plain.push(item),
             Some(Some("delete")) => {
-                let gone = identity(&item, key)?.clone();
-                original.retain(|other| other.get(key) != Some(&gone));
+                deleted.insert(identity(&item, key)?.clone());
             }
             Some(Some("replace")) => replace = true,
             Some(Some("merge")) => {
@@ -392,6 +405,7 @@ fn directives(
             Some(_) => return Err(unknown_directive(map)),
         }
     }
+    original.retain(|item| !item.get(key).is_some_and(|id| deleted.contains(id)));
     Ok(if replace {
         (plain, Vec::new())
     } else {
@@ -406,16 +420,9 @@ fn partition(
     key: &str,
 ) -> Result<(Vec<Value>, Vec<Value>), Refusal> {
     let (mut inside, mut outside) = (Vec::new(), Vec::new());
+    let by = positions(by, key);
     for item in list {
-        let id = identity(&item, key)?;
-        let found = by.iter().any(|other| {
-            if key.is_empty() {
-                other == id
-            } else {
-                other.get(key) == Some(id)
-            }
-        });
-        if found {
+        if by.contains_key(identity(&item, key)?) {
             inside.push(item)
         } else {
             outside.push(item)
@@ -436,38 +443,41 @@ fn in_order(
     for item in order.iter().chain(server_order) {
         identity(item, key)?;
     }
-    let place = |list: &[Value], item: &Value| {
-        let id = if key.is_empty() {
-            Some(item)
-        } else {
-            item.get(key)
-        };
-        list.iter().position(|other| {
-            if key.is_empty() {
-                Some(other) == id
-            } else {
-                other.get(key) == id
-            }
-        })
-    };
-    patched.sort_by_key(|item| place(order, item));
-    others.sort_by_key(|item| place(server_order, item));
+    let (order, server_order) = (positions(order, key), positions(server_order, key));
+    let place =
+        |places: &HashMap<&Value, usize>, item: &Value| places.get(key_of(item, key)?).copied();
+    patched.sort_by_cached_key(|item| place(&order, item));
+    others.sort_by_cached_key(|item| place(&server_order, item));
     let mut all = Vec::with_capacity(patched.len() + others.len());
-    let (mut patched, mut others) = (
-        patched.into_iter().peekable(),
-        others.into_iter().peekable(),
-    );
-    while let (Some(next), Some(other)) = (patched.peek(), others.peek()) {
-        let before = matches!((place(server_order, other), place(server_order, next)), (Some(other), Some(next)) if other < next);
-        all.extend(if before {
-            others.next()
-        } else {
-            patched.next()
-        });
+    let others = others
+        .into_iter()
+        .map(|item| (place(&server_order, &item), item));
+    let mut others = others.peekable();
+    for next in patched {
+        let own = place(&server_order, &next);
+        while let Some((_, other)) = others.next_if(|(other, _)| other.is_some() && *other < own) {
+            all.push(other);
+        }
+        all.push(next);
     }
-    all.extend(patched);
-    all.extend(others);
+    all.extend(others.map(|(_, item)| item));
     Ok(all)
+}
+
+/// Where each identity first occurs in a list. Only looked up, so the map's order does not matter.
+fn positions<'a>(list: &'a [Value], key: &str) -> HashMap<&'a Value, usize> {
+    let keyed = list.iter().enumerate().rev();
+    keyed
+        .filter_map(|(place, item)| Some((key_of(item, key)?, place)))
+        .collect()
+}
+
+fn key_of<'a>(item: &'a Value, key: &str) -> Option<&'a Value> {
+    if key.is_empty() {
+        Some(item)
+    } else {
+        item.get(key)
+    }
 }
 
 /// What an item is known by: its merge key's value, or itself where there is none.

@@ -26,6 +26,7 @@ pub fn parse(text: &[u8]) -> Result<Parsed, String> {
         depth: 0,
         path: String::new(),
         duplicates: Vec::new(),
+        repeats: 0,
     };
     reader.space();
     let value = reader.value()?;
@@ -63,6 +64,8 @@ struct Reader<'a> {
     /// Where we are, for duplicates: `spec.containers[0]`.
     path: String,
     duplicates: Vec<String>,
+    /// Counts a path each time that it repeats, because comparing long paths is costly.
+    repeats: usize,
 }
 
 const END: &str = "unexpected end of JSON input";
@@ -132,11 +135,11 @@ impl Reader<'_> {
                 self.path.push('.');
             }
             self.path.push_str(&key);
-            if map.contains_key(&key)
-                && self.duplicates.len() < MAX_STRICT_ERRORS
-                && !self.duplicates.contains(&self.path)
-            {
-                self.duplicates.push(self.path.clone());
+            if map.contains_key(&key) && self.repeats < MAX_STRICT_ERRORS {
+                self.repeats += 1;
+                if !self.duplicates.contains(&self.path) {
+                    self.duplicates.push(self.path.clone());
+                }
             }
             self.space();
             let value = self.value()?;

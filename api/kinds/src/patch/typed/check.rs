@@ -4,7 +4,9 @@ use super::{Kind, Node, item_element};
 use crate::patch::fields::{Element, path_text};
 use crate::patch::go_value;
 use crate::schema::ListType;
+use crate::schema::json::MAX_STRICT_ERRORS;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// What in an applied configuration does not fit the schema, in the server's words; None where all does.
 pub fn misfit(node: Node, value: &Value) -> Option<String> {
@@ -25,6 +27,10 @@ pub fn misfit(node: Node, value: &Value) -> Option<String> {
 }
 
 fn check(node: Node, value: &Value, path: &mut Vec<Element>, errors: &mut Vec<String>) {
+    // Each error repeats its path, so their number is bounded.
+    if errors.len() >= MAX_STRICT_ERRORS {
+        return;
+    }
     let mut wrong = |path: &[Element], text: String| {
         errors.push(if path.is_empty() {
             text
@@ -50,6 +56,7 @@ fn check(node: Node, value: &Value, path: &mut Vec<Element>, errors: &mut Vec<St
                 path.push(Element::field(key));
                 match node.child(key) {
                     Some((child, _)) => check(child, value, path, errors),
+                    None if errors.len() >= MAX_STRICT_ERRORS => {}
                     None => {
                         errors.push(format!("{}: field not declared in schema", path_text(path)))
                     }
@@ -61,7 +68,7 @@ fn check(node: Node, value: &Value, path: &mut Vec<Element>, errors: &mut Vec<St
             wrong(path, format!("expected map, got &{{{}}}", go_value(other)))
         }
         (node @ Node::List { element, list }, Value::Array(items)) => {
-            let mut seen = Vec::new();
+            let mut seen = BTreeSet::new();
             for (index, item) in items.iter().enumerate() {
                 let key = if *list == ListType::Atomic {
                     Element::Index(index as i64)
@@ -74,14 +81,13 @@ fn check(node: Node, value: &Value, path: &mut Vec<Element>, errors: &mut Vec<St
                         }
                     }
                 };
-                if seen.contains(&key) {
+                if !seen.insert(key.clone()) && errors.len() < MAX_STRICT_ERRORS {
                     errors.push(format!(
                         "{}: duplicate entries for key {key}",
                         path_text(path)
                     ));
                 }
-                path.push(key.clone());
-                seen.push(key);
+                path.push(key);
                 check(node.item(), item, path, errors);
                 path.pop();
             }

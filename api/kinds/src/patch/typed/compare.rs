@@ -6,15 +6,7 @@ use crate::schema::{ListType, Type};
 use serde_json::{Map, Value};
 
 pub fn compare(node: Node, left: &Value, right: &Value) -> Comparison {
-    let mut comparison = Comparison::default();
-    differ(
-        node,
-        Some(left),
-        Some(right),
-        &mut Vec::new(),
-        &mut comparison,
-    );
-    comparison
+    differ(node, Some(left), Some(right)).below
 }
 
 /// How two values differ. No path is in more than one of these.
@@ -49,22 +41,38 @@ impl Comparison {
     }
 }
 
-fn differ(
-    node: Node,
-    left: Option<&Value>,
-    right: Option<&Value>,
-    path: &mut Vec<Element>,
-    out: &mut Comparison,
-) {
-    if left == right {
-        return;
+/// How one place differs: in itself, and in the paths below it.
+#[derive(Default)]
+struct Difference {
+    is_removed: bool,
+    is_modified: bool,
+    is_added: bool,
+    below: Comparison,
+}
+
+impl Difference {
+    fn put_into(self, parent: &mut Comparison, element: &dyn Fn() -> Element) {
+        for (set, is_member, below) in [
+            (&mut parent.removed, self.is_removed, self.below.removed),
+            (&mut parent.modified, self.is_modified, self.below.modified),
+            (&mut parent.added, self.is_added, self.below.added),
+        ] {
+            if is_member || !below.is_empty() {
+                set.put(element(), is_member, below);
+            }
+        }
     }
-    let leaf = match (node.deduced(left), node.deduced(right)) {
+}
+
+fn differ(node: Node, left: Option<&Value>, right: Option<&Value>) -> Difference {
+    if left == right {
+        return Difference::default();
+    }
+    let mut below = Comparison::default();
+    let is_leaf = match (node.deduced(left), node.deduced(right)) {
         (Node::List { element, list }, Node::List { .. }) if *list != ListType::Atomic => {
             let (left, right) = (items(left), items(right));
-            if !(left.is_empty() && right.is_empty()) {
-                differ_list(element, list, left, right, path, out);
-            }
+            differ_list(element, list, left, right, &mut below);
             left.is_empty() && right.is_empty()
         }
         (
@@ -72,29 +80,21 @@ fn differ(
             Node::Struct { .. } | Node::Map { .. },
         ) => {
             let (left, right) = (entries(left), entries(right));
-            let count = |map: Option<&Map<String, Value>>| map.map_or(0, Map::len);
             for key in keys(left, right) {
                 if let Some((child, _)) = node.child(key) {
-                    path.push(Element::field(key));
-                    differ(
-                        child,
-                        left.and_then(|map| map.get(key)),
-                        right.and_then(|map| map.get(key)),
-                        path,
-                        out,
-                    );
-                    path.pop();
+                    let [old, new] = [left, right].map(|map| map?.get(key));
+                    differ(child, old, new).put_into(&mut below, &|| Element::field(key));
                 }
             }
-            count(left) + count(right) == 0
+            left.is_none_or(Map::is_empty) && right.is_none_or(Map::is_empty)
         }
         _ => true,
     };
-    match (left, right) {
-        (None, _) => out.added.insert(path),
-        (_, None) => out.removed.insert(path),
-        _ if leaf => out.modified.insert(path),
-        _ => {}
+    Difference {
+        is_removed: right.is_none(),
+        is_modified: is_leaf && left.is_some() && right.is_some(),
+        is_added: left.is_none(),
+        below,
     }
 }
 
@@ -103,46 +103,30 @@ fn differ_list(
     list: &ListType,
     left: &[Value],
     right: &[Value],
-    path: &mut Vec<Element>,
     out: &mut Comparison,
 ) {
-    let (left, right) = (
-        by_element(element, list, left),
-        by_element(element, list, right),
-    );
+    let [left, right] = [left, right].map(|items| by_element(element, list, items));
     let node = Node::List { element, list }.item();
-    let left_keys = left.iter().map(|(key, _)| key);
-    let new_keys = right
-        .iter()
-        .map(|(key, _)| key)
-        .filter(|key| !left.iter().any(|(other, _)| other == *key));
-    for key in left_keys.chain(new_keys) {
-        let found = |list: &'_ Vec<(Element, Vec<Value>)>| {
-            list.iter()
-                .find(|(other, _)| other == key)
-                .map(|(_, items)| items.clone())
-                .unwrap_or_default()
+    let new_keys = right.keys().filter(|key| !left.contains_key(*key));
+    for key in left.keys().chain(new_keys) {
+        let [old, new] = [&left, &right].map(|items| items.get(key).map_or(&[][..], Vec::as_slice));
+        let (first_old, first_new) = (old.first().copied(), new.first().copied());
+        // A repeated item has no parts of its own: they come or go with the repetition.
+        let difference = match (old.len() > 1, new.len() > 1) {
+            (true, true) => Difference {
+                is_modified: old != new,
+                ..Difference::default()
+            },
+            (true, false) => Difference {
+                is_removed: true,
+                ..differ(node, None, first_new)
+            },
+            (false, true) => Difference {
+                is_added: true,
+                ..differ(node, first_old, None)
+            },
+            (false, false) => differ(node, first_old, first_new),
         };
-        let (old, new) = (found(&left), found(&right));
-        path.push(key.clone());
-        match (old.as_slice(), new.as_slice()) {
-            ([_, _, ..], [_, _, ..]) if old != new => out.modified.insert(path),
-            ([_, _, ..], [_, _, ..]) => {}
-            // An item that came twice has no parts of its own: they come or go with the repetition.
-            ([_, _, ..], new) => {
-                if let Some(new) = new.first() {
-                    differ(node, None, Some(new), path, out);
-                }
-                out.removed.insert(path);
-            }
-            (old, [_, _, ..]) => {
-                if let Some(old) = old.first() {
-                    differ(node, old.into(), None, path, out);
-                }
-                out.added.insert(path);
-            }
-            (old, new) => differ(node, old.first(), new.first(), path, out),
-        }
-        path.pop();
+        difference.put_into(out, &|| key.clone());
     }
 }

@@ -4,6 +4,7 @@ use super::{Node, entries, item_element, items, keys};
 use crate::patch::fields::{Element, Set};
 use crate::schema::{ListType, Type};
 use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The right merged into the left: nothing goes, and what both have is the right's.
 pub fn merge(node: Node, left: &Value, right: &Value) -> Value {
@@ -49,70 +50,48 @@ fn merged(node: Node, left: Option<&Value>, right: Option<&Value>) -> Option<Val
 /// The left's order where the right says nothing else; shared items stand in the right's order.
 fn merged_list(element: &Type, list: &ListType, left: &[Value], right: &[Value]) -> Value {
     let node = Node::List { element, list }.item();
-    let index = |items: &[Value]| -> Vec<Element> {
-        items
+    let [left, right] = [left, right].map(|items| {
+        let keyed = items
             .iter()
-            .filter_map(|item| item_element(element, list, item).ok())
-            .collect()
-    };
-    let (left_keys, right_keys) = (index(left), index(right));
+            .filter_map(|item| Some((item_element(element, list, item).ok()?, item)));
+        Vec::from_iter(keyed)
+    });
     // An item that the left has twice is not merged with: the right's replaces it.
-    let find = |keys: &[Element], items: &'_ [Value], key: &Element| -> Option<Value> {
-        let mut found = keys.iter().enumerate().filter(|(_, other)| *other == key);
-        let first = found.next()?.0;
-        Some(if found.next().is_some() {
-            Value::Null
-        } else {
-            items[first].clone()
-        })
-    };
-    let mut shared = right_keys.iter().filter(|key| left_keys.contains(key));
-    let mut next_shared = shared.next();
-    let (mut out, mut l, mut r, mut done): (Vec<Value>, usize, usize, Vec<&Element>) =
-        (Vec::new(), 0, 0, Vec::new());
-    while l < left_keys.len() || r < right_keys.len() {
-        if l < left_keys.len() && r < right_keys.len() {
-            let key = &left_keys[l];
-            if key == &right_keys[r] {
-                done.push(key);
-                out.extend(merged(
-                    node,
-                    find(&left_keys, left, key).as_ref(),
-                    right.get(r),
-                ));
-                (l, r) = (l + 1, r + 1);
-                next_shared = shared.next();
+    let mut in_left: BTreeMap<&Element, &Value> = BTreeMap::new();
+    for (key, item) in &left {
+        in_left
+            .entry(key)
+            .and_modify(|item| *item = &Value::Null)
+            .or_insert(item);
+    }
+    let in_right: BTreeSet<&Element> = right.iter().map(|(key, _)| key).collect();
+    let mut shared = right
+        .iter()
+        .map(|(key, _)| key)
+        .filter(|key| in_left.contains_key(key))
+        .peekable();
+    let (mut left, mut right) = (left.iter().peekable(), right.iter().peekable());
+    let (mut out, mut done) = (Vec::new(), BTreeSet::new());
+    while left.peek().is_some() || right.peek().is_some() {
+        if let Some((key, item)) = left.peek() {
+            let is_own = !in_right.contains(key);
+            if is_own {
+                out.extend(merged(node, Some(item), None));
+            }
+            // A shared item is written when the right reaches it.
+            let is_out_of_turn = shared.peek().is_some_and(|next| *next != key);
+            if is_own || is_out_of_turn || right.peek().is_none() {
+                left.next();
                 continue;
             }
-            if right_keys.contains(key) && next_shared.is_some_and(|next| next != key) {
-                // Shared, but not the one whose turn it is.
-                l += 1;
-                continue;
+            if done.contains(key) || right.peek().is_some_and(|(next, _)| next == key) {
+                left.next();
             }
         }
-        if l < left_keys.len() {
-            let key = &left_keys[l];
-            if !right_keys.contains(key) {
-                out.extend(merged(node, left.get(l), None));
-                l += 1;
-                continue;
-            }
-            if done.contains(&key) {
-                l += 1;
-            }
-        }
-        if r < right_keys.len() {
-            let key = &right_keys[r];
-            done.push(key);
-            out.extend(merged(
-                node,
-                find(&left_keys, left, key).as_ref(),
-                right.get(r),
-            ));
-            r += 1;
-            if next_shared == Some(key) {
-                next_shared = shared.next();
-            }
+        if let Some((key, item)) = right.next() {
+            done.insert(key);
+            out.extend(merged(node, in_left.get(key).copied(), Some(item)));
+            shared.next_if_eq(&key);
         }
     }
     Value::Array(out)
@@ -132,10 +111,16 @@ pub fn remove(node: Node, value: &Value, paths: &Set) -> Value {
                 if paths.has_member(&key) {
                     return None;
                 }
+                // An item without its fields is still an item, whose keys have their defaults.
                 Some(
-                    paths
+                    match paths
                         .below(&key)
-                        .map_or_else(|| item.clone(), |below| remove(node.item(), item, below)),
+                        .map(|below| remove(node.item(), item, below))
+                    {
+                        None => item.clone(),
+                        Some(Value::Null) => Map::new().into(),
+                        Some(rest) => rest,
+                    },
                 )
             });
             Some(kept.collect::<Vec<_>>())

@@ -7,10 +7,12 @@ pub mod check;
 pub mod compare;
 pub mod merge;
 pub mod paths;
+pub mod quantities;
 
 use super::fields::{Element, Scalar};
 use crate::schema::{Field, ListType, Schema, Shape, Type};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 /// What the schema says of one place in an object.
 #[derive(Clone, Copy, Debug)]
@@ -173,16 +175,16 @@ fn item_element(element: &Type, list: &ListType, item: &Value) -> Result<Element
     }
 }
 
-/// Items by what they are known by, in the order of their first coming.
-fn by_element(element: &Type, list: &ListType, items: &[Value]) -> Vec<(Element, Vec<Value>)> {
-    let mut found: Vec<(Element, Vec<Value>)> = Vec::new();
+/// The items of a set or a keyed list, by their path element.
+fn by_element<'a>(
+    element: &Type,
+    list: &ListType,
+    items: &'a [Value],
+) -> BTreeMap<Element, Vec<&'a Value>> {
+    let mut found: BTreeMap<Element, Vec<&Value>> = BTreeMap::new();
     for item in items {
-        let Ok(key) = item_element(element, list, item) else {
-            continue;
-        };
-        match found.iter_mut().find(|(other, _)| *other == key) {
-            Some((_, items)) => items.push(item.clone()),
-            None => found.push((key, vec![item.clone()])),
+        if let Ok(key) = item_element(element, list, item) {
+            found.entry(key).or_default().push(item);
         }
     }
     found
