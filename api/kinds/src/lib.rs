@@ -3,11 +3,12 @@
 //! `kind/` defines a resource with its versions, strategy and conversion, `resources/` has the built-in ones, and `catalog/` is the set
 //! that a cluster serves. `schema/`, `patch/`, `table/`, `discovery/` and `openapi/` treat built-in and custom kinds alike.
 //! `custom/` makes a resource from a CustomResourceDefinition.
-//! `write/` turns operations on objects into a proposal, through the plugins of `admission/`.
+//! `write/` turns operations on objects into a proposal, through the plugins of `admission/`. `cel/` compiles and evaluates CEL expressions.
 
 pub mod admission;
 pub mod age;
 pub mod catalog;
+pub mod cel;
 mod claim;
 pub mod custom;
 pub mod discovery;
@@ -20,4 +21,5 @@ pub mod restore;
 pub mod schema;
 pub mod selector;
 pub mod table;
+mod uri;
 pub mod write;

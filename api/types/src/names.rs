@@ -54,6 +54,19 @@ pub fn label(value: &str) -> Vec<String> {
     messages
 }
 
+/// A label that starts with a letter.
+pub fn rfc1035_label(value: &str) -> Vec<String> {
+    let mut messages = too_long(value, LABEL_MAX);
+    if !is_label(value) || value.starts_with(|c: char| c.is_ascii_digit()) {
+        messages.push(
+            "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end \
+             with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')"
+                .to_owned(),
+        );
+    }
+    messages
+}
+
 /// `name` or `prefix/name`: the key of a label, an annotation, a taint, the name of a finalizer or a resource.
 pub fn qualified_name(value: &str) -> Vec<String> {
     const NAME: &str = "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character \

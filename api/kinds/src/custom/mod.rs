@@ -5,6 +5,7 @@
 
 mod columns;
 mod jsonpath;
+mod rules;
 mod strategy;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! The strategy of a custom resource. It validates by the schema of the version that an object names.
 
 use super::columns::Columns;
+use super::rules::LazyRules;
 use crate::error::{FieldError, go_quote};
 use crate::kind::{Context, Strategy, keep_all_but};
 use crate::resources::apiextensions::embedded;
@@ -23,6 +24,7 @@ pub(super) struct VersionStrategy {
     api_version: String,
     schema: Reference,
     columns: Columns,
+    rules: LazyRules,
 }
 
 impl CustomStrategy {
@@ -100,10 +102,13 @@ impl Strategy for CustomStrategy {
         };
         let is_unqualified =
             |name: &&&str| !name.contains('/') && !STANDARD_FINALIZERS.contains(*name);
+        let version = self.version(new);
+        let ratcheted = old.map(|old| version.rules.warnings(version.schema.schema(), old, new));
         finalizers(new)
             .difference(&known)
             .filter(is_unqualified)
             .map(warning)
+            .chain(ratcheted.unwrap_or_default())
             .collect()
     }
 
@@ -129,6 +134,7 @@ impl VersionStrategy {
             api_version,
             schema,
             columns,
+            rules: LazyRules::default(),
         }
     }
 
@@ -173,6 +179,8 @@ impl VersionStrategy {
         {
             errors.extend(duplicates);
         }
+        self.rules
+            .validate(self.schema.schema(), old, new, &mut errors);
         errors
     }
 }

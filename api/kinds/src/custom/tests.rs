@@ -1,5 +1,7 @@
 //! Custom resources through decoding, patches and the strategy.
 
+mod rules;
+
 use super::*;
 use crate::error::StatusError;
 use crate::kind::Kind;

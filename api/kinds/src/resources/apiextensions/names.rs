@@ -4,8 +4,6 @@ use crate::resources::checks::Findings;
 use serde_json::Value;
 use types::json::{items, text};
 
-const LABEL_MAX: usize = 63;
-
 /// `spec.names` or `status.acceptedNames`. Absent names are not reported.
 pub(super) fn validate(names: &Value, path: &str, found: &mut Findings) {
     for key in ["plural", "singular"] {
@@ -49,20 +47,6 @@ pub(super) fn check_kind(kind: &str, path: String, found: &mut Findings) {
 }
 
 fn label_error(name: &str) -> Option<String> {
-    let mut messages = Vec::new();
-    if name.len() > LABEL_MAX {
-        messages.push(format!("must be no more than {LABEL_MAX} characters"));
-    }
-    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if !name.starts_with(|c: char| c.is_ascii_lowercase())
-        || name.ends_with('-')
-        || !name.chars().all(is_allowed)
-    {
-        messages.push(
-            "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end \
-             with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')"
-                .to_owned(),
-        );
-    }
+    let messages = types::names::rfc1035_label(name);
     (!messages.is_empty()).then(|| messages.join(","))
 }

@@ -47,7 +47,8 @@ fn failure(cause: &str, part: &str) -> String {
     format!("error parsing regexp: {cause}: `{part}`")
 }
 
-fn translate(pattern: &str) -> Result<String, String> {
+/// The pattern in the syntax of the `regex` crate.
+pub fn translate(pattern: &str) -> Result<String, String> {
     let mut reader = Reader {
         rest: pattern,
         out: String::new(),

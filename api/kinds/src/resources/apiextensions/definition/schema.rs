@@ -1,6 +1,7 @@
 //! Validates one `openAPIV3Schema`. Each stage relies on the ones before: structure, defaults, keywords, validation rules.
 
 use super::{defaults, keywords, structure};
+use crate::cel::rules::Rules;
 use crate::error::go_quote;
 use crate::resources::checks::Findings;
 use crate::schema::SchemaSet;
@@ -69,6 +70,8 @@ pub(super) fn validate(openapi: &Value, has_status: bool, path: &str, all: &mut 
             found.invalid(path, "", "OpenAPIV3Schema 'schema' is not supported");
         } else if let Err(error) = SchemaSet::from_openapi("example.com", "v1", "", openapi) {
             found.invalid(path, "", error.to_string());
+        } else if let Err(errors) = Rules::compile(openapi, path) {
+            found.0.extend(errors);
         }
     }
     all.0.extend(found.0);
