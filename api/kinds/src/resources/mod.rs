@@ -12,6 +12,7 @@ pub mod batch;
 pub mod certificates;
 pub mod checks;
 pub mod client_config;
+pub mod conditions;
 pub mod coordination;
 pub mod core;
 pub mod discovery;

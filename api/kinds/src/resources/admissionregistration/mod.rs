@@ -1,5 +1,19 @@
-//! The group `admissionregistration.k8s.io`.
+//! The group `admissionregistration.k8s.io`. Its objects are validated and stored; admission does not act on them yet.
+
+pub mod binding;
+mod matching;
+pub mod policy;
+#[cfg(test)]
+mod tests;
+pub mod webhook;
 
 use crate::kind::KindRow;
 
-pub(super) static ROWS: &[&KindRow] = &[];
+pub(super) static ROWS: &[&KindRow] = &[
+    &policy::MUTATING,
+    &binding::MUTATING,
+    &webhook::MUTATING,
+    &policy::VALIDATING,
+    &binding::VALIDATING,
+    &webhook::VALIDATING,
+];
