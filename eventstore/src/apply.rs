@@ -349,15 +349,24 @@ fn change_all(
     let mut objects = Vec::with_capacity(changes.len());
     for (index, change) in changes.iter().enumerate() {
         let revision = view.revision + 1;
-        let folded = match &change.what {
+        let put = match &change.what {
             Mutation::Put {
                 body,
                 delete_grace_s,
-            } => {
+            } => Some((body, *delete_grace_s, None)),
+            Mutation::Create { body, uid } => Some((body, None, Some(*uid))),
+            Mutation::Remove => None,
+        };
+        let folded = match put {
+            Some((body, delete_grace_s, chosen_uid)) => {
                 let (cluster, clock, level) = (view.cluster, view.clock, view.level);
                 let salt = proposal.salt.of_change(index as u32);
                 let (before, object) = view.change(&change.key, |before| {
-                    let stamps = stamps(cluster, clock, level, revision, before, *delete_grace_s);
+                    let mut stamps =
+                        stamps(cluster, clock, level, revision, before, delete_grace_s);
+                    if let (None, Some(uid)) = (before, chosen_uid) {
+                        stamps.uid = uid;
+                    }
                     Arc::new(Object::stamp(change.key.clone(), body, stamps, salt))
                 });
                 Folded {
@@ -367,7 +376,7 @@ fn change_all(
                     after: Some(object),
                 }
             }
-            Mutation::Remove => {
+            None => {
                 let before = view.remove(&change.key, revision);
                 assert!(
                     before.is_some(),

@@ -1,6 +1,6 @@
 //! What a proposal does when it is accepted. Closed: a new act is a compile error until apply, fold and disk handle it.
 
-use crate::{Body, Digest, Horizons, Key, Text, Time, VERSION_ROUND_DIGEST};
+use crate::{Body, Digest, Horizons, Key, Text, Time, VERSION_CHOSEN_UID, VERSION_ROUND_DIGEST};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -73,7 +73,7 @@ impl Command {
     /// Of all bodies in it.
     pub fn body_bytes(&self) -> usize {
         let bodies = self.changes().iter().map(|change| match &change.what {
-            Mutation::Put { body, .. } => body.len(),
+            Mutation::Put { body, .. } | Mutation::Create { body, .. } => body.len(),
             Mutation::Remove => 0,
         });
         bodies.sum()
@@ -81,7 +81,9 @@ impl Command {
 
     /// The level of the log from which on it can be said.
     pub fn level(&self) -> u32 {
+        let names_uid = |change: &Change| matches!(change.what, Mutation::Create { .. });
         match self {
+            Self::Objects(changes) if changes.iter().any(names_uid) => VERSION_CHOSEN_UID,
             Self::Bootstrap { .. }
             | Self::Objects(_)
             | Self::Round(_)
@@ -112,6 +114,8 @@ pub enum Mutation {
     },
     /// It is gone.
     Remove,
+    /// A `Put` that names the uid, for an object whose body contains its own uid. An object that exists keeps the uid that it has.
+    Create { body: Body, uid: Uuid },
 }
 
 /// What a round decided from, which is what replay needs.

@@ -36,6 +36,7 @@ pub use proposal::{Actor, Cause, Expectation, Expected, Intent, Proposal, Propos
 pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
 pub use state::{
-    MAX_SUPPORTED_VERSION, Session, State, VERSION_LATE_GRACE, VERSION_ROUND_DIGEST, View,
+    MAX_SUPPORTED_VERSION, Session, State, VERSION_CHOSEN_UID, VERSION_LATE_GRACE,
+    VERSION_ROUND_DIGEST, View,
 };
 pub use time::Time;

@@ -12,13 +12,16 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const MAX_SUPPORTED_VERSION: u32 = 4;
+pub const MAX_SUPPORTED_VERSION: u32 = 5;
 
 /// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
 pub const VERSION_LATE_GRACE: u32 = 3;
 
 /// From this level on, a round records a digest of its decisions.
 pub const VERSION_ROUND_DIGEST: u32 = 4;
+
+/// From this level on, a proposal can name the uid of an object that it creates.
+pub const VERSION_CHOSEN_UID: u32 = 5;
 
 #[derive(Clone, Debug, Default)]
 pub struct View {

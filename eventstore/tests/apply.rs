@@ -343,6 +343,27 @@ fn a_round_with_a_digest_needs_level_4() {
 }
 
 #[test]
+fn a_chosen_uid_needs_level_5_and_never_replaces_another() {
+    let mut log = Log::founded();
+    let key = Key::new("things", "", "a");
+    let create = |number| {
+        let what = Mutation::Create {
+            body: body(&key, "value"),
+            uid: uuid::Uuid::from_u128(number),
+        };
+        let key = key.clone();
+        objects(number, vec![Change { key, what }])
+    };
+    log.take(proposal(2, Command::RaiseVersion { level: 4 }));
+    assert!(log.apply(vec![create(3)]).events.is_empty());
+    log.take(proposal(4, Command::RaiseVersion { level: 5 }));
+    for number in [5, 6] {
+        assert_eq!(log.apply(vec![create(number)]).events.len(), 1);
+        assert_eq!(log.state.view().get(&key).unwrap().uid().as_u128(), 5);
+    }
+}
+
+#[test]
 fn a_proposal_of_this_round_names_it() {
     let mut log = Log::founded();
     let round = |number| {

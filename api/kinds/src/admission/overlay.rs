@@ -27,7 +27,7 @@ impl Overlay {
         &self.base
     }
 
-    /// A pending object has the stamps of its version in the view. A new one has the nil uid and revision 0.
+    /// A pending object has the stamps of its version in the view. A new one has revision 0, and the nil uid unless its write chose one.
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
         match self.pending.get(key) {
             Some(pending) => pending.as_ref(),
@@ -87,9 +87,12 @@ impl Overlay {
             // The previous holder releases a claim that another object has taken over already.
             Mutation::Remove if key.hidden() && self.pending.contains_key(key) => return,
             Mutation::Remove => None,
-            Mutation::Put { body, .. } => {
+            Mutation::Put { body, .. } | Mutation::Create { body, .. } => {
                 let new = Stamps {
-                    uid: Default::default(),
+                    uid: match change.what {
+                        Mutation::Create { uid, .. } => uid,
+                        Mutation::Put { .. } | Mutation::Remove => Default::default(),
+                    },
                     revision: 0,
                     created: self.base.clock,
                     deletion: None,
