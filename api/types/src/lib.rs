@@ -3,6 +3,7 @@
 //! The package is pure: it does no I/O and knows no store. Time and randomness arrive as arguments.
 
 pub mod conditions;
+pub mod cron;
 pub mod decode;
 pub mod deletion;
 pub mod events;
