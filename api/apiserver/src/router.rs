@@ -6,8 +6,8 @@ use crate::filters::authentication;
 use crate::filters::authorization::{self, Attributes};
 use crate::flow_control::FlowControl;
 use crate::handlers::{
-    connect, create, delete, delete_collection, discovery, patch, read, subresources, update,
-    virtual_kinds, watch,
+    component_status, connect, create, delete, delete_collection, discovery, patch, read,
+    subresources, update, virtual_kinds, watch,
 };
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
@@ -25,7 +25,7 @@ use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response, header};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
-use kinds::kind::{ALL_VERBS, Subresource};
+use kinds::kind::{ALL_VERBS, Kind, Subresource};
 use prometheus_client::collector::Collector;
 use replica::AUDIT_ID;
 use std::sync::Arc;
@@ -145,13 +145,16 @@ impl Api {
             Ok((call, unread, admitted))
         };
         let finish = |answer: Result<Reply, StatusError>| {
-            let (reply, retry_after) = match answer {
+            let (mut reply, retry_after) = match answer {
                 Ok(reply) => (reply, None),
                 Err(error) => (
                     Reply::error_for(&accept, &error),
                     response::retry_after(&error),
                 ),
             };
+            if let Some(warning) = kind_of(&catalog, &info).and_then(Kind::deprecation_warning) {
+                reply.warnings.insert(0, warning.to_owned());
+            }
             let took = (!info.long_running()).then(|| started.elapsed());
             state
                 .metrics
@@ -268,6 +271,7 @@ async fn resource(
         verb if ALL_VERBS.contains(&verb) && !kind.allows(verb) => {
             Err(StatusError::method_not_allowed())
         }
+        _ if component_status::is_for(kind) => component_status::serve(call, &target).await,
         "list" => read::list(call, &target, moment).await,
         "watch" => watch::serve(call, &target).await,
         // Below here something is named, or made: not across all namespaces.
@@ -290,7 +294,11 @@ async fn resource(
 
 /// Only a known resource becomes a metric label, because a client can ask for any path.
 fn resource_label(catalog: &Catalog, info: &RequestInfo) -> String {
-    let path = info.resource.as_ref();
-    let kind = path.and_then(|path| catalog.by_plural(&path.group, &path.version, &path.resource));
+    let kind = kind_of(catalog, info);
     kind.map(|kind| kind.resource()).unwrap_or_default()
+}
+
+fn kind_of<'a>(catalog: &'a Catalog, info: &RequestInfo) -> Option<&'a Kind> {
+    let path = info.resource.as_ref()?;
+    catalog.by_plural(&path.group, &path.version, &path.resource)
 }

@@ -44,7 +44,9 @@ pub fn subdomain(value: &str) -> Vec<String> {
 
 pub fn label(value: &str) -> Vec<String> {
     let mut messages = too_long(value, LABEL_MAX);
-    if !is_label(value) {
+    if value.contains('.') && value.split('.').all(is_label) {
+        messages.push("must not contain dots".to_owned());
+    } else if !is_label(value) {
         messages.push(
             "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an \
              alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')"

@@ -14,16 +14,21 @@ use serde_json::Value;
 /// Retries when another client creates the object between the update and the create.
 const RACES_MAX: usize = 5;
 
+pub(super) fn require_manager(options: &WriteOptions) -> Result<(), StatusError> {
+    if !options.names_manager {
+        let error = FieldError::required("fieldManager", "is required for apply patch");
+        return Err(options_invalid("PatchOptions", &[error]));
+    }
+    Ok(())
+}
+
 pub(super) async fn apply(
     call: &RequestContext,
     target: &Target,
     part: Part,
     options: &WriteOptions,
 ) -> Result<Reply, StatusError> {
-    if !options.names_manager {
-        let error = FieldError::required("fieldManager", "is required for apply patch");
-        return Err(options_invalid("PatchOptions", &[error]));
-    }
+    require_manager(options)?;
     let force = call.query.flag("force");
     let configure =
         |live: Option<&Value>, now: &str| -> Result<(Value, Vec<String>), StatusError> {

@@ -69,7 +69,7 @@ pub(super) fn writer<'a>(
     }
 }
 
-/// `planner` must plan exactly one write, of the target.
+/// `planner` must plan the write of the target last.
 pub(super) async fn commit(
     call: &RequestContext,
     target: &Target,
@@ -86,7 +86,7 @@ pub(super) async fn commit(
     let mut written = committed
         .written
         .pop()
-        .expect("a client's plan has one write");
+        .expect("a client's plan has a write");
     let stored = match written.effect {
         Effect::Unchanged => written.previous.clone(),
         _ => committed.stored(&written.key).cloned(),
@@ -110,7 +110,8 @@ fn unstored(call: &RequestContext, committed: &Committed, written: Written) -> V
         return object;
     };
     if written.previous.is_none() {
-        metadata.insert("uid".into(), json!(call.replica().ids().uuid()));
+        let uid = metadata.entry("uid");
+        uid.or_insert_with(|| json!(call.replica().ids().uuid()));
         metadata.insert("creationTimestamp".into(), json!(now.to_string()));
     }
     let grace_s = match written.effect {

@@ -15,6 +15,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     commit::check_reply(call)?;
     let request = DeleteRequest::read(call)?;
     let outcome = delete(call, target, &request, request.intent(target)).await?;
+    let outcome = outcome.after_warnings(warnings(target, &request));
     if !outcome.is_removed || target.kind.returns_deleted {
         return outcome.reply(call, target, 200);
     }
@@ -35,6 +36,12 @@ pub(super) async fn delete(
     );
     let mut planner = |_: &View| Ok(Plan::new(intent.clone(), vec![write.clone()]));
     commit::commit(call, target, request.dry_run, &mut planner).await
+}
+
+pub(super) fn warnings(target: &Target, request: &DeleteRequest) -> Vec<String> {
+    let warning = target.kind.strategy.default_propagation_warning();
+    let warning = warning.filter(|_| request.options.propagation.is_none());
+    warning.map(str::to_owned).into_iter().collect()
 }
 
 fn success(target: &Target, removed: &Value) -> Value {

@@ -67,5 +67,5 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             table::partial_list(&partial, metadata)
         }
     };
-    Ok(Reply::value(accept, 200, &list))
+    Ok(Reply::value(accept, 200, &list).with_warnings(delete::warnings(target, &options)))
 }

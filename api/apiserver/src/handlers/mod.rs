@@ -1,14 +1,17 @@
 //! One file for each verb or subresource.
 
 mod apply;
+mod apply_scale;
 mod body;
 mod commit;
+pub(crate) mod component_status;
 pub(crate) mod connect;
 pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod delete_collection;
 mod delete_options;
 pub(crate) mod discovery;
+mod eviction;
 pub(crate) mod log;
 pub(crate) mod patch;
 pub(crate) mod read;

@@ -1,10 +1,8 @@
 //! What is written or read of an object apart from the rest: status, scale, binding, eviction, finalize, log, token.
 
-use super::body;
-use super::delete;
-use super::delete_options::DeleteRequest;
 use super::update::{self, Part, Updated};
-use super::{log, patch, read};
+use super::{apply_scale, body};
+use super::{eviction, log, patch, read};
 use crate::registry::read_at::Moment;
 use crate::request::negotiate::patch_type;
 use crate::request::options::WriteOptions;
@@ -13,6 +11,7 @@ use crate::response::Reply;
 use eventstore::Intent;
 use kinds::error::{FieldError, StatusError};
 use kinds::kind::Subresource;
+use kinds::patch::PatchType;
 use kinds::resources::core::pod::binding;
 use kinds::resources::scale;
 use kinds::schema::{Schema, SchemaSet};
@@ -45,7 +44,13 @@ pub(crate) async fn serve(
         }
         (Subresource::Scale, "update" | "patch") => rescale(call, target).await,
         (Subresource::Binding, "create") => bind(call, target).await,
-        (Subresource::Eviction, "create") => evict(call, target).await,
+        (Subresource::Eviction, "create") => eviction::serve(call, target).await,
+        (Subresource::EphemeralContainers | Subresource::Resize, verb) => match verb {
+            "get" => read::get(call, target, moment).await,
+            "update" => update::replace(call, target, Part::Spec(subresource)).await,
+            "patch" => patch::change(call, target, Part::Spec(subresource)).await,
+            _ => Err(StatusError::method_not_allowed()),
+        },
         (Subresource::Log, "get") => log::serve(call, target, moment).await,
         (Subresource::Token, "create") => token(call, target).await,
         _ => Err(StatusError::method_not_allowed()),
@@ -65,6 +70,9 @@ async fn rescale(call: &RequestContext, target: &Target) -> Result<Reply, Status
         },
     )?;
     let schema = schema("autoscaling", "v1", "Scale")?;
+    if patched && patch_type(&call.content_type())? == PatchType::Apply {
+        return apply_scale::serve(call, target, schema, &options).await;
+    }
     let sent = if patched {
         None
     } else {
@@ -147,32 +155,6 @@ pub(crate) async fn bind(call: &RequestContext, target: &Target) -> Result<Reply
         .with_warnings(outcome.after_warnings(warnings).warnings))
 }
 
-/// POST of an Eviction. There are no disruption budgets yet that could forbid it.
-async fn evict(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
-    let accept = call.accept()?;
-    let options = WriteOptions::read(call, "CreateOptions")?;
-    let (eviction, warnings) = body::decode_body(
-        call,
-        schema("policy", "v1", "Eviction")?,
-        options.validation,
-    )?;
-    let asked = binding::eviction_options(&target.name, &eviction)?;
-    let mut asked = DeleteRequest::from_value(&asked)?;
-    asked.dry_run |= options.dry_run;
-    let reason = format!("evicted by {}", call.user.name);
-    let outcome = delete::delete(
-        call,
-        target,
-        &asked,
-        Intent::Evict {
-            reason: reason.as_str().into(),
-        },
-    )
-    .await?;
-    Ok(Reply::value(accept, 201, &update::created_status())
-        .with_warnings(outcome.after_warnings(warnings).warnings))
-}
-
 /// POST of a TokenRequest. Checked as Kubernetes checks it; but nothing signs tokens yet, and it says so.
 async fn token(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let options = WriteOptions::read(call, "CreateOptions")?;
@@ -206,7 +188,11 @@ async fn token(call: &RequestContext, target: &Target) -> Result<Reply, StatusEr
     ))
 }
 
-fn schema<'a>(group: &str, version: &str, kind: &str) -> Result<&'a Schema, StatusError> {
+pub(super) fn schema<'a>(
+    group: &str,
+    version: &str,
+    kind: &str,
+) -> Result<&'a Schema, StatusError> {
     SchemaSet::builtin()
         .of_kind(group, version, kind)
         .ok_or_else(|| StatusError::internal(&format!("there is no schema of {kind}")))

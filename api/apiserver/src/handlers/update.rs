@@ -8,6 +8,7 @@ use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use eventstore::{Intent, View};
 use kinds::error::{FieldError, StatusError};
+use kinds::kind::Subresource;
 use kinds::write::Write;
 use serde_json::{Value, json};
 use types::json::text;
@@ -22,12 +23,14 @@ pub(crate) enum Part {
     Finalize,
     Scale,
     Binding,
+    /// The part of the spec that this subresource stands for.
+    Spec(Subresource),
 }
 
 impl Part {
     fn operation(self, object: Value) -> Operation {
         match self {
-            Self::Whole => Operation::Update(object),
+            Self::Whole | Self::Spec(_) => Operation::Update(object),
             Self::Status => Operation::Status(object),
             Self::Finalize => Operation::Finalize(object),
             Self::Scale => Operation::Scale(object),
@@ -36,7 +39,10 @@ impl Part {
     }
 
     pub fn subresource(self) -> &'static str {
-        self.operation(Value::Null).subresource()
+        match self {
+            Self::Spec(subresource) => subresource.name(),
+            _ => self.operation(Value::Null).subresource(),
+        }
     }
 }
 
@@ -119,6 +125,10 @@ pub(super) async fn change(
         let write = Write {
             manager: commit::field_manager(options, &updated.intent),
             old: Some(old),
+            part: match part {
+                Part::Spec(subresource) => Some(subresource),
+                _ => None,
+            },
             is_patch: call.info.verb == "patch",
             ..Write::new(&target.kind, key.clone(), part.operation(updated.new))
         };

@@ -57,7 +57,7 @@ impl Selection {
 
     /// True if objects must be converted to the request's version before they can be matched.
     pub fn depends_on_version(&self) -> bool {
-        self.kind.versions.len() > 1 && (self.whole || !self.labels.is_empty())
+        self.kind.converts() && (self.whole || !self.labels.is_empty())
     }
 
     /// The one name it is about, if it says so.

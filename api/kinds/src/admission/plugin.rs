@@ -107,6 +107,12 @@ impl Random {
         self.0() % end.max(1)
     }
 
+    /// A random uid (RFC 9562 version 4).
+    pub fn uid(&self) -> uuid::Uuid {
+        let bits = (u128::from(self.0()) << 64) | u128::from(self.0());
+        uuid::Builder::from_random_bytes(bits.to_be_bytes()).into_uuid()
+    }
+
     /// The five characters that end a generated name.
     pub fn suffix(&self) -> String {
         types::names::generated_suffix(std::iter::repeat_with(&*self.0))

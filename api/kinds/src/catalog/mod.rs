@@ -119,7 +119,7 @@ impl Catalog {
 
     /// Each resource once, in its storage version. Built-in resources come first, in the order of `kubectl api-resources`.
     pub fn stored(&self) -> impl Iterator<Item = &Kind> {
-        self.stored.iter()
+        self.stored.iter().filter(|kind| kind.alias.is_none())
     }
 
     /// Each served version of each resource.
@@ -136,6 +136,7 @@ impl Catalog {
     /// The storage version of the resource that the store calls `resource`: `pods`, `apps/deployments`.
     pub fn by_resource(&self, resource: &str) -> Option<&Kind> {
         Some(&self.stored[self.position(split_group(resource))?.stored])
+            .filter(|kind| kind.alias.is_none())
     }
 
     /// The served kind of an object's `apiVersion` and `kind`.
@@ -160,6 +161,7 @@ impl Catalog {
         let mut stored = self.stored.iter().filter(named);
         stored
             .find(|kind| qualifier.is_none_or(|group| kind.group == group))
+            .map(|kind| kind.alias.as_ref().map_or(kind, |alias| &alias.of))
             .or_else(|| {
                 let (version, group) = qualifier?.split_once('.')?;
                 let mut served = self.served.iter().filter(named);

@@ -19,8 +19,9 @@ fn empty(group: &str, kind: &str, plural: &str) -> Resource {
 #[test]
 fn rows_are_found_by_each_of_their_names() {
     let catalog = Catalog::builtin();
-    assert_eq!(catalog.stored().count(), resources::rows().count());
-    for (kind, row) in catalog.stored().zip(resources::rows()) {
+    let rows = || resources::rows().filter(|row| row.alias.is_none());
+    assert_eq!(catalog.stored().count(), rows().count());
+    for (kind, row) in catalog.stored().zip(rows()) {
         let found = [
             catalog.by_plural(row.group, row.version, row.plural),
             catalog.by_resource(&kind.resource()),

@@ -66,7 +66,9 @@ pub(super) fn stored_resources(kind: &Kind) -> impl Iterator<Item = Value> {
         "verbs": kind.verbs,
     });
     insert_names(&mut own, kind);
-    own["storageVersionHash"] = json!(storage_version_hash(kind));
+    if kind.allows("create") {
+        own["storageVersionHash"] = json!(storage_version_hash(&kind.storage()));
+    }
     let subresources = kind.subresources().iter().map(move |subresource| {
         let mut line = Map::new();
         line.insert(

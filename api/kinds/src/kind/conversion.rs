@@ -41,7 +41,7 @@ impl Kind {
             api_version: Cow<'a, str>,
         }
         if self.versions.len() == 1 {
-            return false;
+            return self.alias.is_some();
         }
         // The store writes the type first, so most objects need not be parsed.
         let (kind, api_version) = (&self.kind, self.api_version());
@@ -66,6 +66,9 @@ impl Kind {
 
     /// Converts a stored object to this version. One without an `apiVersion` is taken to be in the storage version.
     pub fn from_storage(&self, object: Value) -> Result<Value, StatusError> {
+        if let Some(alias) = &self.alias {
+            return Ok((alias.from_stored)(object));
+        }
         if self.versions.len() == 1 {
             return Ok(object);
         }
@@ -85,6 +88,9 @@ impl Kind {
 
     /// Converts an object of this version to the storage version.
     pub fn to_storage(&self, object: Value) -> Result<Value, StatusError> {
+        if let Some(alias) = &self.alias {
+            return Ok((alias.to_stored)(object));
+        }
         self.convert_to(&self.storage(), object)
     }
 

@@ -132,6 +132,10 @@ impl Kind {
         self.schema().definition().is_some()
     }
 
+    pub fn deprecation_warning(&self) -> Option<&str> {
+        self.own().deprecation_warning.as_deref()
+    }
+
     pub fn columns(&self) -> &[Column] {
         &self.own().columns
     }
@@ -151,7 +155,10 @@ impl Kind {
 
     /// The same resource in its storage version.
     pub fn storage(&self) -> Self {
-        self.at(self.shared.storage)
+        match &self.alias {
+            Some(alias) => alias.of.clone(),
+            None => self.at(self.shared.storage),
+        }
     }
 
     /// The same resource in another version, served or not.

@@ -12,6 +12,9 @@ use serde_json::Value;
 pub struct Hooks {
     pub default: fn(&mut Value),
     pub prepare_create: fn(&mut Value, &Context),
+    pub needs_uid: bool,
+    pub keep_unconverted: fn(&Value, &mut Value),
+    pub default_propagation_warning: Option<&'static str>,
     pub prepare_update: fn(&Value, &mut Value, &Context),
     pub prepare_status: fn(&Value, &mut Value, &Context),
     pub validate: fn(&Value) -> Vec<FieldError>,
@@ -36,6 +39,9 @@ impl Hooks {
     pub const NONE: Self = Self {
         default: |_| {},
         prepare_create: |_, _| {},
+        needs_uid: false,
+        keep_unconverted: |_, _| {},
+        default_propagation_warning: None,
         prepare_update: |_, _, _| {},
         prepare_status: |old, new, _| keep_all_but_status(old, new),
         validate: |_| Vec::new(),
@@ -63,6 +69,18 @@ impl Strategy for Hooks {
 
     fn prepare_create(&self, object: &mut Value, context: &Context) {
         (self.prepare_create)(object, context);
+    }
+
+    fn needs_uid(&self) -> bool {
+        self.needs_uid
+    }
+
+    fn keep_unconverted(&self, stored: &Value, converted: &mut Value) {
+        (self.keep_unconverted)(stored, converted);
+    }
+
+    fn default_propagation_warning(&self) -> Option<&str> {
+        self.default_propagation_warning
     }
 
     fn prepare_update(&self, old: &Value, new: &mut Value, context: &Context) {

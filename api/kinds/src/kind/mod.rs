@@ -1,5 +1,6 @@
 //! What a kind is: a [`Resource`] with its versions, [`Strategy`] and [`Conversion`], and [`Kind`], the handle to one version of it.
 
+mod alias;
 pub(crate) mod column;
 mod conversion;
 #[cfg(test)]
@@ -12,6 +13,7 @@ mod strategy;
 mod subresource;
 
 pub use crate::claim::{Claim, Want};
+pub use alias::Alias;
 pub use column::Column;
 pub use conversion::Conversion;
 pub use handle::{Kind, ResourceError};

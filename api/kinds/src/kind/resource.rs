@@ -1,5 +1,6 @@
 //! A resource: its names, its versions, its strategy and its conversion.
 
+use super::alias::Alias;
 use super::column::{Column, NAME_AND_AGE};
 use super::conversion::Conversion;
 use super::strategy::{DefaultStrategy, Strategy};
@@ -38,6 +39,7 @@ pub struct Resource {
     pub versions: Vec<Version>,
     pub strategy: Arc<dyn Strategy>,
     pub conversion: Conversion,
+    pub alias: Option<Alias>,
 }
 
 /// One version of a resource.
@@ -47,6 +49,8 @@ pub struct Version {
     pub name: String,
     /// False for a version that objects may be stored in, but that has no path in the API.
     pub served: bool,
+    /// The `Warning` header of every request for a deprecated version.
+    pub deprecation_warning: Option<String>,
     /// Holds the kind's schema in this version, and its list's.
     pub schemas: SchemaSet,
     pub columns: Vec<Column>,
@@ -110,12 +114,16 @@ impl Resource {
             versions,
             strategy: Arc::new(DefaultStrategy),
             conversion: Conversion::None,
+            alias: None,
         }
     }
 
     /// The resource's name in the store: `apps/deployments`, or `pods` in the core group.
     pub fn resource(&self) -> String {
-        in_group(&self.group, &self.plural)
+        match &self.alias {
+            Some(alias) => alias.of.resource(),
+            None => in_group(&self.group, &self.plural),
+        }
     }
 
     pub fn allows(&self, verb: &str) -> bool {
@@ -129,6 +137,7 @@ impl Version {
         Self {
             name: name.to_owned(),
             served: true,
+            deprecation_warning: None,
             schemas,
             columns: NAME_AND_AGE.to_vec(),
             subresources: Vec::new(),

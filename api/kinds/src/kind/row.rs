@@ -1,5 +1,6 @@
 //! How built-in kinds are written: one `const` row each.
 
+use super::alias::Alias;
 use super::column::Column;
 use super::conversion::Conversion;
 use super::handle::Kind;
@@ -7,13 +8,23 @@ use super::hooks::Hooks;
 use super::resource::{ALL_VERBS, NameRule, Nature, Propagation, Resource, Version};
 use super::subresource::Subresource;
 use crate::schema::SchemaSet;
+use serde_json::Value;
 use std::sync::Arc;
 
-/// A built-in resource in one version. [`Resource`] and [`Version`] document the fields.
+/// Gets an object and the wanted version.
+type Convert = fn(Value, &str) -> Value;
+
+/// A built-in resource. [`Resource`] and [`Version`] document the fields.
 #[derive(Clone, Copy, Debug)]
 pub struct KindRow {
     pub group: &'static str,
+    /// The storage version.
     pub version: &'static str,
+    /// Further served versions. They have the same columns, subresources and hooks.
+    pub other_versions: &'static [&'static str],
+    pub convert: Option<Convert>,
+    pub alias: Option<fn() -> Alias>,
+    pub deprecation_warning: Option<&'static str>,
     pub kind: &'static str,
     pub plural: &'static str,
     pub singular: &'static str,
@@ -52,6 +63,10 @@ impl KindRow {
     pub const DEFAULT: Self = Self {
         group: "",
         version: "v1",
+        other_versions: &[],
+        convert: None,
+        alias: None,
+        deprecation_warning: None,
         kind: "",
         plural: "",
         singular: "",
@@ -75,6 +90,14 @@ impl KindRow {
 
     pub fn to_resource(&self) -> Resource {
         let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+        let version = |name: &&str| Version {
+            columns: self.columns.to_vec(),
+            subresources: self.subresources.to_vec(),
+            selectable: owned(self.selectable),
+            deprecation_warning: self.deprecation_warning.map(str::to_owned),
+            ..Version::new(name, SchemaSet::builtin().clone())
+        };
+        let versions = std::iter::once(&self.version).chain(self.other_versions);
         Resource {
             group: self.group.to_owned(),
             kind: self.kind.to_owned(),
@@ -92,14 +115,12 @@ impl KindRow {
             returns_deleted: self.returns_deleted,
             generation: self.generation,
             storage_version: self.version.to_owned(),
-            versions: vec![Version {
-                columns: self.columns.to_vec(),
-                subresources: self.subresources.to_vec(),
-                selectable: owned(self.selectable),
-                ..Version::new(self.version, SchemaSet::builtin().clone())
-            }],
+            versions: versions.map(version).collect(),
             strategy: Arc::new(self.hooks),
-            conversion: Conversion::None,
+            conversion: self.convert.map_or(Conversion::None, |convert| {
+                Conversion::function(move |object, _, wanted| Ok(convert(object, wanted)))
+            }),
+            alias: self.alias.map(|alias| alias()),
         }
     }
 

@@ -28,6 +28,19 @@ pub trait Strategy: Send + Sync {
     /// Runs before a create is validated, and drops what a client may not set (Kubernetes: `PrepareForCreate`).
     fn prepare_create(&self, _object: &mut Value, _context: &Context) {}
 
+    /// True if `prepare_create` copies the object's uid into its body. The writer then chooses the uid and sets `metadata.uid` first.
+    fn needs_uid(&self) -> bool {
+        false
+    }
+
+    /// Runs after an update was converted to the storage version. Takes from `stored` what the request's version cannot express.
+    fn keep_unconverted(&self, _stored: &Value, _converted: &mut Value) {}
+
+    /// The warning for a deletion that names no propagation policy.
+    fn default_propagation_warning(&self) -> Option<&str> {
+        None
+    }
+
     /// Runs before an update is validated. Restores from `old` what this path may not change, and bumps the generation.
     fn prepare_update(&self, _old: &Value, _new: &mut Value, _context: &Context) {}
 

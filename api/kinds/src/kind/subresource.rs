@@ -9,6 +9,10 @@ pub enum Subresource {
     Scale,
     /// Pod: POST a Binding.
     Binding,
+    /// Pod: PUT and PATCH add ephemeral containers.
+    EphemeralContainers,
+    /// Pod: PUT and PATCH change its containers' CPU and memory.
+    Resize,
     /// Pod: POST an Eviction.
     Eviction,
     /// Pod: GET its container's log. Served by the agent.
@@ -34,6 +38,8 @@ impl Subresource {
             Self::Status => "status",
             Self::Scale => "scale",
             Self::Binding => "binding",
+            Self::EphemeralContainers => "ephemeralcontainers",
+            Self::Resize => "resize",
             Self::Eviction => "eviction",
             Self::Log => "log",
             Self::Finalize => "finalize",
@@ -50,6 +56,7 @@ impl Subresource {
             Self::Status | Self::Scale => &["get", "patch", "update"],
             Self::Binding | Self::Eviction | Self::Token => &["create"],
             Self::Log => &["get"],
+            Self::EphemeralContainers | Self::Resize => &["get", "patch", "update"],
             Self::Finalize => &["update"],
             Self::Exec | Self::Attach | Self::PortForward => &["create", "get"],
             Self::Proxy => &["create", "delete", "get", "patch", "update"],
@@ -61,6 +68,7 @@ impl Subresource {
         match self {
             Self::Status | Self::Log | Self::Finalize => None,
             Self::Scale => Some(("autoscaling", "v1", "Scale")),
+            Self::EphemeralContainers | Self::Resize => None,
             Self::Binding => Some(("", "v1", "Binding")),
             Self::Eviction => Some(("policy", "v1", "Eviction")),
             Self::Token => Some(("authentication.k8s.io", "v1", "TokenRequest")),

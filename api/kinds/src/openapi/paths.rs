@@ -52,9 +52,10 @@ pub(super) fn body_of(
 ) -> (Option<&Schema>, &'static [&'static str]) {
     let builtin = |name| SchemaSet::builtin().get(name);
     match subresource {
-        Subresource::Status | Subresource::Finalize => {
-            (Some(kind.schema()), &["get", "put", "patch"])
-        }
+        Subresource::Status
+        | Subresource::Finalize
+        | Subresource::EphemeralContainers
+        | Subresource::Resize => (Some(kind.schema()), &["get", "put", "patch"]),
         Subresource::Scale => (
             builtin("io.k8s.api.autoscaling.v1.Scale"),
             &["get", "put", "patch"],

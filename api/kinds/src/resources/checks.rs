@@ -26,6 +26,15 @@ impl Findings {
         self.0.push(FieldError::invalid(path, value, detail));
     }
 
+    /// For a field whose value is too large to repeat.
+    pub fn invalid_without_value(&mut self, path: impl Into<String>, detail: impl Into<String>) {
+        let error = FieldError::invalid(path, Value::Null, detail);
+        self.0.push(FieldError {
+            value: None,
+            ..error
+        });
+    }
+
     pub fn forbidden(&mut self, path: impl Into<String>, detail: impl Into<String>) {
         self.0.push(FieldError::forbidden(path, detail));
     }

@@ -26,11 +26,11 @@ pub fn prepare_create(kind: &Kind, object: &mut Value, context: &Context) {
     let Some(metadata) = object_at(object, "metadata") else {
         return;
     };
-    for key in STAMPED
-        .iter()
-        .chain(&["uid", "resourceVersion", "selfLink"])
-    {
+    for key in STAMPED.iter().chain(&["resourceVersion", "selfLink"]) {
         metadata.shift_remove(*key);
+    }
+    if !kind.strategy.needs_uid() {
+        metadata.shift_remove("uid");
     }
     if kind.generation {
         metadata.insert("generation".to_owned(), json!(1));
@@ -74,6 +74,11 @@ pub fn prepare_update(old: &Value, new: &mut Value) {
             take_from(old, metadata, key);
         }
     }
+}
+
+/// True while a create is validated: only a stored object has a creation time.
+pub fn is_new(object: &Value) -> bool {
+    object["metadata"]["creationTimestamp"].is_null()
 }
 
 pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {

@@ -9,6 +9,8 @@ pub mod apiregistration;
 pub mod apps;
 pub mod autoscaling;
 pub mod batch;
+#[cfg(test)]
+pub mod cases;
 pub mod certificates;
 pub mod checks;
 pub mod client_config;
@@ -16,6 +18,7 @@ pub mod conditions;
 pub mod coordination;
 pub mod core;
 pub mod discovery;
+pub mod events;
 pub mod flowcontrol;
 pub mod formats;
 pub mod metadata;
@@ -52,6 +55,7 @@ pub(crate) fn rows() -> impl Iterator<Item = &'static KindRow> {
         certificates::ROWS,
         coordination::ROWS,
         discovery::ROWS,
+        events::ROWS,
         flowcontrol::ROWS,
         networking::ROWS,
         node::ROWS,

@@ -201,7 +201,7 @@ fn place(path: &str) -> Option<(Kind, &str, bool)> {
 
 fn replay_table(kind: &Kind, step: &Value, object: &Value) -> Option<Vec<String>> {
     let expected = &step["expect"]["body"];
-    let ours = table(
+    let mut ours = table(
         kind,
         [object],
         single_metadata(object),
@@ -209,6 +209,12 @@ fn replay_table(kind: &Kind, step: &Value, object: &Value) -> Option<Vec<String>
         true,
         0,
     );
+    for path in step["ignore"].as_array().into_iter().flatten() {
+        let cell = path.as_str()?.strip_prefix("rows[*].cells[");
+        if let Some(index) = cell.and_then(|cell| cell.trim_end_matches(']').parse().ok()) {
+            ours["rows"][0]["cells"].as_array_mut()?.remove(index);
+        }
+    }
     let mut found = Vec::new();
     compare(
         "columnDefinitions",
@@ -238,6 +244,9 @@ fn replay_create(kind: &Kind, path: &str, step: &Value) -> Option<Replayed> {
     }
     let mut object = decoded(kind, object);
     admit(kind, &mut object);
+    if kind.strategy.needs_uid() {
+        object["metadata"]["uid"] = json!("u");
+    }
     let answered = strategy::create(kind, &mut object, &context()).map(|_| give(kind, &mut object));
     let found = judge(step, answered, &object)?;
     // As apply would stamp it.
@@ -478,7 +487,7 @@ fn compare(path: &str, expected: &Value, ours: &Value, found: &mut Vec<String>) 
             }
         }
         (Value::String(theirs), Value::String(own))
-            if ["<random>", "<value>", "<difference>"]
+            if ["<random>", "<value>", "<difference>", "<uid of "]
                 .iter()
                 .any(|placeholder| theirs.contains(placeholder)) =>
         {

@@ -88,7 +88,8 @@ pub fn count_generation(old: &Value, new: &mut Value, changed: bool) {
     }
 }
 
-fn refuse(kind: &Kind, object: &Value, errors: Vec<FieldError>) -> Checked<()> {
+/// The 422 for these errors, if there are any.
+pub fn refuse(kind: &Kind, object: &Value, errors: Vec<FieldError>) -> Checked<()> {
     if errors.is_empty() {
         return Ok(());
     }

@@ -176,13 +176,24 @@ impl Pending {
         }
     }
 
+    /// The object in the storage version.
+    fn body(&self) -> Checked<Body> {
+        let body = if self.kind.is_storage() {
+            Body::cut(&self.object)
+        } else {
+            let mut converted = self.kind.to_storage(self.object.clone())?;
+            if let Some(stored) = &self.stored {
+                let stored = stored.object.to_value();
+                self.kind.strategy.keep_unconverted(&stored, &mut converted);
+            }
+            Body::cut(&converted)
+        };
+        body.map_err(|error| StatusError::internal(&error.to_string()))
+    }
+
     fn steps(&self, effect: Effect) -> Checked<Vec<Mutation>> {
         let put = |delete_grace_s| {
-            let body = match self.kind.version() == self.kind.storage_version {
-                true => Body::cut(&self.object),
-                false => Body::cut(&self.kind.to_storage(self.object.clone())?),
-            };
-            let body = body.map_err(|error| StatusError::internal(&error.to_string()))?;
+            let body = self.body()?;
             Ok::<_, StatusError>(Mutation::Put {
                 body,
                 delete_grace_s,
@@ -190,6 +201,13 @@ impl Pending {
         };
         Ok(match effect {
             Effect::Unchanged => Vec::new(),
+            Effect::Stored if self.stored.is_none() && self.kind.strategy.needs_uid() => {
+                let uid = text(&self.object["metadata"]["uid"]).parse();
+                vec![Mutation::Create {
+                    body: self.body()?,
+                    uid: uid.map_err(|_| StatusError::internal("the new object has no uid"))?,
+                }]
+            }
             Effect::Stored => vec![put(None)?],
             Effect::Marked { grace_s } => vec![put(Some(grace_s))?],
             Effect::Removed { marked: true } => vec![put(Some(0))?, Mutation::Remove],

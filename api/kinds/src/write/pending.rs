@@ -96,7 +96,10 @@ impl Pending {
 
     fn new(write: Write, current: Option<&Arc<Object>>) -> Checked<Self> {
         let Write { kind, key, .. } = write;
-        let subresource = write.operation.subresource();
+        let subresource = match write.part {
+            Some(part) => part.name(),
+            None => write.operation.subresource(),
+        };
         let is_optional = matches!(write.operation, Operation::Record(_));
         let (step, object) = match write.operation {
             Operation::Create(object) => (Step::Create, Some(object)),

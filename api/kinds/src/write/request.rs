@@ -2,7 +2,7 @@
 
 use crate::admission::{Chain, Origin, Random};
 use crate::error::StatusError;
-use crate::kind::Kind;
+use crate::kind::{Kind, Subresource};
 use eventstore::{Actor, Key, Object, Time};
 use serde_json::Value;
 use std::sync::Arc;
@@ -31,6 +31,8 @@ pub struct Write {
     /// The name is empty for a create with `generateName`.
     pub key: Key,
     pub operation: Operation,
+    /// The subresource through which an `Operation::Update` changes a part of the spec, such as a pod's `resize`.
+    pub part: Option<Subresource>,
     /// The field manager that owns the changed fields afterwards. None leaves `managedFields` as given.
     pub manager: Option<String>,
     /// The stored object in `kind`'s version, if the caller has decoded it already.
@@ -47,6 +49,7 @@ impl Write {
             kind: kind.clone(),
             key,
             operation,
+            part: None,
             manager: None,
             old: None,
             allow_immutable: false,

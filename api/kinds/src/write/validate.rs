@@ -5,7 +5,7 @@ use super::{Environment, Refusal, Stage};
 use crate::admission::{Origin, Overlay};
 use crate::error::StatusError;
 use crate::kind::{Checked, Context, Kind};
-use crate::resources::core::namespace;
+use crate::resources::core::{namespace, pod};
 use crate::resources::{metadata, strategy};
 use eventstore::{Actor, Key};
 use serde_json::Value;
@@ -40,12 +40,15 @@ impl Pending {
         };
         let Some(old) = self.stored.as_ref().map(|stored| &stored.value) else {
             context.suffix = self.free_suffix(env, cluster);
+            if self.kind.strategy.needs_uid() {
+                self.object["metadata"]["uid"] = env.random.uid().to_string().into();
+            }
             let warnings = strategy::create(&self.kind, &mut self.object, &context)?;
             self.key.name = text(&self.object["metadata"]["name"]).into();
             return Ok(warnings);
         };
         let update: Update = match self.step {
-            Step::Update => strategy::update,
+            Step::Update => pod::update_of(self.subresource).unwrap_or(strategy::update),
             Step::Status => strategy::update_status,
             Step::Finalize => {
                 metadata::prepare_update(old, &mut self.object);

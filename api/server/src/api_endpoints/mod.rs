@@ -1,8 +1,9 @@
-//! Keeps the EndpointSlices of the Service `default/kubernetes`: the leader lists the members that answer it.
+//! Keeps the EndpointSlices and the Endpoints of the Service `default/kubernetes`: the leader lists the members that answer it.
 //!
-//! `addresses` turns advertised `host:port` strings into addresses that pods can reach, and `slices` says what has to be written.
+//! `addresses` turns advertised `host:port` strings into addresses that pods can reach, and `slices` and `legacy` say what has to be written.
 
 mod addresses;
+mod legacy;
 mod slices;
 
 use crate::bootstrap;
@@ -30,6 +31,7 @@ pub async fn run(registry: Registry, config: Config) {
         };
         let mut planner = |view: &View| {
             let writes = slices::writes(view, &servers).into_iter();
+            let writes = writes.chain(legacy::write(view, &servers));
             let writes = writes.map(|(key, operation)| registry.resolve(key, operation));
             let intent = Intent::Reconcile {
                 what: "publish the API servers".into(),

@@ -11,7 +11,7 @@ use types::deletion::DeleteOptions;
 use types::write::Operation;
 
 pub(super) const NAMESPACE: &str = "default";
-const SERVICE: &str = "kubernetes";
+pub(super) const SERVICE: &str = "kubernetes";
 const RESOURCE: &str = "discovery.k8s.io/endpointslices";
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 const MANAGED_LABEL: &str = "endpointslice.kubernetes.io/managed-by";

@@ -140,7 +140,7 @@ impl Feed {
             changes.retain(|change| change.revision <= revision);
         }
         let kind = &self.printer.target.kind;
-        if kind.versions.len() == 1 {
+        if !kind.converts() {
             self.taken = changes.into_iter();
         } else {
             self.converted = Box::pin(converted_events(kind, &self.selection, &changes))

@@ -9,7 +9,7 @@ mod tests;
 
 use crate::restore::desired::{recreated, rolled_back};
 use crate::restore::owners::{self, Owner, has_controller, is_owned};
-use eventstore::{Body, Change, Key, Mutation, Object, View};
+use eventstore::{Body, Change, Digest, Key, Mutation, Object, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{Context, Kind, Nature};
@@ -21,6 +21,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::json::take_from;
+use uuid::Uuid;
 
 /// Every object as of the restored revision.
 pub(super) type PastObjects = BTreeMap<Key, Arc<Object>>;
@@ -48,7 +49,10 @@ pub(super) fn plan(
     let (mut steps, mut kept) = (Vec::new(), BTreeSet::new());
     for object in objects {
         match planner.target(object)? {
-            Target::Store(body) => steps.extend(planner.changes(&object.key, body)),
+            Target::Store(body) => steps.extend(planner.changes(&object.key, body, None)),
+            Target::StoreWithUid(body, uid) => {
+                steps.extend(planner.changes(&object.key, body, Some(uid)));
+            }
             Target::Update(body) => steps.push(vec![change(&object.key, put(body))]),
             Target::Unchanged | Target::WaitForOwner => {}
             Target::Absent => continue,
@@ -71,6 +75,8 @@ struct Planner<'a> {
 /// What the new cluster has of a past object.
 enum Target {
     Store(Body),
+    /// The body contains this uid.
+    StoreWithUid(Body, Uuid),
     /// A new version of a kept workload object, under the same uid.
     Update(Body),
     Unchanged,
@@ -108,11 +114,31 @@ impl Planner<'_> {
             });
         }
         let mut new = recreated(kind, was.clone(), owners);
+        let uid = kind.strategy.needs_uid().then(|| self.future_uid(object));
+        if let Some(uid) = uid {
+            new["metadata"]["uid"] = uid.to_string().into();
+        }
         // This stage of the write path sets the initial status. Its verdict is ignored: the backup may be the only copy of an object that
         // an earlier release admitted under other rules.
         let _ = strategy::create(kind, &mut new, self.context);
         take_from(&was["metadata"], &mut new["metadata"], "generation");
-        Ok(Target::Store(body_of(&new)?))
+        Ok(match uid {
+            Some(uid) => Target::StoreWithUid(body_of(&new)?, uid),
+            None => Target::Store(body_of(&new)?),
+        })
+    }
+
+    /// The uid that a past object will have: that of the object which it overwrites, or else a new one.
+    fn future_uid(&self, past: &Object) -> Uuid {
+        match self.view.get(&past.key) {
+            Some(current) if !current.is_terminating() => current.uid(),
+            _ => {
+                let (cluster, old) = (self.view.cluster, past.uid());
+                let digest = Digest::of(&[b"restored uid", cluster.as_bytes(), old.as_bytes()]);
+                let bytes = std::array::from_fn(|index| digest.0[index]);
+                uuid::Builder::from_custom_bytes(bytes).into_uuid()
+            }
+        }
     }
 
     fn keeps(&self, kind: &Kind) -> bool {
@@ -137,7 +163,7 @@ impl Planner<'_> {
     }
 
     /// None: the view has this body already.
-    fn changes(&self, key: &Key, body: Body) -> Option<Vec<Change>> {
+    fn changes(&self, key: &Key, body: Body, uid: Option<Uuid>) -> Option<Vec<Change>> {
         let kind = self.catalog.by_resource(&key.resource);
         let runs_on_node = kind.is_some_and(|kind| kind.strategy.restore().runs_on_node());
         let needs_new_uid = match self.view.get(key) {
@@ -148,7 +174,10 @@ impl Planner<'_> {
         let steps = needs_new_uid
             .then_some(Mutation::Remove)
             .into_iter()
-            .chain([put(body)]);
+            .chain([match uid {
+                Some(uid) => Mutation::Create { body, uid },
+                None => put(body),
+            }]);
         Some(steps.map(|what| change(key, what)).collect())
     }
 

@@ -2,11 +2,10 @@
 
 mod restore;
 
-use super::replicaset::{default_replicas, validate_selector, validate_template};
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
-use crate::resources::core::pod;
+use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES, validate_share};
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, selector};
 use serde_json::{Value, json};
@@ -29,9 +28,9 @@ pub static KIND: KindRow = KindRow {
         prepare_update,
         prepare_status,
         validate,
-        validate_update,
+        validate_update: workload::validate_selector_update,
         validate_status,
-        warnings,
+        warnings: workload::name_and_template_warnings,
         cells,
         restore: &restore::DeploymentRestore,
         ..Hooks::NONE
@@ -55,18 +54,8 @@ const COLUMNS: &[Column] = &[
         "Total number of available non-terminating pods (ready for at least minReadySeconds) targeted by this deployment.",
     ),
     AGE,
-    column(
-        "Containers",
-        "string",
-        1,
-        "Names of each container in the template.",
-    ),
-    column(
-        "Images",
-        "string",
-        1,
-        "Images referenced by each container in the template.",
-    ),
+    CONTAINERS,
+    IMAGES,
     column(
         "Selector",
         "string",
@@ -99,7 +88,7 @@ fn default(object: &mut Value) {
     let Some(spec) = object_at(object, "spec") else {
         return;
     };
-    default_replicas(spec);
+    set_default(spec, "replicas", 1);
     if let Some(strategy) = map_at(spec, "strategy") {
         set_default_zero(strategy, "type", "RollingUpdate");
         if strategy["type"] == "RollingUpdate"
@@ -111,9 +100,7 @@ fn default(object: &mut Value) {
     }
     set_default(spec, "revisionHistoryLimit", 10);
     set_default(spec, "progressDeadlineSeconds", 600);
-    if let Some(template) = map_at(spec, "template") {
-        pod::defaults::template(template);
-    }
+    workload::default_template(spec);
 }
 
 fn prepare_create(object: &mut Value, _: &Context) {
@@ -139,8 +126,13 @@ fn validate(object: &Value) -> Vec<FieldError> {
     let spec = &object["spec"];
     let mut found = Findings::new();
     found.not_negative("spec.replicas", &spec["replicas"]);
-    validate_selector(&spec["selector"], "deployment", &mut found);
-    validate_template(spec, &mut found);
+    workload::validate_selector(&spec["selector"], "deployment", &mut found);
+    workload::validate_template(
+        &spec["selector"],
+        &spec["template"],
+        "ReplicaSet",
+        &mut found,
+    );
     validate_strategy(&spec["strategy"], &mut found);
     found.not_negative("spec.minReadySeconds", &spec["minReadySeconds"]);
     found.not_negative("spec.revisionHistoryLimit", &spec["revisionHistoryLimit"]);
@@ -185,106 +177,30 @@ fn validate_strategy(strategy: &Value, found: &mut Findings) {
                     "may not be 0 when `maxSurge` is 0",
                 );
             }
-            if rolling["maxUnavailable"].is_string()
-                && unavailable.is_some_and(|percent| percent > 100)
-            {
-                found.invalid(
-                    format!("{path}.maxUnavailable"),
-                    rolling["maxUnavailable"].clone(),
-                    "must not be greater than 100%",
-                );
-            }
+            workload::validate_at_most_all(
+                &rolling["maxUnavailable"],
+                &format!("{path}.maxUnavailable"),
+                found,
+            );
         }
         other => found.not_supported("spec.strategy.type", other, &["Recreate", "RollingUpdate"]),
     }
 }
 
-/// A count or a percentage; its number, if it is one.
-fn validate_share(value: &Value, path: &str, found: &mut Findings) -> Option<i64> {
-    match value {
-        Value::String(share) => {
-            let digits = share.strip_suffix('%').filter(|digits| {
-                !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
-            });
-            if digits.is_none() {
-                found.invalid(
-                    path,
-                    share.as_str(),
-                    "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for \
-                     validation is '[0-9]+%')",
-                );
-            }
-            digits.and_then(|digits| digits.parse().ok())
-        }
-        number => {
-            found.not_negative(path, number);
-            number.as_i64()
-        }
-    }
-}
-
-fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
-    let mut found = Findings::new();
-    found.immutable(
-        "spec.selector",
-        &old["spec"]["selector"],
-        &new["spec"]["selector"],
-    );
-    found.0
-}
-
 fn validate_status(old: &Value, new: &Value) -> Vec<FieldError> {
-    let status = &new["status"];
-    let count = |key: &str| status[key].as_i64().unwrap_or_default();
     let mut found = Findings::new();
-    for key in [
-        "observedGeneration",
-        "replicas",
-        "updatedReplicas",
-        "readyReplicas",
-        "availableReplicas",
-        "unavailableReplicas",
-    ] {
-        found.not_negative(format!("status.{key}"), &status[key]);
-    }
-    for (key, than) in [
-        ("updatedReplicas", "replicas"),
-        ("readyReplicas", "replicas"),
-        ("availableReplicas", "replicas"),
-        ("availableReplicas", "readyReplicas"),
-    ] {
-        if count(key) > count(than) {
-            let than = if than == "replicas" {
-                "status.replicas"
-            } else {
-                than
-            };
-            found.invalid(
-                format!("status.{key}"),
-                count(key),
-                format!("cannot be greater than {than}"),
-            );
-        }
-    }
-    let collisions = |object: &Value| object["status"]["collisionCount"].as_i64();
-    if collisions(old).is_some()
-        && collisions(new).unwrap_or_default() < collisions(old).unwrap_or_default()
-    {
-        found.invalid(
-            "status.collisionCount",
-            status["collisionCount"].clone(),
-            "cannot be decremented",
-        );
-    }
+    let subsets = ["updatedReplicas", "readyReplicas", "availableReplicas"];
+    workload::validate_counters(new, &["observedGeneration", "replicas"], &mut found);
+    workload::validate_counters(new, &subsets, &mut found);
+    workload::validate_counters(
+        new,
+        &["unavailableReplicas", "terminatingReplicas"],
+        &mut found,
+    );
+    workload::validate_at_most(new, &subsets, "status.replicas", &mut found);
+    workload::validate_at_most(new, &["availableReplicas"], "readyReplicas", &mut found);
+    workload::validate_collision_count(old, new, &mut found);
     found.0
-}
-
-fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
-    pod::warnings::of_template(
-        old.map(|old| &old["spec"]["template"]),
-        &new["spec"]["template"],
-        "spec.template",
-    )
 }
 
 #[cfg(test)]
@@ -417,7 +333,7 @@ mod tests {
         new["spec"]["selector"] = json!({"matchLabels": {"app": "e"}});
         messages(
             "selector",
-            validate_update(&old, &new),
+            workload::validate_selector_update(&old, &new),
             &["spec.selector field is immutable"],
         );
         new["status"] = json!({"replicas": 1, "readyReplicas": 2});

@@ -2,7 +2,7 @@
 
 use crate::error::FieldError;
 use crate::resources::checks::Findings;
-use crate::table::selector;
+use crate::table::{labels, selector};
 use serde_json::{Map, Value, json};
 use types::json::object_at;
 
@@ -28,7 +28,10 @@ pub fn of(object: &Value) -> Value {
         spec.insert("replicas".to_owned(), json!(replicas));
     }
     let mut status = json!({"replicas": object["status"]["replicas"].as_i64().unwrap_or_default()});
-    let words = selector(&object["spec"]["selector"]);
+    let words = match object["kind"] == "ReplicationController" {
+        true => labels(&object["spec"]["selector"]),
+        false => selector(&object["spec"]["selector"]),
+    };
     if words != "<none>" {
         status["selector"] = words;
     }
@@ -53,6 +56,13 @@ pub fn apply(scale: &Value, object: &mut Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replication_controller_selects_by_plain_labels() {
+        let object =
+            json!({"kind": "ReplicationController", "spec": {"selector": {"b": "2", "a": "1"}}});
+        assert_eq!(of(&object)["status"]["selector"], "a=1,b=2");
+    }
 
     #[test]
     fn there_and_back() {

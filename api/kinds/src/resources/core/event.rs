@@ -1,6 +1,5 @@
 //! Event (`v1`): something happened to an object. Recorders repeat themselves by counting up the same event.
-//! `events.k8s.io/v1` shows the same objects in other words; what a writer through that group must fill in is checked here too,
-//! for an event with an `eventTime` comes from such a writer.
+//! `events.k8s.io/v1` serves the same objects with other field names: see `events::event`.
 
 use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, NameRule, Nature};
@@ -24,7 +23,6 @@ pub static KIND: KindRow = KindRow {
     put_creates: true,
     hooks: Hooks {
         validate,
-        validate_update,
         cells,
         field,
         ..Hooks::NONE
@@ -46,7 +44,7 @@ const SELECTABLE: &[&str] = &[
     "type",
 ];
 
-const COLUMNS: &[Column] = &[
+pub const COLUMNS: &[Column] = &[
     column(
         "Last Seen",
         "string",
@@ -172,14 +170,18 @@ fn field(object: &Value, path: &str) -> Option<String> {
 }
 
 fn validate(object: &Value) -> Vec<FieldError> {
+    validate_content(object, "reportingComponent").0
+}
+
+/// The rules of both groups. `controller_field` is the name of `reportingComponent` in the request's group.
+pub fn validate_content(object: &Value, controller_field: &str) -> Findings {
     let mut found = Findings::new();
     let about = text(&object["involvedObject"]["namespace"]);
     let own = text(&object["metadata"]["namespace"]);
-    // What has no namespace is told of in `default`, or in `kube-system` by nodes' agents.
-    let fits = if about.is_empty() {
-        matches!(own, "default" | "kube-system" | "")
-    } else {
-        about == own
+    let has_time = !object["eventTime"].is_null();
+    let fits = match about {
+        "" => matches!(own, "default" | "") || (has_time && own == "kube-system"),
+        _ => has_time || about == own,
     };
     if !fits {
         found.invalid(
@@ -188,53 +190,33 @@ fn validate(object: &Value) -> Vec<FieldError> {
             "does not match event.namespace",
         );
     }
-    if !object["eventTime"].is_null() {
-        let controller = text(&object["reportingComponent"]);
-        match controller {
-            "" => found.required("reportingController", ""),
-            _ => found.all(
-                "reportingController",
-                controller,
-                names::qualified_name(controller),
-            ),
+    if !has_time {
+        return found;
+    }
+    let controller = text(&object["reportingComponent"]);
+    if controller.is_empty() {
+        found.required(controller_field, "");
+    }
+    found.all(
+        controller_field,
+        controller,
+        names::qualified_name(controller),
+    );
+    for (field, max) in [
+        ("reportingInstance", 128),
+        ("action", 128),
+        ("reason", 128),
+        ("message", 1024),
+    ] {
+        let value = text(&object[field]);
+        if value.is_empty() && field != "message" {
+            found.required(field, "");
         }
-        match text(&object["reportingInstance"]) {
-            "" => found.required("reportingInstance", ""),
-            instance if instance.len() > 128 => {
-                found.invalid("reportingInstance", "", "can have at most 128 characters")
-            }
-            _ => {}
-        }
-        for (key, max) in [("action", 128), ("reason", 128), ("message", 1024)] {
-            let value = text(&object[key]);
-            if value.is_empty() && key != "message" {
-                found.required(key, "");
-            }
-            if value.len() > max {
-                found.invalid(key, "", format!("can have at most {max} characters"));
-            }
+        if value.len() > max {
+            found.invalid(field, "", format!("can have at most {max} characters"));
         }
     }
-    found.0
-}
-
-fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
-    let mut found = Findings::new();
-    if !old["eventTime"].is_null() {
-        for key in [
-            "involvedObject",
-            "reason",
-            "action",
-            "eventTime",
-            "reportingComponent",
-            "reportingInstance",
-            "related",
-            "type",
-        ] {
-            found.immutable(key, &old[key], &new[key]);
-        }
-    }
-    found.0
+    found
 }
 
 #[cfg(test)]
@@ -296,8 +278,12 @@ mod tests {
             ),
             (
                 "of a new writer",
-                json!({"metadata": {"namespace": "default"}, "eventTime": "x", "reason": "R"}),
-                &["reportingController ", "reportingInstance ", "action "],
+                json!({"metadata": {"namespace": "default"}, "eventTime": "x", "reason": "R", "reportingComponent": "a b"}),
+                &[
+                    "reportingComponent name part",
+                    "reportingInstance ",
+                    "action ",
+                ],
             ),
         ];
         for (what, event, expected) in rows {

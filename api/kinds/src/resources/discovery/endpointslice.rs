@@ -3,6 +3,7 @@
 use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, range};
+use crate::resources::core::endpoints::validate_reachable;
 use crate::resources::strategy::count_generation;
 use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
@@ -194,41 +195,6 @@ fn validate_endpoint(endpoint: &Value, family: &str, path: &str, found: &mut Fin
     let topology = entries(&endpoint["deprecatedTopology"]).count();
     if topology > TOPOLOGY_MAX {
         found.too_many(format!("{path}.deprecatedTopology"), topology, TOPOLOGY_MAX);
-    }
-}
-
-/// An address that would lead back to whoever uses it is none.
-fn validate_reachable(ip: std::net::IpAddr, value: &str, path: &str, found: &mut Findings) {
-    let (link_local, link_local_group) = match ip {
-        std::net::IpAddr::V4(ip) => (ip.is_link_local(), ip.octets()[..3] == [224, 0, 0]),
-        std::net::IpAddr::V6(ip) => (
-            ip.segments()[0] & 0xffc0 == 0xfe80,
-            ip.segments()[0] & 0xff0f == 0xff02,
-        ),
-    };
-    if ip.is_unspecified() {
-        found.invalid(path, value, "may not be unspecified (0.0.0.0 or ::)");
-    }
-    if ip.is_loopback() {
-        found.invalid(
-            path,
-            value,
-            "may not be in the loopback range (127.0.0.0/8, ::1/128)",
-        );
-    }
-    if link_local {
-        found.invalid(
-            path,
-            value,
-            "may not be in the link-local range (169.254.0.0/16, fe80::/10)",
-        );
-    }
-    if link_local_group {
-        found.invalid(
-            path,
-            value,
-            "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)",
-        );
     }
 }
 

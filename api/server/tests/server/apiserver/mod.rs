@@ -11,3 +11,4 @@ mod flow_control;
 mod objects;
 mod serving;
 mod slow_watchers;
+mod workloads;

@@ -3,4 +3,4 @@
 mod archive;
 mod audit;
 mod replay;
-mod restore;
+pub(crate) mod restore;

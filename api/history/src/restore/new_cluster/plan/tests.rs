@@ -73,6 +73,37 @@ fn ended(phase: &str) -> Value {
 }
 
 #[test]
+fn a_job_selects_by_the_uid_that_it_has_in_the_new_cluster() {
+    let labels = json!({"batch.kubernetes.io/controller-uid": "earlier"});
+    let job = json!({"apiVersion": "batch/v1", "kind": "Job", "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}}}});
+    let key = Key::new("batch/jobs", "shop", "j");
+    for was_deleted in [false, true] {
+        let mut state = after(vec![object("batch/jobs", "shop", "j", job.clone())]);
+        let then = all(&state);
+        if was_deleted {
+            take(
+                &mut state,
+                Command::Objects(vec![change(&key, Mutation::Remove)]),
+            );
+        }
+        let steps = |state: &State| {
+            plan(&Catalog::builtin(), &then, state.view(), &context(), false).unwrap()
+        };
+        for step in steps(&state) {
+            take(&mut state, Command::Objects(step));
+        }
+        assert!(steps(&state).is_empty());
+        let restored = state.view().get(&key).unwrap();
+        let selector = &restored.to_value()["spec"]["selector"]["matchLabels"];
+        assert_eq!(
+            selector["batch.kubernetes.io/controller-uid"],
+            restored.uid().to_string()
+        );
+        assert_eq!(restored.uid() != then[&key].uid(), was_deleted);
+    }
+}
+
+#[test]
 fn nothing_comes_back_that_was_only_observed() {
     let mut state = after(vec![
         object(

@@ -72,7 +72,7 @@ fn bound(pod: &Value, binding: &Value, now: &str) -> Value {
     pod
 }
 
-/// What an Eviction asks for, as DeleteOptions. Whether a budget forbids it is not asked here.
+/// What an Eviction asks for, as DeleteOptions.
 pub fn eviction_options(pod_name: &str, eviction: &Value) -> Checked<Value> {
     let name = text(&eviction["metadata"]["name"]);
     if !name.is_empty() && name != pod_name {

@@ -3,12 +3,15 @@
 pub mod binding;
 mod cells;
 pub mod defaults;
+mod ephemeral;
+mod resize;
 mod restore;
 mod update;
 pub mod validation;
 pub mod warnings;
+pub mod workload;
 
-use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
+use crate::kind::{Checked, Column, Context, Hooks, Kind, KindRow, Subresource};
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, column};
 use serde::Deserialize;
@@ -29,11 +32,13 @@ pub static KIND: KindRow = KindRow {
     subresources: &[
         Subresource::Attach,
         Subresource::Binding,
+        Subresource::EphemeralContainers,
         Subresource::Eviction,
         Subresource::Exec,
         Subresource::Log,
         Subresource::PortForward,
         Subresource::Proxy,
+        Subresource::Resize,
         Subresource::Status,
     ],
     schema: "io.k8s.api.core.v1.Pod",
@@ -118,6 +123,17 @@ const COLUMNS: &[Column] = &[
         "If specified, all readiness gates will be evaluated for pod readiness. A pod is ready when all its containers are ready AND all conditions specified in the readiness gates have status equal to \"True\" More info: https://git.k8s.io/enhancements/keps/sig-network/580-pod-readiness-gates",
     ),
 ];
+
+type Update = fn(&Kind, &Value, &mut Value, &Context) -> Checked<Vec<String>>;
+
+/// What takes the place of `strategy::update` for a subresource that changes a part of the spec.
+pub fn update_of(subresource: &str) -> Option<Update> {
+    match subresource {
+        "ephemeralcontainers" => Some(ephemeral::update),
+        "resize" => Some(resize::update),
+        _ => None,
+    }
+}
 
 fn field(object: &Value, path: &str) -> Option<String> {
     let (spec, status) = (&object["spec"], &object["status"]);

@@ -14,12 +14,14 @@ impl RestoreHooks for PodRestore {
             return;
         };
         take_from(&current["spec"], spec, "nodeName");
+        take_from(&current["spec"], spec, "ephemeralContainers");
         keep_token_volume_name(&current["spec"], spec);
     }
 
     fn prepare_recreate(&self, pod: &mut Value) {
         if let Some(spec) = pod.get_mut("spec").and_then(Value::as_object_mut) {
             spec.shift_remove("nodeName");
+            spec.shift_remove("ephemeralContainers");
         }
     }
 
@@ -104,7 +106,8 @@ mod tests {
 
     #[test]
     fn recreated_pod_is_unbound() {
-        let mut pod = json!({"spec": {"nodeName": "n1", "hostname": "a"}});
+        let mut pod =
+            json!({"spec": {"nodeName": "n1", "hostname": "a", "ephemeralContainers": [{}]}});
         PodRestore.prepare_recreate(&mut pod);
         assert_eq!(pod, json!({"spec": {"hostname": "a"}}));
     }

@@ -3,6 +3,7 @@
 use super::defaults::names as names_of;
 use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
+use crate::resources::strategy::count_generation;
 use serde_json::{Value, json};
 use types::json::{items, object_at, text};
 use types::names;
@@ -132,8 +133,23 @@ fn copy_what_may_change(before: &Value, spec: &mut Value) {
     }
 }
 
+/// Gives `new` the stored pod's content with another spec, for a subresource that changes nothing else. Returns the errors of the result.
+pub(super) fn with_spec(old: &Value, new: &mut Value, spec: Value) -> Findings {
+    let sent = std::mem::replace(new, old.clone());
+    for field in ["managedFields", "resourceVersion"] {
+        types::json::take_from(&sent["metadata"], &mut new["metadata"], field);
+    }
+    count_generation(old, new, spec != old["spec"]);
+    new["spec"] = spec;
+    Findings(super::validation::pod(new))
+}
+
+pub(super) fn is_static(pod: &Value) -> bool {
+    !pod["metadata"]["annotations"][super::validation::MIRROR].is_null()
+}
+
 /// The fields that differ, in the shape of a diff.
-fn difference(before: &Value, after: &Value) -> String {
+pub(super) fn difference(before: &Value, after: &Value) -> String {
     let mut lines = Vec::new();
     compare("spec", before, after, &mut lines);
     let (removed, added) = (

@@ -17,7 +17,7 @@ use serde_json::Value;
 use types::json::{items, text};
 use types::names;
 
-const MIRROR: &str = "kubernetes.io/config.mirror";
+pub(super) const MIRROR: &str = "kubernetes.io/config.mirror";
 const NAMESERVERS_MAX: usize = 3;
 const SEARCHES_MAX: usize = 32;
 
@@ -25,6 +25,12 @@ const SEARCHES_MAX: usize = 32;
 pub fn pod(object: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     spec(&object["spec"], "spec", true, &mut found);
+    if metadata::is_new(object) && !items(&object["spec"]["ephemeralContainers"]).is_empty() {
+        found.forbidden(
+            "spec.ephemeralContainers",
+            "cannot be set on create; use the ephemeralcontainers updates instead",
+        );
+    }
     if let Some(mirror) = object["metadata"]["annotations"].get(MIRROR)
         && text(&object["spec"]["nodeName"]).is_empty()
     {

@@ -357,7 +357,7 @@ fn identity_and_security() {
             spec_with(json!({"serviceAccountName": "A", "hostname": "a.b"})),
             &[
                 "spec.serviceAccountName a lowercase RFC 1123 subdomain",
-                "spec.hostname a lowercase RFC 1123 label",
+                "spec.hostname must not contain dots",
             ],
         ),
         (

@@ -1,0 +1,203 @@
+//! The `resize` subresource: changes the CPU and memory of a pod, within its QoS class.
+
+use super::update::{is_static, with_spec};
+use crate::kind::{Checked, Context, Kind};
+use crate::resources::checks::Findings;
+use crate::resources::strategy::refuse;
+use serde_json::Value;
+use types::json::{entries, items, take_from};
+use types::pod::QosClass;
+
+const LISTS: [&str; 2] = ["containers", "initContainers"];
+
+pub(super) fn update(
+    kind: &Kind,
+    old: &Value,
+    new: &mut Value,
+    _: &Context,
+) -> Checked<Vec<String>> {
+    refuse(kind, old, check_order(&old["spec"], &new["spec"]).0)?;
+    let spec = resized(&old["spec"], &new["spec"]);
+    let mut found = with_spec(old, new, spec);
+    let (before, after) = (&old["spec"], &new["spec"]);
+    if is_static(old) {
+        found.forbidden("[]", "static pods cannot be resized");
+    }
+    if before["os"]["name"] == "windows" {
+        found.forbidden("[]", "windows pods cannot be resized");
+    }
+    if QosClass::of_spec(before).as_str() != QosClass::of_spec(after).as_str() {
+        found.invalid(
+            "spec",
+            old["status"]["qosClass"].clone(),
+            "Pod QOS Class may not change as a result of resizing",
+        );
+    }
+    // A node that can resize reports the resources of its running containers.
+    let mut statuses = items(&old["status"]["containerStatuses"]).iter();
+    let running = statuses.find(|status| !status["state"]["running"].is_null());
+    if running.is_some_and(|status| status["resources"].is_null()) {
+        found.forbidden("spec", "Pod running on node without support for resize");
+    }
+    validate_pod_level(&before["resources"], &after["resources"], &mut found);
+    for list in LISTS {
+        for (index, (old, new)) in items(&before[list])
+            .iter()
+            .zip(items(&after[list]))
+            .enumerate()
+        {
+            validate_container(
+                old,
+                new,
+                list == "initContainers",
+                &format!("spec.{list}[{index}]"),
+                &mut found,
+            );
+        }
+    }
+    refuse(kind, new, found.0)?;
+    Ok(Vec::new())
+}
+
+fn check_order(old: &Value, new: &Value) -> Findings {
+    let mut found = Findings::new();
+    for list in LISTS {
+        let (old, new) = (items(&old[list]), items(&new[list]));
+        if old.len() != new.len() {
+            found.forbidden(
+                format!("spec.{list}"),
+                format!("{list} may not be added or removed on resize"),
+            );
+            continue;
+        }
+        for index in (0..old.len()).filter(|index| old[*index]["name"] != new[*index]["name"]) {
+            found.forbidden(
+                format!("spec.{list}[{index}].name"),
+                format!("{list} may not be renamed or reordered on resize"),
+            );
+        }
+    }
+    found
+}
+
+/// The stored spec with the resources and resize policies that were sent.
+fn resized(stored: &Value, sent: &Value) -> Value {
+    let mut spec = stored.clone();
+    take_from(sent, &mut spec, "resources");
+    for list in LISTS {
+        let containers = spec.get_mut(list).and_then(Value::as_array_mut);
+        for (container, sent) in containers.into_iter().flatten().zip(items(&sent[list])) {
+            take_from(sent, container, "resources");
+            take_from(sent, container, "resizePolicy");
+        }
+    }
+    spec
+}
+
+/// Those of `requests` and `limits` that have lost a resource.
+fn shrunk<'a>(old: &'a Value, new: &'a Value) -> impl Iterator<Item = &'static str> + 'a {
+    let has_lost =
+        move |list: &&str| entries(&old[*list]).any(|(name, _)| new[*list][name].is_null());
+    ["requests", "limits"].into_iter().filter(has_lost)
+}
+
+/// True if anything but CPU and memory differs.
+fn changes_others(old: &Value, new: &Value) -> bool {
+    let differs = |list: &str| {
+        let mut names = entries(&old[list])
+            .chain(entries(&new[list]))
+            .map(|(name, _)| name.as_str());
+        names.any(|name| !matches!(name, "cpu" | "memory") && old[list][name] != new[list][name])
+    };
+    differs("requests") || differs("limits") || old["claims"] != new["claims"]
+}
+
+fn validate_pod_level(old: &Value, new: &Value, found: &mut Findings) {
+    if !old.is_null() && new.is_null() {
+        return found.forbidden("spec.resources", "pod-level resources cannot be removed");
+    }
+    for list in shrunk(old, new) {
+        found.forbidden(
+            format!("spec.resources.{list}"),
+            format!("pod-level resource {list} cannot be removed"),
+        );
+    }
+    if changes_others(old, new) {
+        found.forbidden(
+            "spec",
+            "only cpu and memory resources are mutable at pod-level",
+        );
+    }
+}
+
+fn validate_container(old: &Value, new: &Value, is_init: bool, path: &str, found: &mut Findings) {
+    for list in shrunk(&old["resources"], &new["resources"]) {
+        found.forbidden(
+            format!("{path}.resources.{list}"),
+            format!("resource {list} cannot be removed"),
+        );
+    }
+    if changes_others(&old["resources"], &new["resources"])
+        || old["resizePolicy"] != new["resizePolicy"]
+    {
+        match is_init {
+            true => found.forbidden(
+                path,
+                "only cpu and memory resources for init or sidecar containers are mutable",
+            ),
+            false => found.forbidden("spec", "only cpu and memory resources are mutable"),
+        }
+    }
+    let restarts = items(&new["resizePolicy"])
+        .iter()
+        .any(|policy| policy["restartPolicy"] == "RestartContainer");
+    if is_init && restarts && new["restartPolicy"] != "Always" && old != new {
+        found.forbidden(path, "non-sidecar init containers with a resize policy of RestartContainer cannot be resized");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resources::cases::{Cases, patched, template};
+    use crate::resources::core::pod::KIND;
+    use serde_json::json;
+
+    #[test]
+    fn only_cpu_and_memory_change_within_the_class() {
+        let cases = Cases::new(&KIND, template("Always"));
+        let with = |resources: Value| {
+            json!({"spec": {"containers": [{"name": "c", "image": "i:1", "resources": resources}]}})
+                .to_string()
+        };
+        let old = cases.created(&with(json!({"requests": {"cpu": "1", "memory": "1Gi"}})));
+        let larger = with(json!({"requests": {"cpu": "2", "memory": "1Gi"}}));
+        let resized = cases.updated(update, &old, &larger.replace("i:1", "i:2"));
+        let container = &resized["spec"]["containers"][0];
+        assert_eq!(
+            [
+                &container["image"],
+                &container["resources"]["requests"]["cpu"]
+            ],
+            ["i:1", "2"]
+        );
+        cases.check_updates(update, &old, &[
+            (&with(json!({"requests": {"cpu": "1"}})), &["spec.containers[0].resources.requests: Forbidden"]),
+            (&with(json!({"limits": {"cpu": "1", "memory": "1Gi"}})), &["spec: Invalid value: \"Burstable\": Pod QOS Class may not change"]),
+            (&with(json!({"requests": {"cpu": "1", "memory": "1Gi", "ephemeral-storage": "1"}})), &["spec: Forbidden: only cpu and memory"]),
+            (&larger.replace("\"c\"", "\"d\""), &["spec.containers[0].name: Forbidden"]),
+        ]);
+        let running = patched(
+            &old,
+            r#"{"status": {"containerStatuses": [{"name": "c", "state": {"running": {}}}]}}"#,
+        );
+        cases.check_updates(
+            update,
+            &running,
+            &[(
+                &larger,
+                &["spec: Forbidden: Pod running on node without support"],
+            )],
+        );
+    }
+}
