@@ -40,7 +40,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client::Client;
-use crate::kubeconfig::{Kubeconfig, default_paths};
+use crate::kubeconfig::default_paths;
 use crate::output::Format;
 
 /// What members log unless told otherwise. openraft tells each message that did not get through.
@@ -87,9 +87,9 @@ enum Command {
     Kubeconfig(kubeconfig::Args),
     /// List who changed an object, a kind, a namespace or the cluster, and when
     History(history::Args),
-    /// Write history as JSON Lines or as a Kubernetes audit log
+    /// Write history as JSON Lines, a Kubernetes audit log or Parquet
     Export(export::Args),
-    /// Trace the causes of an object back to a user's request
+    /// Explain an object's state, and trace its causes back to a user's request
     Why(why::Args),
     /// Make the controllers' recorded decisions again, show them, and compare them with the record
     Replay(replay::Args),
@@ -164,7 +164,8 @@ struct Connection {
 
 impl Connection {
     fn client(&self) -> Result<Client> {
-        Client::new(&Kubeconfig::read(&self.paths())?, self.context.as_deref())
+        let kubeconfig = crate::kubeconfig::read(&self.paths())?;
+        Client::new(&kubeconfig, self.context.as_deref())
     }
 
     fn paths(&self) -> Vec<PathBuf> {

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::Connection;
-use crate::client::members;
+use crate::client::{RequestError, members};
 use crate::output::{self, table};
 
 #[derive(clap::Args)]
@@ -31,7 +31,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .map(|member| {
             member.status.unwrap_or_else(|failure| {
                 let (name, url) = (&member.server.name, member.server.url());
-                json!({ "name": name, "url": url, "error": failure.to_string(), "inKubeconfig": member.in_kubeconfig })
+                let rejected = matches!(failure, RequestError::Rejected { .. });
+                json!({ "name": name, "url": url, "error": failure.to_string(), "rejected": rejected, "inKubeconfig": member.in_kubeconfig })
             })
         })
         .collect();
@@ -125,7 +126,10 @@ fn text(status: &Value) -> String {
         &["NAME", "ROLE", "TERM", "REVISION", "APPLIED", "DIGEST"],
         rows,
     );
-    if leader.is_none() {
+    let mut members = status["members"].as_array().into_iter().flatten();
+    if members.all(|member| !member["error"].is_null()) {
+        text.push_str("\nNo server gave its status, so the cluster's health is unknown.\n");
+    } else if leader.is_none() {
         text.push_str("\nNo leader: writes wait until a majority of the servers is up.\n");
     } else if status["majority"] == false {
         // Whoever led when the others went still says so.
@@ -174,6 +178,7 @@ fn reach(status: &Value) -> Option<String> {
 fn row(member: &Value, leader: Option<&str>) -> Vec<String> {
     let name = shown(&member["name"]);
     let role = match (member["error"].is_null(), leader == Some(name.as_str())) {
+        (false, _) if member["rejected"] == true => "unknown",
         (false, _) => "unreachable",
         (true, _) if member["fenced"] == true => "fenced",
         (true, true) => "leader",

@@ -1,70 +1,115 @@
-//! The request headers that say who is asking: a kubeconfig user's bearer token, and the identity that it impersonates.
+//! Who is asking: a kubeconfig user's client certificate, its bearer token, and the identity that it impersonates.
+//!
+//! kube-rs runs credential plugins, and runs them again before their token expires.
 
-use anyhow::{Context, Result};
-use http::{HeaderMap, HeaderName, HeaderValue};
+use std::future::ready;
 
-use crate::kubeconfig::User;
+use anyhow::{Context, Result, anyhow, bail};
+use http::{HeaderMap, HeaderValue, Request, Response};
+use http_body_util::Empty;
+use kube::Config;
+use kube::client::{AuthError, ConfigExt};
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, Layer, ServiceExt, service_fn};
 
-pub fn headers(user: &User) -> Result<HeaderMap> {
-    let mut headers = HeaderMap::new();
-    let mut add = |field: &str, name: &str, value: &str| -> Result<()> {
-        if value.is_empty() {
-            return Ok(());
+use crate::kubeconfig::{User, errors};
+
+type Blank = Request<Empty<bytes::Bytes>>;
+/// kube-rs' layers around a service that answers with the headers that they added.
+type HeaderSource = BoxCloneSyncService<Blank, Response<HeaderMap>, BoxError>;
+
+/// Shared by all servers of a client, so that a plugin is not run for each.
+#[derive(Clone)]
+pub struct Identity {
+    pub tls: rustls::ClientConfig,
+    headers: HeaderSource,
+}
+
+impl Identity {
+    pub fn new(config: &Config) -> Result<Self> {
+        let mut config = config.clone();
+        match (&config.root_cert, config.accept_invalid_certs) {
+            (Some(_), true) => bail!(
+                "the cluster in the kubeconfig sets both certificate-authority and insecure-skip-tls-verify; remove one"
+            ),
+            (Some(roots), false) if roots.is_empty() => {
+                bail!("the certificate-authority in the kubeconfig contains no PEM certificate")
+            }
+            // The machine may have no certificate authorities of its own, and none is needed.
+            (None, true) => config.root_cert = Some(Vec::new()),
+            (_, false) => {}
         }
-        let invalid = || {
-            format!(
-                "'{field}' in the kubeconfig contains characters that are invalid in an HTTP header"
-            )
-        };
-        let mut value = HeaderValue::from_str(value).with_context(invalid)?;
-        value.set_sensitive(field == "token");
-        let name = HeaderName::try_from(name).with_context(invalid)?;
-        headers
-            .try_append(name, value)
-            .context("the kubeconfig impersonates too many groups or extra values")?;
-        Ok(())
-    };
-    if let Some(token) = user.token()? {
-        add("token", "authorization", &format!("Bearer {token}"))?;
+        prepare(&mut config.auth_info)?;
+        let echo = service_fn(|request: Blank| {
+            let headers = request.into_parts().0.headers;
+            ready(Ok::<_, BoxError>(Response::new(headers)))
+        });
+        let impersonation = config.extra_headers_layer().map_err(errors::of_client)?;
+        let mut headers = HeaderSource::new(impersonation.layer(echo));
+        if let Some(authorization) = config.auth_layer().map_err(errors::of_client)? {
+            headers = HeaderSource::new(authorization.layer(headers));
+            // It gave a token, so it need not run again to be asked for a certificate.
+            (config.auth_info.exec, config.auth_info.auth_provider) = (None, None);
+        }
+        let tls = config.rustls_client_config().map_err(errors::of_client)?;
+        if config.auth_info.exec.is_some() && !tls.client_auth_cert_resolver.has_certs() {
+            bail!("the credential plugin gave neither a token nor a client certificate and key");
+        }
+        Ok(Self { tls, headers })
     }
-    if let Some(name) = &user.as_user {
-        add("as", "impersonate-user", name)?;
-    }
-    if let Some(uid) = &user.as_uid {
-        add("as-uid", "impersonate-uid", uid)?;
-    }
-    for group in user.as_groups.iter().flatten() {
-        add("as-groups", "impersonate-group", group)?;
-    }
-    for (key, values) in user.as_user_extra.iter().flatten() {
-        let key: String = url::form_urlencoded::byte_serialize(key.as_bytes()).collect();
-        let name = format!("impersonate-extra-{}", key.replace('+', "%20"));
-        for value in values {
-            add("as-user-extra", &name, value)?;
+
+    /// The headers for the next request.
+    pub async fn headers(&self) -> Result<HeaderMap> {
+        match self.headers.clone().oneshot(Blank::default()).await {
+            Ok(response) => Ok(response.into_body()),
+            Err(error) => Err(match error.downcast_ref::<AuthError>() {
+                Some(error) => errors::of_credentials(error),
+                None => anyhow!("failed to renew the credentials: {error}"),
+            }),
         }
     }
-    Ok(headers)
+}
+
+/// Applies kubectl's rules where kube-rs has others.
+fn prepare(user: &mut User) -> Result<()> {
+    if user.client_certificate.is_some() || user.client_certificate_data.is_some() {
+        user.exec = None;
+    }
+    // kube-rs would send the file's last newline.
+    if let Some(path) = user.token_file.take().filter(|_| user.token.is_none()) {
+        let token = std::fs::read_to_string(&path)
+            .with_context(|| format!("failed to read {path}, which the kubeconfig refers to"))?;
+        user.token = Some(token.trim().to_owned().into());
+    }
+    // kube-rs would panic.
+    let fields = serde_json::to_value(&*user)?;
+    if HeaderValue::from_str(fields["token"].as_str().unwrap_or_default()).is_err() {
+        bail!("the token in the kubeconfig contains characters that are invalid in an HTTP header");
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_kubeconfig_user_becomes_headers() {
-        let lines = |yaml: &str| -> Result<Vec<String>> {
-            let headers = headers(&serde_saphyr::from_str(yaml)?)?;
-            let line = |(name, value): (&HeaderName, &HeaderValue)| {
-                format!("{name}: {}", value.to_str().unwrap())
-            };
-            Ok(headers.iter().map(line).collect())
-        };
-        assert_eq!(lines("{as: '', as-groups: null}").unwrap(), [""; 0]);
+    async fn lines(user: &str) -> Result<Vec<String>> {
+        let mut config = Config::new("https://server:6443".parse()?);
+        config.accept_invalid_certs = true;
+        config.auth_info = serde_saphyr::from_str(user)?;
+        let headers = Identity::new(&config)?.headers().await?;
+        let lines = headers.iter();
+        let lines = lines.map(|(name, value)| format!("{name}: {}", value.to_str().unwrap()));
+        Ok(lines.collect())
+    }
+
+    #[tokio::test]
+    async fn a_kubeconfig_user_becomes_headers() {
+        assert_eq!(lines("{as-groups: null}").await.unwrap(), [""; 0]);
+        let user =
+            "{token: abc, as: bob, as-uid: u1, as-groups: [a, b], as-user-extra: {x.io/s: [v]}}";
         assert_eq!(
-            lines(
-                "{token: abc, as: bob, as-uid: u1, as-groups: [a, b], as-user-extra: {x.io/s: [v]}}"
-            )
-            .unwrap(),
+            lines(user).await.unwrap(),
             [
                 "authorization: Bearer abc",
                 "impersonate-user: bob",
@@ -74,7 +119,34 @@ mod tests {
                 "impersonate-extra-x.io%2fs: v",
             ]
         );
-        let error = lines(r#"{as: "a\nb"}"#).unwrap_err().to_string();
-        assert!(error.starts_with("'as' in the kubeconfig"), "{error}");
+        for (user, message) in [
+            (r#"{as: "a\nb"}"#, "'as', 'as-uid'"),
+            (r#"{token: "a\nb"}"#, "the token in the kubeconfig"),
+        ] {
+            let error = lines(user).await.unwrap_err().to_string();
+            assert!(error.starts_with(message), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_token_file_is_trimmed() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "abc\n").unwrap();
+        let user = format!("tokenFile: {}", file.path().display());
+        assert_eq!(lines(&user).await.unwrap(), ["authorization: Bearer abc"]);
+    }
+
+    #[tokio::test]
+    async fn a_plugin_runs_again_only_when_its_token_has_expired() {
+        for (expires, expected) in [("2100", "Bearer run1"), ("2000", "Bearer run2")] {
+            let runs = tempfile::NamedTempFile::new().unwrap();
+            let script = format!(
+                r#"echo >>$0; echo "{{status: {{token: run$(wc -l <$0), expirationTimestamp: '{expires}-01-01T00:00:00Z'}}}}""#
+            );
+            let user =
+                serde_json::json!({"exec": {"command": "sh", "args": ["-c", script, runs.path()]}});
+            let lines = lines(&user.to_string()).await.unwrap();
+            assert_eq!(lines, [format!("authorization: {expected}")]);
+        }
     }
 }

@@ -3,22 +3,24 @@
 //! It also uses the kubeconfig's other contexts that have the same CA and user as the chosen one, because those lead to the same cluster.
 //! A read fails over when a server is down or has no leader. A write that a server may have accepted is never sent to another.
 
+mod connector;
 mod error;
 mod identity;
 mod lines;
 pub mod members;
 mod server;
-mod tls;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, StatusCode};
+use kube::Config;
 use serde_json::Value;
 
-use crate::kubeconfig::{ALIAS, Cluster, Kubeconfig, User};
+use crate::kubeconfig::{self, ALIAS, Kubeconfig};
 use error::RequestKind;
+use identity::Identity;
 
 pub use error::RequestError;
 pub use lines::Lines;
@@ -29,57 +31,54 @@ pub struct Client {
     servers: Vec<Server>,
     /// The namespace of the context, if it sets one.
     pub namespace: Option<String>,
-    /// The chosen context's user, for members that the kubeconfig does not list.
-    user: User,
-    tls: rustls::ClientConfig,
+    /// The chosen context and its user, for members that the kubeconfig does not list.
+    config: Config,
+    identity: Identity,
 }
 
 impl Client {
-    pub fn new(config: &Kubeconfig, context: Option<&str>) -> Result<Self> {
-        let chosen = config.context(context)?;
-        let cluster = config.cluster(&chosen.context.cluster)?;
-        let user = config.user(&chosen.context.user)?;
-        let authority = cluster.authority()?;
-        let tls = tls::config(cluster, user)?;
-        let mut servers = vec![Server::new(&chosen.name, cluster, user, &tls)?];
-        for other in &config.contexts {
-            if other.name == chosen.name || other.context.user != chosen.context.user {
-                continue;
-            }
-            // What another cluster lacks is no reason not to use this one.
-            let Ok(cluster) = config.cluster(&other.context.cluster) else {
+    pub fn new(kubeconfig: &Kubeconfig, context: Option<&str>) -> Result<Self> {
+        let (name, chosen) = kubeconfig::choose(kubeconfig, context)?;
+        let config = kubeconfig::resolve(kubeconfig, context)?;
+        let identity = Identity::new(&config)?;
+        let mut servers = vec![Server::new(name, &config, &identity)?];
+        // Without a CA of its own, nothing shows that another context leads to the same cluster.
+        let others = kubeconfig.contexts.iter().filter(|other| {
+            let user = other.context.as_ref().map(|context| &context.user);
+            config.root_cert.is_some() && other.name != name && user == Some(&chosen.user)
+        });
+        for other in others {
+            // A fault in another context is no reason not to use this one.
+            let resolved = kubeconfig::resolve(kubeconfig, Some(&other.name)).ok();
+            let resolved = resolved.filter(|its| its.root_cert == config.root_cert);
+            let Some(Ok(server)) = resolved.map(|its| Server::new(&other.name, &its, &identity))
+            else {
                 continue;
             };
-            if !cluster.authority().is_ok_and(|its| its == authority) {
-                continue;
-            }
-            match servers
-                .iter_mut()
-                .find(|server| server.url() == cluster.server.trim_end_matches('/'))
-            {
+            match servers.iter_mut().find(|known| known.url() == server.url()) {
                 // `reckon` and `server-1` are one server: its own name says more.
-                Some(same) if other.name != ALIAS => same.name.clone_from(&other.name),
+                Some(same) if other.name != ALIAS => same.name = server.name,
                 Some(_) => {}
-                None => servers.push(Server::new(&other.name, cluster, user, &tls)?),
+                None => servers.push(server),
             }
         }
-        let namespace = chosen.context.namespace.clone();
+        let namespace = chosen.namespace.clone();
         Ok(Self {
             servers,
             namespace: namespace.filter(|namespace| !namespace.is_empty()),
-            user: user.clone(),
-            tls,
+            config,
+            identity,
         })
     }
 
     /// A member at its `host:port`. Its certificate is verified by its name, as the other servers do.
     pub fn member(&self, name: &str, address: &str) -> Result<Server> {
-        let cluster = Cluster {
-            server: format!("https://{address}"),
-            tls_server_name: Some(name.to_owned()),
-            ..Cluster::default()
-        };
-        Server::new(name, &cluster, &self.user, &self.tls)
+        let mut config = self.config.clone();
+        config.cluster_url = format!("https://{address}")
+            .parse()
+            .with_context(|| format!("invalid address '{address}' of the member {name}"))?;
+        config.tls_server_name = Some(name.to_owned());
+        Server::new(name, &config, &self.identity)
     }
 
     /// Every server, for commands that query each one.

@@ -6,22 +6,21 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use eventstore::json::MAX_DEPTH;
 use http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT};
-use http::{HeaderMap, Method, Request, Response};
+use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy;
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
+use kube::Config;
 use serde_json::Value;
 
+use super::connector::{self, Connector};
 use super::error::RequestError;
-use super::identity;
-use crate::kubeconfig::{Cluster, User};
+use super::identity::Identity;
 
 /// The time allowed until the response headers arrive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The limit for a buffered response. The largest object is 3 MiB, and a long history is many times that.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
@@ -29,33 +28,22 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 pub struct Server {
     pub name: String,
     url: String,
-    /// The token and the impersonation headers, sent with every request.
-    identity: HeaderMap,
-    http: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    identity: Identity,
+    http: legacy::Client<HttpsConnector<Connector>, Full<Bytes>>,
 }
 
 impl Server {
-    pub(super) fn new(
-        name: &str,
-        cluster: &Cluster,
-        user: &User,
-        tls: &rustls::ClientConfig,
-    ) -> Result<Self> {
-        let url = cluster.server.trim_end_matches('/').to_string();
-        let uri: http::Uri = url
-            .parse()
-            .with_context(|| format!("invalid server URL '{url}' in the kubeconfig"))?;
-        if uri.scheme_str() != Some("https") {
+    pub(super) fn new(name: &str, config: &Config, identity: &Identity) -> Result<Self> {
+        let url = config.cluster_url.to_string();
+        let url = url.trim_end_matches('/').to_owned();
+        if config.cluster_url.scheme_str() != Some("https") {
             bail!("the server URL {url} in the kubeconfig must use https");
         }
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        tcp.set_nodelay(true);
+        let tcp = connector::to(&config.cluster_url, config.proxy_url.as_ref())?;
         let builder = HttpsConnectorBuilder::new()
-            .with_tls_config(tls.clone())
+            .with_tls_config(identity.tls.clone())
             .https_only();
-        let builder = match &cluster.tls_server_name {
+        let builder = match &config.tls_server_name {
             Some(name) => {
                 builder.with_server_name_resolver(hyper_rustls::FixedServerNameResolver::new(
                     rustls_pki_types::ServerName::try_from(name.clone())
@@ -69,7 +57,7 @@ impl Server {
         Ok(Self {
             name: name.to_string(),
             url,
-            identity: identity::headers(user)?,
+            identity: identity.clone(),
             http,
         })
     }
@@ -133,7 +121,9 @@ impl Server {
         if method == Method::POST {
             request = request.header(CONTENT_TYPE, "application/json");
         }
-        for (name, value) in &self.identity {
+        let identity = self.identity.headers().await;
+        let identity = identity.map_err(|error| self.unreachable(false, error))?;
+        for (name, value) in &identity {
             request = request.header(name, value);
         }
         let request = request

@@ -2,82 +2,55 @@
 
 use std::future::ready;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
-
 use super::*;
-use crate::kubeconfig::{Context, NamedCluster, NamedContext, NamedUser};
+use crate::kubeconfig::{NamedUser, User, for_user};
 
-/// Of three servers, `1` to `3`, and of a kubeconfig with one context more, whose cluster is not there.
-fn client() -> Client {
-    let names = ["1", "2", "3"].map(str::to_string);
-    let cluster = |name: &String| NamedCluster {
-        name: name.clone(),
-        cluster: Cluster {
-            server: format!("https://server-{name}:6443"),
-            certificate_authority_data: Some(STANDARD.encode("the same")),
-            ..Cluster::default()
-        },
-    };
-    let context = |name: &String| NamedContext {
-        name: name.clone(),
-        context: Context {
-            cluster: name.clone(),
-            user: "admin".to_string(),
-            namespace: None,
-        },
-    };
+/// Has a context for each name, and `reckon` for the first.
+fn config(names: &[&str]) -> Kubeconfig {
+    let authority = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
     let user = NamedUser {
-        name: "admin".to_string(),
+        name: "admin".to_owned(),
         user: User::default(),
     };
-    let mut contexts: Vec<NamedContext> = names.iter().map(context).collect();
-    contexts.push(context(&"gone".to_string()));
-    let clusters = names.iter().map(cluster).collect();
-    Client::new(&Kubeconfig::new(clusters, vec![user], contexts), None).unwrap()
+    let server = |name: &&str| (name.to_string(), format!("https://host-{name}:6443"));
+    let servers = Vec::from_iter(names.iter().map(server));
+    for_user(user, &authority.cert.pem(), &servers)
+}
+
+/// Of three servers, `1` to `3`, and of a kubeconfig with one context more, whose cluster is missing.
+fn client() -> Client {
+    let mut config = config(&["1", "2", "3", "gone"]);
+    config.clusters.pop();
+    Client::new(&config, None).unwrap()
+}
+
+fn names(config: &Kubeconfig, context: &str) -> Vec<String> {
+    let servers = Client::new(config, Some(context)).unwrap().servers;
+    servers.into_iter().map(|server| server.name).collect()
 }
 
 /// By whichever context it is chosen.
 #[test]
 fn a_server_has_its_own_name() {
+    let config = config(&["server-1", "server-2"]);
     for (chosen, expected) in [
         (ALIAS, ["server-1", "server-2"]),
         ("server-1", ["server-1", "server-2"]),
         ("server-2", ["server-2", "server-1"]),
     ] {
-        let servers = [(ALIAS, 1), ("server-1", 1), ("server-2", 2)];
-        let cluster = |(name, place): (&str, u16)| NamedCluster {
-            name: name.to_string(),
-            cluster: Cluster {
-                server: format!("https://127.0.0.1:{place}"),
-                certificate_authority_data: Some(STANDARD.encode("the same")),
-                ..Cluster::default()
-            },
-        };
-        let context = |(name, _): (&str, u16)| NamedContext {
-            name: name.to_string(),
-            context: Context {
-                cluster: name.to_string(),
-                user: "admin".to_string(),
-                namespace: None,
-            },
-        };
-        let user = NamedUser {
-            name: "admin".to_string(),
-            user: User::default(),
-        };
-        let config = Kubeconfig::new(
-            servers.map(cluster).into(),
-            vec![user],
-            servers.map(context).into(),
-        );
-        let client = Client::new(&config, Some(chosen)).unwrap();
-        let names: Vec<&str> = client
-            .servers()
-            .iter()
-            .map(|server| &*server.name)
-            .collect();
-        assert_eq!(names, expected, "{chosen}");
+        assert_eq!(names(&config, chosen), expected, "{chosen}");
     }
+}
+
+#[test]
+fn there_is_no_failover_between_unverified_servers() {
+    let mut config = config(&["staging", "production"]);
+    for entry in &mut config.clusters {
+        let cluster = entry.cluster.as_mut().unwrap();
+        cluster.certificate_authority_data = None;
+        cluster.insecure_skip_tls_verify = Some(true);
+    }
+    assert_eq!(names(&config, "staging"), ["staging"]);
 }
 
 /// What each server says: 0, that it cannot be reached; 1, that it was and did not answer; else the code that it answers with.

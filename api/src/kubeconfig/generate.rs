@@ -4,12 +4,18 @@ use std::path::Path;
 
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
+use kube::config::{Cluster, Context, NamedAuthInfo, NamedCluster, NamedContext};
 
-use super::{ALIAS, Cluster, Context, Kubeconfig, NamedCluster, NamedContext, NamedUser, User};
+use super::{ALIAS, Kubeconfig, User, read};
 use crate::pki::Pki;
 
 /// In a data directory. Each start writes it anew.
 pub const ADMIN_FILE: &str = "admin.kubeconfig";
+
+pub struct NamedUser {
+    pub name: String,
+    pub user: User,
+}
 
 /// `servers`: name and `https://host:port` of each.
 fn administrators(pki: &Pki, servers: &[(String, String)]) -> Result<Kubeconfig> {
@@ -25,7 +31,7 @@ fn administrators(pki: &Pki, servers: &[(String, String)]) -> Result<Kubeconfig>
 pub fn renewed(path: &Path, pki: &Pki, servers: &[(String, String)]) -> Result<Kubeconfig> {
     let mut config = administrators(pki, servers)?;
     // The first start has none, and one that cannot be read is of no use to its user either.
-    if let Ok(before) = Kubeconfig::read(&[path.to_owned()]) {
+    if let Ok(before) = read(&[path.to_owned()]) {
         keep_choices(&mut config, &before);
     }
     Ok(config)
@@ -34,11 +40,12 @@ pub fn renewed(path: &Path, pki: &Pki, servers: &[(String, String)]) -> Result<K
 pub fn certificate_user(certificate_pem: impl AsRef<[u8]>, key_pem: impl AsRef<[u8]>) -> User {
     User {
         client_certificate_data: Some(STANDARD.encode(certificate_pem)),
-        client_key_data: Some(STANDARD.encode(key_pem)),
+        client_key_data: Some(STANDARD.encode(key_pem).into()),
         ..User::default()
     }
 }
 
+/// The first context is the current one.
 pub fn for_user(user: NamedUser, authority_pem: &str, servers: &[(String, String)]) -> Kubeconfig {
     let first = servers
         .iter()
@@ -48,34 +55,47 @@ pub fn for_user(user: NamedUser, authority_pem: &str, servers: &[(String, String
     let entries: Vec<(String, String)> = first.chain(named).collect();
     let cluster = |(name, server): &(String, String)| NamedCluster {
         name: name.clone(),
-        cluster: Cluster {
-            server: server.clone(),
+        cluster: Some(Cluster {
+            server: Some(server.clone()),
             certificate_authority_data: Some(STANDARD.encode(authority_pem)),
             ..Cluster::default()
-        },
+        }),
+        ..NamedCluster::default()
     };
     let context = |(name, _): &(String, String)| NamedContext {
         name: name.clone(),
-        context: Context {
+        context: Some(Context {
             cluster: name.clone(),
-            user: user.name.clone(),
-            namespace: None,
-        },
+            user: Some(user.name.clone()),
+            ..Context::default()
+        }),
+        ..NamedContext::default()
     };
-    let contexts = entries.iter().map(context).collect();
-    Kubeconfig::new(entries.iter().map(cluster).collect(), vec![user], contexts)
+    Kubeconfig {
+        api_version: Some("v1".to_owned()),
+        kind: Some("Config".to_owned()),
+        clusters: entries.iter().map(cluster).collect(),
+        contexts: entries.iter().map(context).collect(),
+        current_context: entries.first().map(|(name, _)| name.clone()),
+        auth_infos: vec![NamedAuthInfo {
+            name: user.name,
+            auth_info: Some(user.user),
+            ..NamedAuthInfo::default()
+        }],
+        ..Kubeconfig::default()
+    }
 }
 
-/// What was chosen in the one before stays: the current context, and the contexts' namespaces. Without them the next command might act on
-/// more than it is meant to.
+/// Keeps the current context and the contexts' namespaces. Without them the next command might act on more than it is meant to.
 fn keep_choices(config: &mut Kubeconfig, before: &Kubeconfig) {
     for entry in &mut config.contexts {
         let mut known = before.contexts.iter();
         let same = known.find(|known| known.name == entry.name);
-        entry.context.namespace = same.and_then(|same| same.context.namespace.clone());
+        let namespace = same.and_then(|same| same.context.as_ref()?.namespace.clone());
+        entry.context.get_or_insert_default().namespace = namespace;
     }
     let mut contexts = config.contexts.iter();
-    if contexts.any(|entry| entry.name == before.current_context) {
+    if contexts.any(|entry| Some(&entry.name) == before.current_context.as_ref()) {
         config.current_context.clone_from(&before.current_context);
     }
 }
@@ -88,16 +108,17 @@ mod tests {
     fn config(contexts: &[(&str, Option<&str>)]) -> Kubeconfig {
         let context = |(name, namespace): &(&str, Option<&str>)| NamedContext {
             name: name.to_string(),
-            context: Context {
+            context: Some(Context {
                 namespace: namespace.map(str::to_string),
                 ..Context::default()
-            },
+            }),
+            ..NamedContext::default()
         };
-        Kubeconfig::new(
-            Vec::new(),
-            Vec::new(),
-            contexts.iter().map(context).collect(),
-        )
+        Kubeconfig {
+            contexts: contexts.iter().map(context).collect(),
+            current_context: Some(contexts[0].0.to_owned()),
+            ..Kubeconfig::default()
+        }
     }
 
     #[test]
@@ -115,9 +136,9 @@ mod tests {
         ] {
             let mut config = config(&[("reckon", None), ("server-2", None)]);
             keep_choices(&mut config, &before);
-            assert_eq!(config.current_context, current);
-            let found = config.contexts[0].context.namespace.as_deref();
-            assert_eq!(found, namespace, "{current}");
+            assert_eq!(config.current_context.as_deref(), Some(current));
+            let found = config.contexts[0].context.as_ref().unwrap();
+            assert_eq!(found.namespace.as_deref(), namespace, "{current}");
         }
     }
 }

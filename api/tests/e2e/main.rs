@@ -24,6 +24,7 @@ mod hosts;
 mod image;
 mod install;
 mod kill_loop;
+mod kubeconfigs;
 mod kubectl_input;
 mod kubectl_verbs;
 mod lagging;

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::super::Connection;
 use super::{URLS, passphrase, progress, size};
 use crate::client::{Client, RequestError};
-use crate::kubeconfig::Kubeconfig;
+use crate::kubeconfig;
 use crate::output;
 use crate::pki::saved;
 
@@ -130,10 +130,9 @@ fn ca_and_passphrase(args: &Args) -> Result<(Authority, Vec<u8>)> {
     let pki = args.pki_dir.clone().or_else(beside).unwrap_or_default();
     let ca = saved::read(&pki)
         .context("failed to load the CA; run this on a server, and set --pki-dir if needed")?;
-    let config = Kubeconfig::read(&paths)?;
-    let context = config.context(args.connection.context.as_deref())?;
-    let trusted = config.cluster(&context.context.cluster)?.authority()?;
-    if !saved::is_in(&ca, &trusted.unwrap_or_default()) {
+    let context = args.connection.context.as_deref();
+    let config = kubeconfig::resolve(&kubeconfig::read(&paths)?, context)?;
+    if !saved::is_in(&ca, kubeconfig::authority_pem(&config).as_bytes()) {
         bail!(
             "the CA in {} is not the one that the kubeconfig trusts; set --pki-dir to this cluster's pki directory",
             pki.display()

@@ -9,7 +9,7 @@ use serde_json::json;
 use server::Config;
 
 use crate::client::Client;
-use crate::kubeconfig::{ADMIN_FILE, ALIAS, Kubeconfig};
+use crate::kubeconfig::{self, ADMIN_FILE, ALIAS};
 use crate::{address, files};
 
 const POLL: Duration = Duration::from_millis(100);
@@ -26,10 +26,11 @@ pub fn start(config: &Config) -> Result<()> {
     if config.joined.is_some() || marker(&data_dir).exists() {
         return Ok(());
     }
-    let mut kubeconfig = Kubeconfig::read(&[data_dir.join(ADMIN_FILE)])?;
+    let mut kubeconfig = kubeconfig::read(&[data_dir.join(ADMIN_FILE)])?;
     // The advertised address may work only from other machines.
     for entry in &mut kubeconfig.clusters {
-        entry.cluster.server = format!("https://{}", address::of_listener(config.listen));
+        let url = format!("https://{}", address::of_listener(config.listen));
+        entry.cluster.get_or_insert_default().server = Some(url);
     }
     let client = Client::new(&kubeconfig, Some(ALIAS))?;
     let url = format!("https://{}", config.advertise);

@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use clap::Parser;
 use http::Method;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, Issuer, KeyPair};
@@ -14,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::super::join;
 use super::*;
-use crate::kubeconfig::User;
+use crate::kubeconfig::certificate_user;
 
 #[derive(Parser)]
 struct Line {
@@ -88,11 +87,7 @@ async fn a_server_that_joined_gets_a_new_certificate_when_it_starts() {
     .await;
     let running = tokio::spawn(server::run(first, std::future::pending()));
     let admin = certificate(&authority, &key, "admin", "system:masters", 2100);
-    let user = User {
-        client_certificate_data: Some(STANDARD.encode(admin)),
-        client_key_data: Some(STANDARD.encode(key.serialize_pem())),
-        ..User::default()
-    };
+    let user = certificate_user(admin, key.serialize_pem());
     let admin = join::client(&url, &authority.pem(), user).unwrap();
     let deadline = Instant::now() + Duration::from_secs(60);
     while let Err(failure) = admin.get("/api/v1/namespaces/default").await {
