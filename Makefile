@@ -23,7 +23,8 @@ unexport RUSTFLAGS CC CXX
 # Development builds link a prebuilt RocksDB where one can be had. Release builds compile it for the target CPU.
 WITH_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb-prebuilt) && export ROCKSDB_LIB_DIR &&
 WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb) && export ROCKSDB_LIB_DIR &&
-WITH_TEST_TOOLS := RECKON_KUBECTL=$$(.ci/kubectl) && RECKON_MOTO=$$(.ci/moto) && export RECKON_KUBECTL RECKON_MOTO && $(WITH_ROCKSDB)
+WITH_TEST_TOOLS := RECKON_KUBECTL=$$(.ci/kubectl) && RECKON_MOTO=$$(.ci/moto) && RECKON_DUCKDB=$$(.ci/duckdb) && \
+	export RECKON_KUBECTL RECKON_MOTO RECKON_DUCKDB && $(WITH_ROCKSDB)
 # The log's benchmarks need etcd's client and other features of common dependencies, so only `test-full` builds them.
 PACKAGES := --workspace --exclude reckon-benchmarks
 

@@ -1,13 +1,15 @@
-//! `reckon export`: writes changes to standard output, oldest first. It holds one page at a time.
+//! `reckon export`: writes changes to standard output, oldest first. It holds one page, and for Parquet one row group, at a time.
 
 mod audit;
+mod parquet;
 mod writer;
 
-use std::io::{self, BufWriter, ErrorKind};
+use std::io::{self, BufWriter, ErrorKind, IsTerminal};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 
+use self::parquet::Parquet;
 use super::Connection;
 use super::search::{self, MAX_PAGE, Search};
 use crate::output;
@@ -19,9 +21,10 @@ use writer::{JsonLines, Writer};
 Examples:
   reckon export > history.jsonl
   reckon export --format audit --since yesterday --until today > audit.log
+  reckon export --format parquet > history.parquet
   reckon export deployments -n shop --user alice | jq .diff
 
-Without -n or an object, the whole cluster is exported. Each line is one change, with the object as it was afterwards, or last was if the \
+Without -n or an object, the whole cluster is exported. Each line or row is one change, with the object as it was afterwards, or last was if the \
 change removed it.")]
 pub struct Args {
     /// The format to write
@@ -42,11 +45,18 @@ enum Format {
     Jsonl,
     /// A Kubernetes audit log: one audit.k8s.io/v1 Event per line
     Audit,
+    /// A Parquet file, for DuckDB and other SQL engines
+    Parquet,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     if args.connection.output.is_some() {
         bail!("export does not take --output; choose the format with --format");
+    }
+    if matches!(args.format, Format::Parquet) && io::stdout().is_terminal() {
+        bail!(
+            "Parquet is binary and is not written to a terminal; redirect it, as in '> history.parquet'"
+        );
     }
     let client = args.connection.client()?;
     let mut search = args.search.resolve(&client, None).await?;
@@ -56,6 +66,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let writer: Box<dyn Writer> = match args.format {
         Format::Jsonl => Box::new(lines),
         Format::Audit => Box::new(AuditLog(lines)),
+        Format::Parquet => Box::new(Parquet::new(lines.0)?),
     };
     match export(&search, writer, args.search.since.is_none()).await? {
         // The reader has all it wants, as with `| head`.

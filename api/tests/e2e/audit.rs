@@ -1,5 +1,7 @@
 //! Audit questions as a user asks them, each with one command: `reckon history` and `reckon export` after changes made with kubectl.
 
+mod parquet;
+
 use std::fs::{self, File};
 use std::process::{Child, Command};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -85,6 +87,7 @@ fn three_audit_questions_and_an_export() {
     check_other_flags(&cluster);
     check_secrets(&cluster);
     check_export(&cluster);
+    parquet::check(&cluster);
     check_follow(&cluster);
     cluster.environment(&[("COLUMNS", "80")]);
     let narrow = run(&cluster, "history -A --until now");
@@ -121,7 +124,7 @@ fn check_other_flags(cluster: &Cluster) {
         ("history --since 1m --until 2m", "since is later than until"),
         ("history --follow --until now", "cannot be used with"),
         ("history configmap/none", "no history found"),
-        ("export --format csv", "jsonl, audit"),
+        ("export --format csv", "jsonl, audit, parquet"),
     ] {
         let output = cluster.reckon(&command.split(' ').collect::<Vec<_>>());
         let said = said_by(&output);
@@ -222,14 +225,14 @@ fn check_follow(cluster: &Cluster) {
 }
 
 /// The standard output of a reckon command that must succeed.
-fn run(cluster: &Cluster, command: &str) -> String {
+pub fn run(cluster: &Cluster, command: &str) -> String {
     let output = cluster.reckon(&command.split(' ').collect::<Vec<_>>());
     assert!(output.status.success(), "{command}: {}", said_by(&output));
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// Whether one line contains all the parts of `row`, which `|` separates.
-fn has_row(text: &str, row: &str) -> bool {
+pub fn has_row(text: &str, row: &str) -> bool {
     let mut lines = text.lines();
     lines.any(|line| row.split('|').all(|part| line.contains(part)))
 }
