@@ -16,7 +16,7 @@ pub use runtime::change;
 pub use runtime::{
     Comparison, Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, Refusal,
     Replayed, RoundOutcome, RoundState, Triggers, Verb, Waiting, WorkQueue, confirm, replay,
-    report_refusal, run_round,
+    report_refusal, run_round, waiting_for,
 };
 pub use world::{
     CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Owner, Pod,

@@ -1,5 +1,5 @@
-//! The cluster's history: reading it (`audit`), replaying its rounds (`replay`), restoring from it (`restore`), backing it up (`archive`), and working on
-//! the data directory of a stopped server (`offline`). It names no kind: kinds take part through `kinds::restore::RestoreHooks`.
+//! The cluster's history: reading it (`audit`), explaining an object (`why`), replaying its rounds (`replay`), restoring from it (`restore`), backing it up (`archive`), and working on
+//! the data directory of a stopped server (`offline`). Only `why` names kinds: in a restore, kinds take part through `kinds::restore::RestoreHooks`.
 
 pub mod archive;
 pub mod audit;
@@ -11,5 +11,6 @@ mod routes;
 mod status;
 #[cfg(test)]
 mod test_entry;
+mod why;
 
 pub use routes::HistoryRoutes;

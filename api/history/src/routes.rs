@@ -1,9 +1,9 @@
 //! The routes under `/reckon/v1/`, which the `reckon` command calls: history, why, events, status, verify, holds, backup and restore.
 
 use crate::archive::{self, download};
-use crate::audit::{blame, changes, compare, history, holds, verify, why};
+use crate::audit::{blame, changes, compare, effects, history, holds, verify};
 use crate::restore::live;
-use crate::status;
+use crate::{status, why};
 use apiserver::Routes;
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
@@ -47,6 +47,7 @@ async fn serve(
         "changes" => changes::serve(call).await,
         "events" => history::events(call).await,
         "why" => why::serve(call).await,
+        "effects" => effects::serve(call).await,
         "diff" => compare::serve(call).await,
         "blame" => blame::serve(call).await,
         "replay" => crate::replay::route::serve(call).await,

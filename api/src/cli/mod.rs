@@ -10,6 +10,7 @@ mod completion;
 mod config_file;
 mod demo_image;
 mod diff;
+mod effects;
 mod event_text;
 mod export;
 mod history;
@@ -91,6 +92,8 @@ enum Command {
     Export(export::Args),
     /// Explain an object's state, and trace its causes back to a user's request
     Why(why::Args),
+    /// Show all that a change caused, as a tree
+    Effects(effects::Args),
     /// Make the controllers' recorded decisions again, show them, and compare them with the record
     Replay(replay::Args),
     /// Show how an object, a namespace or the cluster differs between two revisions or times
@@ -133,6 +136,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::History(args) => block_on(history::run(args)),
         Command::Export(args) => block_on(export::run(args)),
         Command::Why(args) => block_on(why::run(args)),
+        Command::Effects(args) => block_on(effects::run(args)),
         Command::Replay(args) => block_on(replay::run(args)),
         Command::Diff(args) => block_on(diff::run(args)),
         Command::Blame(args) => block_on(blame::run(args)),

@@ -54,4 +54,5 @@ mod unwell;
 mod up_command;
 mod upgrade;
 mod wait;
+mod why;
 mod writes;

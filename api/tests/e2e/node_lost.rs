@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Options};
-use crate::wait;
+use crate::{wait, why};
 
 const MANIFEST: &str = r#"
 apiVersion: apps/v1
@@ -106,6 +106,15 @@ fn pods_of_lost_nodes_are_replaced() {
             Err(living)
         }
     });
+    for pod in &before {
+        let state = &cluster.reckon_json(&["why", "pod", pod])["state"];
+        let chain = state["deletion"]["chain"].as_array().unwrap();
+        let intents = Vec::from_iter(chain.iter().map(|link| &link["intent"]));
+        assert_eq!(intents, ["Evict", "Taint", "Session"], "{state}");
+        let node = state["scheduling"]["node"].as_str().unwrap();
+        let lost = format!("Session|of {node} lost");
+        why::shows(&cluster, &format!("why pod/{pod}"), &[&lost]);
+    }
     cluster.stop();
 }
 

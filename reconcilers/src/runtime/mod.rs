@@ -5,6 +5,7 @@
 pub mod change;
 mod digest;
 pub mod events;
+mod explain;
 mod reconciler;
 mod refusal;
 mod registry;
@@ -16,10 +17,12 @@ mod waiting;
 mod wake_cause;
 mod work_queue;
 
+pub use explain::waiting_for;
 pub use reconciler::{Decision, Draft, Reconciler};
 pub use refusal::{Refusal, Verb, confirm, report_refusal};
 pub use registry::Reconcilers;
 pub use replay::{Comparison, Replayed, replay};
+pub(crate) use round::decide;
 pub use round::{Decided, LOGIC, Limits, RoundOutcome, run_round};
 pub use round_state::RoundState;
 pub use triggers::Triggers;

@@ -39,6 +39,28 @@ pub enum Waiting {
     Broken { why: String },
 }
 
+impl Waiting {
+    /// For programs: `reason` in `/reckon/v1/why`.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Unschedulable { .. } => "Unschedulable",
+            Self::Gated { .. } => "Gated",
+            Self::Pods { .. } => "Pods",
+            Self::Paused => "Paused",
+            Self::DeadlineExceeded => "DeadlineExceeded",
+            Self::OldPods { .. } => "OldPods",
+            Self::Finalizers { .. } => "Finalizers",
+            Self::Content { .. } => "Content",
+            Self::Dependents { .. } => "Dependents",
+            Self::PodCidr => "PodCidr",
+            Self::LoadBalancer { .. } => "LoadBalancer",
+            Self::Grace { .. } => "Grace",
+            Self::Unreadable { .. } => "Unreadable",
+            Self::Broken { .. } => "Broken",
+        }
+    }
+}
+
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -3,6 +3,10 @@
 //! The results of plugins that declare [`Caching::PerTemplate`] are computed once for the pods of an owner that look alike.
 //! Nodes with equal total scores are ordered by a hash of the node's name and the pod's uid.
 
+mod trace;
+
+pub use trace::{Candidate, Rejection, Trace};
+
 use super::node_info::NodeInfo;
 use super::plugin::{Caching, Cycle, Plugin, PreFilter};
 use crate::world::{CachedObject, World};

@@ -7,6 +7,7 @@
 //! the previous one is folded, and apply rejects other terms), and those of this round are reserved. Binds through the API write the node's
 //! `~binds` key. Each bind expects that key, the Node and the pod to be unchanged.
 
+mod explain;
 mod framework;
 mod indexes;
 mod node_info;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use types::conditions::{self, Condition};
 use types::events::{EventSpec, Severity};
 
+pub use framework::{Candidate, Rejection, Trace};
 pub use node_info::{BASIC_RESOURCES, NodeInfo};
 pub use plugin::{Caching, Cycle, MAX_SCORE, Plugin, PreFilter, Unfit};
 pub(crate) use plugins::first_toleration;

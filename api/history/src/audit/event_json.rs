@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 /// What is known of the requests whose restores took several events: which event came behind which.
 #[derive(Default)]
-pub(super) struct Restores(BTreeMap<ProposalId, Outcome>);
+pub(crate) struct Restores(BTreeMap<ProposalId, Outcome>);
 
 impl Restores {
     /// Looks for all of them at once, where there is one: it may take a search of all outcomes that are kept.
@@ -84,7 +84,7 @@ pub(crate) fn of_envelope(envelope: &Envelope) -> Map<String, Value> {
 }
 
 /// One object's change beside it.
-pub(super) fn with_change(
+pub(crate) fn with_change(
     mut item: Map<String, Value>,
     key: &Key,
     revision: u64,

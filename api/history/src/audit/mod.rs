@@ -1,4 +1,4 @@
-//! What happened to an object, who did it and why; the check of the history's digests; and holds, which keep history from being pruned.
+//! What happened to an object, who did it and what it caused; the check of the history's digests; and holds, which keep history from being pruned.
 //!
 //! A request that reaches before the horizon (the oldest retained revision) is refused, never answered from partial data.
 
@@ -6,12 +6,12 @@ pub(crate) mod blame;
 pub(crate) mod changes;
 pub(crate) mod compare;
 pub(crate) mod diff;
+pub(crate) mod effects;
 pub(crate) mod event_json;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub mod mask;
-mod query;
+pub(crate) mod query;
 pub mod verify;
-pub(crate) mod why;
 
 pub use history::of_key as object_history;

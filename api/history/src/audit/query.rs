@@ -19,7 +19,7 @@ pub(super) fn kind(call: &RequestContext) -> Result<&Kind, StatusError> {
 }
 
 /// The object that `resource`, `namespace` and `name` of the query name.
-pub(super) fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
+pub(crate) fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
     let (kind, name) = (kind(call)?, call.query.text("name"));
     if name.is_empty() {
         return Err(StatusError::bad_request(
@@ -35,7 +35,7 @@ pub(super) fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> 
 }
 
 /// Refuses to say that nothing ever happened to an object where history does not reach back to the first event.
-pub(super) fn before_horizon(call: &RequestContext, key: &Key) -> Result<(), StatusError> {
+pub(crate) fn before_horizon(call: &RequestContext, key: &Key) -> Result<(), StatusError> {
     match call.replica().view().retention.horizon_of(&key.resource) {
         0 => Ok(()),
         horizon => Err(StatusError::expired(format!(
@@ -45,7 +45,7 @@ pub(super) fn before_horizon(call: &RequestContext, key: &Key) -> Result<(), Sta
 }
 
 /// A number of the query that is no sign and no fraction.
-pub(super) fn number(call: &RequestContext, name: &str) -> Result<Option<u64>, StatusError> {
+pub(crate) fn number(call: &RequestContext, name: &str) -> Result<Option<u64>, StatusError> {
     match call.query.text(name) {
         "" => Ok(None),
         text => text.parse().map(Some).map_err(|_| {

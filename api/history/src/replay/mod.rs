@@ -4,6 +4,7 @@
 //! decisions to show, `lines` renders those as JSON, and `run` streams them for `route` and `backup`.
 
 mod backup;
+mod bind;
 mod lines;
 mod past_world;
 mod request;
@@ -13,6 +14,7 @@ mod run;
 mod sessions;
 
 pub use backup::of_backup;
+pub(crate) use bind::{NoTrace, trace_bind};
 pub use request::Request;
 pub use rounds::{Reason, ReplayedRound, Rounds, Verdict};
 pub use run::Replay;

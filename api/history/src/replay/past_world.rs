@@ -95,7 +95,7 @@ impl PastWorld {
     }
 }
 
-fn load(source: Source, resource: &str, world: &mut World) -> Result<(), ReplayError> {
+pub(super) fn load(source: Source, resource: &str, world: &mut World) -> Result<(), ReplayError> {
     let mut start = Bound::Unbounded;
     loop {
         source.check_cancelled()?;

@@ -18,7 +18,7 @@ const BATCH_BYTES: usize = 8 << 10;
 
 /// The change that started an object's deletion.
 #[derive(Clone)]
-pub(super) struct Deletion {
+pub(crate) struct Deletion {
     /// The event's revision.
     pub revision: u64,
     pub time: Time,
@@ -28,7 +28,7 @@ pub(super) struct Deletion {
 }
 
 /// Lives for one page, which bounds its cache.
-pub(super) struct Deleters<'a> {
+pub(crate) struct Deleters<'a> {
     store: &'a Store,
     catalog: &'a Catalog,
     cache: BTreeMap<Key, Deletion>,
@@ -66,7 +66,7 @@ impl<'a> Deleters<'a> {
     }
 
     /// The deletion that directly led to this change.
-    fn previous(
+    pub fn previous(
         &mut self,
         intent: &Intent,
         record: &ChangeRecord,
@@ -105,7 +105,7 @@ impl<'a> Deleters<'a> {
     }
 
     /// The start of the object's last deletion up to revision `to`.
-    fn last_deletion(
+    pub fn last_deletion(
         &self,
         key: &Key,
         mut to: u64,

@@ -2,7 +2,7 @@
 //!
 //! `range` turns times into revisions, `scan` reads one bounded page of that range, `filter` chooses changes, and `item` renders them.
 
-mod deleter;
+pub(crate) mod deleter;
 mod field;
 mod filter;
 mod follow;

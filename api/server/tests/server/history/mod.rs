@@ -4,3 +4,5 @@ mod archive;
 mod audit;
 mod replay;
 pub(crate) mod restore;
+mod restore;
+mod why;

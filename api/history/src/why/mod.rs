@@ -2,9 +2,15 @@
 //!
 //! A controller's event names the revision that triggered it, and the event with that revision is the previous link. An event of a user, an
 //! agent or a server has no cause and ends the chain. If the chain reaches the horizon, the links up to there are returned.
+//! `state` adds the object's present state. docs/debugging.md describes the fields.
 
-use super::event_json::{self, Restores};
-use super::query::{before_horizon, named, number};
+mod deletion;
+mod eviction;
+mod pod;
+mod state;
+
+use crate::audit::event_json::{self, Restores};
+use crate::audit::query::{before_horizon, named, number};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, Event, Folded, Key};
@@ -17,21 +23,44 @@ const LINKS_MAX: usize = 64;
 /// Versions read at once while the creation is looked for.
 const VERSIONS: usize = 256;
 
-/// `?resource=&namespace=&name=[&revision=]`
+/// `?resource=&namespace=&name=[&revision=][&state=true][&showSecrets=true]`
 pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
-    call.replica()
+    let view = call
+        .replica()
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
     let (kind, key) = named(call)?;
-    let start = match number(call, "revision")? {
-        Some(revision) => Some(revision),
-        None => created(call, &key)?,
+    let revision = number(call, "revision")?;
+    let wants_state = call.query.flag("state");
+    let created = match revision.is_none() || wants_state {
+        true => created(call, &key)?,
+        false => None,
     };
-    let Some(start) = start else {
-        before_horizon(call, &key)?;
-        return Err(StatusError::not_found(&kind.group, &kind.plural, &key.name));
+    let state = match wants_state {
+        true => Some(state::of(call, &view, &key, created).await?),
+        false => None,
     };
+    // An object whose changes are all pruned may still have a state to explain.
+    let has_state = state
+        .as_ref()
+        .is_some_and(|state| !state["waiting"][0].is_null() || !state["scheduling"].is_null());
+    let mut answer = match revision.or(created) {
+        Some(start) => chain(call, key, start)?,
+        None if has_state => json!({"chain": [], "complete": false}),
+        None => {
+            before_horizon(call, &key)?;
+            return Err(StatusError::not_found(&kind.group, &kind.plural, &key.name));
+        }
+    };
+    if let Some(state) = state {
+        answer["state"] = state;
+    }
+    Ok(Reply::json(200, &answer))
+}
+
+/// `{"chain", "complete"}`, from the object's change at revision `start`.
+fn chain(call: &RequestContext, key: Key, start: u64) -> Result<Value, StatusError> {
     let mut events = Vec::new();
     let (mut revision, mut wanted) = (start, Some(key));
     let mut ended = false;
@@ -59,10 +88,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         .iter()
         .map(|(event, revision, wanted)| link(&restores, event, *revision, wanted.as_ref()))
         .collect();
-    Ok(Reply::json(
-        200,
-        &json!({"chain": chain, "complete": ended}),
-    ))
+    Ok(json!({"chain": chain, "complete": ended}))
 }
 
 /// The revision of the object's last creation; None: it was never there, as far as history reaches.

@@ -1,0 +1,152 @@
+//! `GET /reckon/v1/effects`: the tree of events that an event caused, directly or through others. See docs/debugging.md.
+//!
+//! An event names only its cause, so the later events are scanned in order. No object is read.
+
+use super::event_json;
+use super::query::number;
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, past_error, unavailable};
+use eventstore::Envelope;
+use eventstore_disk::{ReadError, Store};
+use kinds::error::StatusError;
+use seams::{Order, blocking};
+use serde_json::{Value, json};
+
+const DEFAULT_LIMIT: u64 = 200;
+const MAX_LIMIT: u64 = 10_000;
+/// The later events are searched up to this size: about 300,000 events.
+const MAX_SCAN_BYTES: usize = 64 << 20;
+const BATCH_BYTES: usize = 256 << 10;
+/// Changes that are listed for one event.
+const MAX_CHANGES: usize = 20;
+
+/// `?revision=[&limit=]`
+pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    let revision = number(call, "revision")?.filter(|revision| *revision > 0);
+    let revision = revision.ok_or_else(|| {
+        StatusError::bad_request("revision is required and starts at 1, as in revision=1207")
+    })?;
+    let limit = number(call, "limit")?.unwrap_or(DEFAULT_LIMIT);
+    if !(1..=MAX_LIMIT).contains(&limit) {
+        let message = format!("limit must be between 1 and {MAX_LIMIT}");
+        return Err(StatusError::bad_request(message));
+    }
+    let view = call.replica().linearizable(call.deadline).await;
+    let newest = view.map_err(|error| unavailable(&error))?.revision;
+    let store = call.replica().store();
+    let Some(root) = store.recorded_at(revision).map_err(past_error)? else {
+        return Err(StatusError::bad_request(format!(
+            "revision {revision} is in the future: the cluster is at revision {newest}"
+        )));
+    };
+    let mut tree = Tree::new(&root.envelope, limit as usize);
+    let cut = blocking(|| tree.grow(store, newest)).map_err(past_error)?;
+    let searched_to = tree.searched_to;
+    let answer = json!({"items": tree.into_items(), "cut": cut, "searchedTo": searched_to, "revision": newest});
+    Ok(Reply::json(200, &answer))
+}
+
+struct Tree {
+    /// In the order of their revisions. The first is the root.
+    nodes: Vec<Node>,
+    /// Effects at most.
+    limit: usize,
+    searched_to: u64,
+}
+
+struct Node {
+    first: u64,
+    last: u64,
+    item: Value,
+    children: Vec<usize>,
+}
+
+impl Tree {
+    fn new(root: &Envelope, limit: usize) -> Self {
+        Self {
+            nodes: vec![Node::of(root)],
+            limit,
+            searched_to: root.last,
+        }
+    }
+
+    /// Searches up to revision `to`. Returns the bound that ended the search earlier, if one did.
+    fn grow(&mut self, store: &Store, to: u64) -> Result<Option<&'static str>, ReadError> {
+        let mut bytes = 0;
+        while self.searched_to < to {
+            if bytes >= MAX_SCAN_BYTES {
+                return Ok(Some("search"));
+            }
+            let range = self.searched_to + 1..=to;
+            let batch = store.scan_events(None, range, Order::Ascending, BATCH_BYTES)?;
+            if batch.events.is_empty() {
+                break;
+            }
+            bytes += batch.bytes;
+            if !batch.events.iter().all(|event| self.visit(&event.envelope)) {
+                return Ok(Some("limit"));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Adds the event if it is an effect. False if there is no room for it.
+    fn visit(&mut self, event: &Envelope) -> bool {
+        // What a round decided names it as the round, and not as the cause.
+        let parent = self.holding(event.cause.revision);
+        if let Some(parent) = parent.or_else(|| self.holding(event.cause.round)) {
+            let child = self.nodes.len();
+            if child > self.limit {
+                return false;
+            }
+            self.nodes[parent].children.push(child);
+            self.nodes.push(Node::of(event));
+        }
+        self.searched_to = event.last;
+        true
+    }
+
+    fn holding(&self, revision: u64) -> Option<usize> {
+        let index = self.nodes.partition_point(|node| node.last < revision);
+        (self.nodes.get(index)?.first <= revision).then_some(index)
+    }
+
+    /// Depth first. The list is flat, because a chain of status reports may be deeper than a JSON parser allows.
+    fn into_items(mut self) -> Vec<Value> {
+        let (mut items, mut stack) = (Vec::new(), vec![(0, 0, None)]);
+        while let Some((index, depth, parent)) = stack.pop() {
+            let node: &mut Node = &mut self.nodes[index];
+            let mut item = node.item.take();
+            (item["depth"], item["parent"]) = (json!(depth), json!(parent));
+            items.push(item);
+            let children = node.children.iter().rev();
+            stack.extend(children.map(|child| (*child, depth + 1, Some(node.last))));
+        }
+        items
+    }
+}
+
+impl Node {
+    fn of(event: &Envelope) -> Self {
+        let records = event.happened.changes().iter();
+        let records = records.filter(|record| !record.key.hidden());
+        let changes = records.clone().take(MAX_CHANGES).map(|record| {
+            let change = match (record.before, record.hash, record.deletion) {
+                (0, _, _) => "created",
+                (_, None, _) => "deleted",
+                (_, _, Some(_)) => "terminating",
+                _ => "updated",
+            };
+            json!({"key": event_json::key(&record.key), "changeRevision": record.revision, "change": change})
+        });
+        let mut item = event_json::of_envelope(event);
+        item.insert("changes".into(), changes.collect());
+        item.insert("changeCount".into(), json!(records.count()));
+        Self {
+            first: event.first,
+            last: event.last,
+            item: Value::Object(item),
+            children: Vec::new(),
+        }
+    }
+}

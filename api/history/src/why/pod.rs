@@ -1,0 +1,150 @@
+//! The state of a pod: how the scheduler filters and scores the nodes for it, and what its node waits for.
+
+use crate::audit::event_json;
+use crate::replay::{NoTrace, Source, trace_bind};
+use eventstore::{Actor, Envelope, Intent, Key, Time, View};
+use eventstore_disk::{ReadError, Store};
+use reconcilers::scheduler::{self, Scheduler, Trace};
+use reconcilers::{CachedObject, World};
+use seams::Order;
+use serde_json::{Map, Value, json};
+use tokio::time::Instant;
+
+/// A pod's changes are searched for its bind in at most this many batches.
+const MAX_BATCHES: usize = 256;
+const BATCH_BYTES: usize = 8 << 10;
+const MAX_CONTAINERS: usize = 20;
+
+pub(super) fn is_bound(world: &World, key: &Key) -> bool {
+    world.pod(key).is_some_and(|(_, pod)| pod.node.is_some())
+}
+
+/// None unless the scheduler is looking for a node for the pod.
+pub(super) fn pending(world: &World, key: &Key, now: Time) -> Option<Value> {
+    let trace = Scheduler::default().trace_pending(world, key, now)?;
+    Some(json!({"node": null, "bind": null, "trace": trace_json(&trace), "noTrace": null}))
+}
+
+pub(super) fn bound(
+    store: &Store,
+    view: &View,
+    key: &Key,
+    created: Option<u64>,
+    deadline: Instant,
+) -> Result<Value, ReadError> {
+    let node = view
+        .get(key)
+        .map(|pod| pod.to_value()["spec"]["nodeName"].take());
+    let (bind, is_creation_known) = match created {
+        Some(created) => find_bind(store, key, created, view.revision)?,
+        None => (None, false),
+    };
+    let source = Source {
+        store,
+        has_all_sessions: true,
+        is_cancelled: &|| Instant::now() >= deadline,
+    };
+    let trace = match &bind {
+        Some(bind) if matches!(bind.actor, Actor::Reconciler { .. }) => {
+            trace_bind(source, bind, key)?.map_err(|reason| match reason {
+                NoTrace::Pruned => "pruned",
+                NoTrace::OtherLogic => "otherLogic",
+                NoTrace::NotReproduced => "notReproduced",
+                NoTrace::TimedOut => "timedOut",
+            })
+        }
+        None if !is_creation_known => Err("pruned"),
+        _ => Err("notScheduled"),
+    };
+    let bind = bind.map(|bind| {
+        let mut item = event_json::of_envelope(&bind);
+        if let Intent::Bind { reason, .. } = &bind.intent {
+            item.insert("reason".into(), json!(reason.as_str()));
+        }
+        item
+    });
+    Ok(
+        json!({"node": node, "bind": bind, "trace": trace.as_ref().ok().map(trace_json), "noTrace": trace.err()}),
+    )
+}
+
+/// The first bind from revision `from` on, and whether the search began at the pod's creation.
+fn find_bind(
+    store: &Store,
+    key: &Key,
+    mut from: u64,
+    to: u64,
+) -> Result<(Option<Envelope>, bool), ReadError> {
+    let mut is_creation_known = false;
+    for _ in 0..MAX_BATCHES {
+        let batch = store.scan_events(Some(key), from..=to, Order::Ascending, BATCH_BYTES)?;
+        if batch.events.is_empty() {
+            break;
+        }
+        for event in batch.events.into_iter().map(|event| event.envelope) {
+            let mut changes = event.happened.changes().iter();
+            is_creation_known |= changes.any(|change| change.key == *key && change.before == 0);
+            from = event.last + 1;
+            if matches!(event.intent, Intent::Bind { .. }) {
+                return Ok((Some(event), is_creation_known));
+            }
+        }
+    }
+    Ok((None, is_creation_known))
+}
+
+fn trace_json(trace: &Trace) -> Value {
+    let by_plugin = |numbers: &mut dyn Iterator<Item = i64>| -> Map<String, Value> {
+        let plugins = trace.weights.iter().map(|(name, _)| (*name).to_owned());
+        plugins.zip(numbers.map(Value::from)).collect()
+    };
+    let rejections = trace.rejections.iter().map(|rejection| {
+        json!({"plugin": rejection.plugin, "reason": rejection.reason, "count": rejection.count, "nodes": rejection.nodes})
+    });
+    let candidates = trace.candidates.iter().map(|candidate| {
+        let scores = by_plugin(&mut candidate.scores.iter().copied());
+        json!({"node": candidate.node, "total": candidate.total, "scores": scores})
+    });
+    let weights = by_plugin(&mut trace.weights.iter().map(|(_, weight)| *weight));
+    json!({
+        "nodes": trace.nodes, "feasible": trace.feasible,
+        "rejections": Vec::from_iter(rejections), "omittedRejections": trace.omitted_rejections,
+        "weights": weights, "candidates": Vec::from_iter(candidates),
+    })
+}
+
+/// What a pod waits for outside the reconcilers: (actor, reason, message).
+pub(super) fn waiting(cached: &CachedObject) -> Vec<(Value, String, String)> {
+    let Some(pod) = cached.pod() else {
+        return Vec::new();
+    };
+    let Some(node) = &pod.node else {
+        let message = format!("the scheduler {} has not bound the pod", pod.scheduler);
+        let other = (Value::Null, "OtherScheduler".to_owned(), message);
+        return Vec::from_iter((pod.scheduler != scheduler::NAME).then_some(other));
+    };
+    let agent = json!({"kind": "agent", "name": node});
+    if let Some(deletion) = cached.object.stamps.deletion {
+        let message = "the node has not reported that the containers are stopped".to_owned();
+        let stopping = (agent, "Terminating".to_owned(), message);
+        return Vec::from_iter((deletion.grace_s > 0).then_some(stopping));
+    }
+    let object = cached.object.to_value();
+    let lists = ["initContainerStatuses", "containerStatuses"];
+    let lists = lists.map(|list| object["status"][list].as_array());
+    if lists.iter().all(Option::is_none) && object["status"]["phase"] == "Pending" {
+        let message = "the node has not reported on the pod".to_owned();
+        return vec![(agent, "NotStarted".to_owned(), message)];
+    }
+    let containers = lists.into_iter().flatten().flatten();
+    let reasons = containers.filter_map(|container| {
+        let waiting = &container["state"]["waiting"];
+        let (reason, name) = (waiting["reason"].as_str()?, container["name"].as_str()?);
+        let message = match waiting["message"].as_str() {
+            Some(message) => format!("container {name}: {message}"),
+            None => format!("container {name}"),
+        };
+        Some((agent.clone(), reason.to_owned(), message))
+    });
+    reasons.take(MAX_CONTAINERS).collect()
+}

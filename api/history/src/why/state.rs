@@ -1,0 +1,98 @@
+//! The present state of an object: how it came to be deleted, what it waits for, and how it was scheduled.
+
+use super::{deletion, pod};
+use apiserver::request::RequestContext;
+use apiserver::response::past_error;
+use eventstore::{Key, View};
+use kinds::error::StatusError;
+use reconcilers::{Config, Waiting, World, all_indexes};
+use seams::blocking;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+/// Each explanation takes a core, and memory for an index of the cluster's objects.
+const MAX_EXPLANATIONS: usize = 2;
+/// For waiting and for reading the past. It is below the time that the command waits for an answer.
+const TIME_LIMIT: Duration = Duration::from_secs(20);
+/// A message may list a reason for each node.
+const MAX_MESSAGE_BYTES: usize = 1_000;
+
+static RUNNING: Semaphore = Semaphore::const_new(MAX_EXPLANATIONS);
+
+/// `created` is the revision of the object's creation, or of its oldest retained change.
+pub(super) async fn of(
+    call: &RequestContext,
+    view: &View,
+    key: &Key,
+    created: Option<u64>,
+) -> Result<Value, StatusError> {
+    let object = view.get(key);
+    let mut state =
+        json!({"exists": object.is_some(), "deletion": null, "waiting": [], "scheduling": null});
+    if object.is_none_or(|object| object.is_terminating()) {
+        state["deletion"] =
+            blocking(|| deletion::of(call, key, view.revision)).map_err(past_error)?;
+    }
+    if object.is_none() {
+        return Ok(state);
+    }
+    let deadline = call.deadline.min(Instant::now() + TIME_LIMIT);
+    let _permit = timeout_at(deadline, RUNNING.acquire()).await.map_err(|_| {
+        let message = "this server is busy explaining other objects; try again later";
+        StatusError::too_many_requests(message, 5)
+    })?;
+    blocking(|| {
+        let world = World::from_view(view, &all_indexes());
+        state["waiting"] = Value::Array(waiting(&world, key, view));
+        state["scheduling"] = match pod::pending(&world, key, view.clock) {
+            Some(pending) => pending,
+            None if pod::is_bound(&world, key) => {
+                drop(world);
+                let store = call.replica().store();
+                pod::bound(store, view, key, created, deadline).map_err(past_error)?
+            }
+            None => Value::Null,
+        };
+        Ok(state)
+    })
+}
+
+fn waiting(world: &World, key: &Key, view: &View) -> Vec<Value> {
+    let config = world.config().and_then(|stored| Config::read(stored));
+    let reconcilers = reconcilers::all(&config.unwrap_or_default());
+    let reasons = reconcilers::waiting_for(&reconcilers, world, key, view.clock);
+    let of_reconciler = |(name, waiting): &(&str, Waiting)| {
+        let actor = json!({"kind": "reconciler", "name": name});
+        reason(actor, waiting.name(), waiting.to_string())
+    };
+    let mut items = Vec::from_iter(reasons.iter().map(of_reconciler));
+    if let Some(cached) = world.get(key) {
+        let of_pod = pod::waiting(cached).into_iter();
+        items.extend(of_pod.map(|(actor, name, message)| reason(actor, &name, message)));
+        let mut known = reasons.iter();
+        if cached.object.is_terminating()
+            && !cached.meta.finalizers.is_empty()
+            && !known.any(|(_, waiting)| matches!(waiting, Waiting::Finalizers { .. }))
+        {
+            let finalizers = cached
+                .meta
+                .finalizers
+                .iter()
+                .map(ToString::to_string)
+                .collect();
+            let waiting = Waiting::Finalizers { finalizers };
+            items.push(reason(Value::Null, waiting.name(), waiting.to_string()));
+        }
+    }
+    items
+}
+
+fn reason(actor: Value, name: &str, mut message: String) -> Value {
+    if message.len() > MAX_MESSAGE_BYTES {
+        message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
+        message.push('…');
+    }
+    json!({"actor": actor, "reason": name, "message": message})
+}
