@@ -4,5 +4,4 @@ mod archive;
 mod audit;
 mod replay;
 pub(crate) mod restore;
-mod restore;
 mod why;
