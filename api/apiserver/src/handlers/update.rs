@@ -74,7 +74,10 @@ pub(super) async fn replace(
     body::check_name(target, &object)?;
     let is_unconditional = text(&object["metadata"]["resourceVersion"]).is_empty();
     let modify = |_: &Value, _: &str| {
-        if is_unconditional && !kind.unconditional_update && part == Part::Whole {
+        if is_unconditional
+            && !kind.unconditional_update
+            && matches!(part, Part::Whole | Part::Status)
+        {
             let error = FieldError::invalid(
                 "metadata.resourceVersion",
                 0,

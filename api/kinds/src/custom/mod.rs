@@ -67,6 +67,7 @@ pub fn to_resource(crd: &Value) -> Result<Resource, String> {
                 .filter_map(|(one, is_on)| is_on.then_some(one))
                 .collect(),
             selectable,
+            deprecation_warning: deprecation_warning(crd, own),
             ..Version::new(name, schemas)
         });
     }
@@ -132,7 +133,7 @@ fn definition(crd: &Value, version: &Value) -> Definition {
 }
 
 /// The version's own warning, or one that names the newest version that is served and not deprecated.
-pub fn deprecation_warning(crd: &Value, version: &Value) -> Option<String> {
+fn deprecation_warning(crd: &Value, version: &Value) -> Option<String> {
     if version["deprecated"] != true {
         return None;
     }

@@ -217,6 +217,20 @@ fn bad_objects_are_refused() {
 }
 
 #[test]
+fn a_patch_cannot_change_the_kind() {
+    let kind = widgets();
+    let (old, body) = (stored(&kind, json!({})), br#"{"kind":"Gadget"}"#);
+    let patched = crate::patch::patch(
+        kind.schema(),
+        PatchType::Merge,
+        &old,
+        body,
+        FieldValidation::Warn,
+    );
+    assert!(patched.unwrap_err().message.ends_with("must be Widget"));
+}
+
+#[test]
 fn the_status_subresource_separates_status_from_the_rest() {
     let (with, without) = (
         widgets(),
@@ -386,6 +400,11 @@ fn server_side_apply_follows_the_schema() {
 
 #[test]
 fn a_deprecated_version_names_its_successor() {
+    let kind = kind_of(&widgets_with(json!({"deprecated": true})));
+    assert_eq!(
+        kind.deprecation_warning(),
+        Some("example.com/v1 Widget is deprecated")
+    );
     let versions = json!([
         {"name": "v1alpha1", "deprecated": true, "deprecationWarning": "own"},
         {"name": "v1beta1", "deprecated": true},

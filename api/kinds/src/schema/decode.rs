@@ -120,7 +120,7 @@ pub fn decode(
         ))
     };
     if schema.definition().is_some() {
-        unstructured::check_type(schema, &value, text)?;
+        unstructured::check_type(schema, &value, text, &unrecognized)?;
     }
     let target = match &schema.gvk {
         None => schema,
@@ -203,7 +203,10 @@ pub fn decode_patched(
             [FieldError::invalid("patch", shown.as_str(), error)],
         )
     };
-    if let Some(wanted) = &schema.gvk {
+    if schema.definition().is_some() {
+        let missing = |error: &str| refuse(error.to_owned());
+        unstructured::check_type(schema, &patched, shown.as_bytes(), &missing)?;
+    } else if let Some(wanted) = &schema.gvk {
         let (group, version, kind) = kind_of(&patched, schema).map_err(refuse)?;
         if (&group, &version, &kind) != (&wanted.0, &wanted.1, &wanted.2) {
             let found = api_version(&group, &version);

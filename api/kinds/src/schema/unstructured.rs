@@ -16,15 +16,18 @@ const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 /// How much of a body without a kind is repeated in the error.
 const SHOWN_BYTES_MAX: usize = 1024;
 
-/// A custom resource must name its own type, because no Go type stands in for a missing one.
-pub(super) fn check_type(schema: &Schema, value: &Value, body: &[u8]) -> Result<(), StatusError> {
+/// A custom resource must name its own type, because no Go type stands in for a missing one. `unrecognized` makes the error for that.
+pub(super) fn check_type(
+    schema: &Schema,
+    value: &Value,
+    body: &[u8],
+    unrecognized: &dyn Fn(&str) -> StatusError,
+) -> Result<(), StatusError> {
     let (group, version, kind) = schema.gvk.clone().unwrap_or_default();
     let (expected, found) = (format!("{group}/{version}"), text(&value["apiVersion"]));
     let missing = |field: &str| {
         let shown = String::from_utf8_lossy(&body[..body.len().min(SHOWN_BYTES_MAX)]);
-        StatusError::bad_request(format!(
-            "the object provided is unrecognized (must be of type {kind}): Object '{field}' is missing in '{shown}'"
-        ))
+        unrecognized(&format!("Object '{field}' is missing in '{shown}'"))
     };
     match text(&value["kind"]) {
         "" => Err(missing("Kind")),

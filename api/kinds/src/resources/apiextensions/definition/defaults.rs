@@ -1,17 +1,42 @@
 //! Validates the defaults of a structural schema: each must survive pruning, and be a valid value of its field.
 
+use crate::cel::rules::Rules;
 use crate::error::FieldError;
 use crate::resources::apiextensions::embedded;
 use crate::resources::checks::Findings;
 use crate::schema::structural::{ERRORS_MAX, Node};
 use crate::schema::unstructured::coerce_embedded;
 use serde_json::{Value, json};
+use types::json::entries;
 
 /// The way from an embedded resource down to a value in its type or metadata: field names, and None for a list's item.
 type Trail<'a> = Vec<Option<&'a str>>;
 
 pub(super) fn validate(openapi: &Value, path: &str, found: &mut Findings) {
     visit(&Node::root(openapi), &Trail::new(), path, found);
+}
+
+/// Evaluates the validation rules at and below each field that has a default. The schema is otherwise valid.
+pub(super) fn validate_by_rules(openapi: &Value, path: &str, found: &mut Findings) {
+    if !openapi.is_object() || found.0.len() >= ERRORS_MAX {
+        return;
+    }
+    // As the only field of an object, so that the rules of its real parents do not run.
+    if let Some(default) = openapi.get("default")
+        && let Ok(rules) = Rules::compile(
+            &json!({"type": "object", "properties": {"default": openapi}}),
+            path,
+        )
+    {
+        for mut error in rules.validate(None, &json!({"default": default})) {
+            error.path = format!("{path}.{}", error.path);
+            found.0.push(error);
+        }
+    }
+    validate_by_rules(&openapi["items"], &format!("{path}.items"), found);
+    for (name, property) in entries(&openapi["properties"]) {
+        validate_by_rules(property, &format!("{path}.properties[{name}]"), found);
+    }
 }
 
 fn visit<'a>(node: &'a Node, trail: &Trail<'a>, path: &str, found: &mut Findings) {

@@ -70,8 +70,12 @@ pub(super) fn validate(openapi: &Value, has_status: bool, path: &str, all: &mut 
             found.invalid(path, "", "OpenAPIV3Schema 'schema' is not supported");
         } else if let Err(error) = SchemaSet::from_openapi("example.com", "v1", "", openapi) {
             found.invalid(path, "", error.to_string());
-        } else if let Err(errors) = Rules::compile(openapi, path) {
-            found.0.extend(errors);
+        } else {
+            match Rules::compile(openapi, path) {
+                Ok(rules) if rules.is_empty() => {}
+                Ok(_) => defaults::validate_by_rules(openapi, path, &mut found),
+                Err(errors) => found.0.extend(errors),
+            }
         }
     }
     all.0.extend(found.0);

@@ -97,6 +97,7 @@ const PROPERTIES: &str = r##"[
 [{"type": "array", "items": {"type": "object"}, "x-kubernetes-list-type": "map"}, [".x-kubernetes-list-map-keys: Required"]],
 [{"type": "array", "items": {"type": "object", "properties": {"k": {"type": "string"}}}, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k", "l"]}, [".x-kubernetes-list-map-keys: …names of item properties", ".items.properties[k].default: Required"]],
 [{"type": "integer", "minimum": 1, "default": 0}, [".default: Invalid value: 0:  in body should be greater than or equal to 1"]],
+[{"type": "integer", "default": 0, "x-kubernetes-validations": [{"rule": "self > 0"}]}, [".default: …failed rule: self > 0"]],
 [{"type": "object", "default": {"b": 1}}, [".default: …must not have unknown fields"]],
 [{"type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true, "default": {"kind": "A"}}, [".default.apiVersion: Required"]],
 [{"type": "object", "x-kubernetes-embedded-resource": true, "properties": {"metadata": {"type": "object", "default": {"name": "a/b"}}}}, [".properties[metadata].default: …must result in valid metadata"]]
