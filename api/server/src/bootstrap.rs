@@ -1,7 +1,9 @@
 //! The first events of a cluster: its id and log version, then the objects that every Kubernetes cluster has.
 //!
-//! The leader does this, and each step has an expectation, so two leaders cannot do it twice. As in Kubernetes, the Service
-//! `default/kubernetes` comes back when it is deleted.
+//! The leader does this, and each step has an expectation, so two leaders cannot do it twice. The leader repeats it, so
+//! an upgraded cluster gets the objects that its first release lacked, and those that are deleted come back, as in Kubernetes.
+
+mod default_objects;
 
 use crate::config::Config;
 use apiserver::ReadinessCheck;
@@ -21,6 +23,9 @@ use types::write::Operation;
 const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(50);
 const REPAIR_INTERVAL: Duration = Duration::from_secs(10);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// IPAddress objects that one event creates or deletes, and such events in one check.
+const ADDRESS_REPAIRS_MAX: usize = 500;
+const ADDRESS_BATCHES_MAX: usize = 20;
 
 /// The API's own Service.
 const SERVICE_NAMESPACE: &str = "default";
@@ -88,6 +93,14 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
             Err(error) => return Err(error.into()),
         }
     }
+    // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
+    match default_objects::ensure(registry, config).await {
+        Err(WriteError::Refused(error)) => tracing::warn!(
+            error = error.message,
+            "failed to create the default objects; retrying"
+        ),
+        result => result?,
+    }
     for name in SYSTEM_NAMESPACES {
         let namespace =
             json!({"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": name}});
@@ -99,7 +112,31 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
     };
     let address = claims::api_service_address(&config.service_cidr).map_err(WriteError::Refused)?;
     let key = Key::new("services", SERVICE_NAMESPACE, SERVICE);
-    ensure(registry, key, service_object(address, port)).await
+    ensure(registry, key, service_object(address, port)).await?;
+    repair_addresses(registry).await
+}
+
+/// Servers of earlier releases allocate and release cluster IPs without writing their IPAddress objects.
+async fn repair_addresses(registry: &Registry) -> Result<(), WriteError> {
+    for _ in 0..ADDRESS_BATCHES_MAX {
+        let mut count = 0;
+        let mut planner = |view: &View| {
+            let repairs = claims::address_repairs(view, ADDRESS_REPAIRS_MAX);
+            count = repairs.len();
+            let writes = repairs
+                .into_iter()
+                .map(|(key, operation)| registry.resolve(key, operation));
+            let intent = Intent::Reconcile {
+                what: "repair IP addresses".into(),
+            };
+            Ok(Plan::new(intent, writes.collect::<Result<_, _>>()?))
+        };
+        write(registry, &mut planner).await?;
+        if count == 0 {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Creates the object unless it exists.

@@ -147,7 +147,9 @@ pub fn desired_in(
     let view = store.view();
     let resources = view
         .resources()
-        .filter(|resource| !resource.starts_with('~') && !OBSERVED.contains(&resource.as_str()));
+        .filter(|resource| !resource.starts_with('~') && !OBSERVED.contains(&resource.as_str()))
+        // They follow the addresses of Services, which a restore may change.
+        .filter(|resource| *resource != "networking.k8s.io/ipaddresses");
     let mut all = Desired::new();
     for resource in resources {
         let page = store.list_at(resource, namespace, revision, .., usize::MAX);

@@ -1,6 +1,7 @@
 //! The range of Service addresses, and the random choice of a free member of a range.
 
 use crate::error::StatusError;
+use crate::resources::networking::servicecidr::PREFIX_LENGTHS;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 
@@ -38,7 +39,7 @@ impl AddressRange {
         let read = || {
             let (address, bits) = cidr.split_once('/')?;
             let (address, bits): (Ipv4Addr, u32) = (address.parse().ok()?, bits.parse().ok()?);
-            (8..=30).contains(&bits).then(|| Self {
+            PREFIX_LENGTHS.contains(&bits).then(|| Self {
                 network: u32::from(address) & (u32::MAX << (32 - bits)),
                 bits,
             })

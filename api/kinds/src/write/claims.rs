@@ -3,17 +3,20 @@
 //! Each is a claim, a hidden key that is written in its holder's proposal, so the log rejects the slower of two writers. A claim whose
 //! owner no longer holds it counts as free, and is taken over at its revision.
 
-use super::Environment;
 use super::address_range::{AddressRange, pick};
+use super::{Environment, ip_addresses};
 use crate::admission::{Effects, Overlay};
 use crate::error::{FieldError, StatusError};
 use crate::kind::{Checked, Claim, Kind, Want};
 use crate::resources::core::service::{
-    address_refused, address_taken, port_out_of_range, port_taken,
+    self, address_refused, address_taken, port_out_of_range, port_taken,
 };
+use crate::resources::networking::{ipaddress, servicecidr};
 use eventstore::{Body, Change, Expectation, Expected, Key, Mutation, Object, View};
 use serde_json::{Map, Value, json};
 use std::net::{IpAddr, Ipv4Addr};
+use types::deletion::DeleteOptions;
+use types::write::Operation;
 
 const ADDRESSES: &str = "~clusterips";
 const PORTS: &str = "~nodeports";
@@ -22,13 +25,51 @@ const PORT_MAX: u16 = 32_767;
 /// The first port that a dry run shows. As in Kubernetes, it is one that is never allocated.
 const DRY_RUN_PORT: u16 = 32_769;
 
+/// An IPAddress counts as a claim, because it moves between holders and is restored together with one.
 pub fn is_claim(key: &Key) -> bool {
-    matches!(&*key.resource, ADDRESSES | PORTS)
+    matches!(&*key.resource, ADDRESSES | PORTS | ipaddress::RESOURCE)
 }
 
 /// The first address of the range, which belongs to the Service `default/kubernetes`.
 pub fn api_service_address(service_cidr: &str) -> Checked<Ipv4Addr> {
     Ok(AddressRange::parse(service_cidr)?.at(1))
+}
+
+/// At most `max` writes that bring the IPAddress objects into line with the claims. One that names the wrong Service is deleted by
+/// one call and created by the next.
+pub fn address_repairs(view: &View, max: usize) -> Vec<(Key, Operation)> {
+    let holder_of = |address: &str| {
+        let holder = view.get(&owner_of(view.get(&Key::new(ADDRESSES, "", address))?)?)?;
+        let claim = Claim::ServiceAddress(address.parse().ok()?);
+        let holds = (service::KIND.hooks.claims)(&holder.to_value()).contains(&claim);
+        holds.then(|| holder.key.clone())
+    };
+    let stale = view.list(ipaddress::RESOURCE, None).filter(|address| {
+        let shown = ip_addresses::shown_holder(address).filter(|_| !address.is_terminating());
+        let claim = view.get(&Key::new(ADDRESSES, "", address.key.name.clone()));
+        let holder = claim.and_then(|claim| view.get(&owner_of(claim)?));
+        shown.is_some_and(|shown| match holder {
+            // Only a Service that may have been replaced since then is decoded.
+            Some(holder) if holder.stamps.created <= address.stamps.created => holder.key != shown,
+            _ => holder_of(&address.key.name) != Some(shown),
+        })
+    });
+    let deletions = stale.map(|address| {
+        (
+            address.key.clone(),
+            Operation::Delete(DeleteOptions::default()),
+        )
+    });
+    let unshown = view
+        .list(ADDRESSES, None)
+        .map(|claim| ip_addresses::key_of(&claim.key.name));
+    let creations = unshown
+        .filter(|key| view.get(key).is_none())
+        .filter_map(|key| {
+            let object = ip_addresses::object(&key.name, &holder_of(&key.name)?);
+            Some((key, Operation::Create(object)))
+        });
+    deletions.chain(creations).take(max).collect()
 }
 
 /// The claims that an update from `old` to `new` releases.
@@ -78,6 +119,9 @@ pub(super) fn release(view: &View, owner: &Key, claims: &[Claim], effects: &mut 
                 key,
                 what: Mutation::Remove,
             });
+            if &*claim.key.resource == ADDRESSES {
+                ip_addresses::remove(view, &claim.key.name, effects);
+            }
         }
     }
 }
@@ -151,18 +195,25 @@ impl Allocator<'_> {
                 ..
             } => {
                 let ip = IpAddr::from(*address);
-                if !AddressRange::parse(cidr)?.holds(*address) {
+                // A Service keeps its address when its ServiceCIDR is deleted.
+                let claim = Claim::ServiceAddress(ip);
+                if !held.contains(&claim) && !self.is_in_range(&claim) {
                     return Err(invalid(address_refused(object, path, ip, cidr)));
                 }
-                let claim = Some(Claim::ServiceAddress(ip)).filter(is_free);
+                let claim = Some(claim).filter(is_free);
                 claim.ok_or_else(|| invalid(address_taken(object, path, ip)))
             }
             Want::ServiceAddress { .. } => {
-                let range = AddressRange::parse(cidr)?;
-                let at = |offset| if_unused(Claim::ServiceAddress(range.at(offset).into()));
+                let pick_from = |range: AddressRange| {
+                    let at = |offset| if_unused(Claim::ServiceAddress(range.at(offset).into()));
+                    pick(range.dynamic(), draw, at)
+                };
                 let full =
                     || StatusError::internal("failed to allocate a serviceIP: range is full");
-                pick(range.dynamic(), draw, at).ok_or_else(full)
+                let picked = pick_from(AddressRange::parse(cidr)?);
+                picked
+                    .or_else(|| self.additional_ranges().find_map(pick_from))
+                    .ok_or_else(full)
             }
             Want::NodePort {
                 path,
@@ -193,7 +244,14 @@ impl Allocator<'_> {
             .cluster
             .get(&key_of(claim))
             .and_then(|claim| owner_of(claim));
-        let holder = holder.filter(|holder| holder != self.owner);
+        if holder.as_ref() == Some(self.owner) {
+            return true;
+        }
+        if let Claim::ServiceAddress(address) = claim
+            && ip_addresses::is_reserved(self.cluster, &address.to_string())
+        {
+            return false;
+        }
         let holder = holder.and_then(|holder| self.cluster.get(&holder));
         holder.is_none_or(|holder| {
             !self
@@ -207,11 +265,23 @@ impl Allocator<'_> {
     fn is_in_range(&self, claim: &Claim) -> bool {
         match claim {
             Claim::ServiceAddress(IpAddr::V4(address)) => {
-                AddressRange::parse(&self.env.service_cidr).is_ok_and(|range| range.holds(*address))
+                let holds = |range: AddressRange| range.holds(*address);
+                AddressRange::parse(&self.env.service_cidr).is_ok_and(holds)
+                    || self.additional_ranges().any(holds)
             }
             Claim::ServiceAddress(IpAddr::V6(_)) => false,
             Claim::NodePort(port) => (PORT_MIN..=PORT_MAX).contains(port),
         }
+    }
+
+    /// The ranges of the ServiceCIDRs that users have added.
+    fn additional_ranges(&self) -> impl Iterator<Item = AddressRange> {
+        let stored = self.cluster.list(servicecidr::RESOURCE, "");
+        let added = stored
+            .filter(|range| range.key.name != servicecidr::DEFAULT_NAME && !range.is_terminating());
+        added.filter_map(|range| {
+            AddressRange::parse(servicecidr::usable_range(&range.to_value())?).ok()
+        })
     }
 
     fn claim(&self, claim: &Claim, effects: &mut Effects) {
@@ -226,6 +296,9 @@ impl Allocator<'_> {
                 delete_grace_s: None,
             },
         });
+        if let Claim::ServiceAddress(address) = claim {
+            ip_addresses::show(self.cluster, &address.to_string(), self.owner, effects);
+        }
     }
 }
 

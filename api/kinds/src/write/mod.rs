@@ -11,6 +11,7 @@
 mod address_range;
 pub mod claims;
 mod commit;
+mod ip_addresses;
 mod pending;
 mod preconditions;
 mod request;

@@ -1,5 +1,6 @@
 //! Transactions against a real state: what they propose, and what apply makes of it.
 
+mod addresses;
 mod classes;
 
 use super::*;
@@ -251,7 +252,11 @@ fn any_writer_releases_the_claims_of_what_it_removes() {
     let created = cluster.commit(create_service("a", "10.96.0.9")).unwrap();
     assert_eq!(
         created,
-        ["put services/default/a", "put ~clusterips/10.96.0.9"]
+        [
+            "put services/default/a",
+            "put ~clusterips/10.96.0.9",
+            "put networking.k8s.io/ipaddresses/10.96.0.9"
+        ]
     );
     assert_eq!(
         cluster.commit(create_service("b", "10.96.0.9")),
@@ -264,7 +269,11 @@ fn any_writer_releases_the_claims_of_what_it_removes() {
     )]);
     assert_eq!(
         removed.unwrap(),
-        ["remove services/default/a", "remove ~clusterips/10.96.0.9"]
+        [
+            "remove services/default/a",
+            "remove ~clusterips/10.96.0.9",
+            "remove networking.k8s.io/ipaddresses/10.96.0.9"
+        ]
     );
 }
 

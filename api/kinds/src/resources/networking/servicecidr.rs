@@ -2,7 +2,7 @@
 
 use super::{GROUP, addresses};
 use crate::error::FieldError;
-use crate::kind::{Column, Hooks, KindRow, Subresource};
+use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::formats::{indexed, joined};
 use crate::resources::status::keep_all_but_status_and_managers;
@@ -10,12 +10,16 @@ use crate::resources::strategy::keep_status;
 use crate::restore::{RestoreHooks, RestoreOrder};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use std::ops::RangeInclusive;
 use types::json::{items, text};
 
 /// The name in the store.
 pub const RESOURCE: &str = "networking.k8s.io/servicecidrs";
 /// The object that shows the range which the servers were started with.
 pub const DEFAULT_NAME: &str = "kubernetes";
+
+/// The sizes of IPv4 range that the allocator can use.
+pub const PREFIX_LENGTHS: RangeInclusive<u32> = 8..=30;
 
 pub static KIND: KindRow = KindRow {
     group: GROUP,
@@ -27,8 +31,8 @@ pub static KIND: KindRow = KindRow {
     schema: "io.k8s.api.networking.v1.ServiceCIDR",
     columns: COLUMNS,
     hooks: Hooks {
-        prepare_create: |range, _| range["status"] = json!({}),
-        prepare_update: |old, new, _| keep_status(old, new),
+        prepare_create: report_readiness,
+        prepare_update,
         prepare_status: |old, new, _| keep_all_but_status_and_managers(old, new),
         validate,
         validate_update,
@@ -56,6 +60,37 @@ fn cells(range: &Value, now_ms: i64) -> Vec<Value> {
         json!(joined(&range["spec"]["cidrs"])),
         age(range, now_ms),
     ]
+}
+
+/// The CIDR that Services are allocated from, if the object has one.
+pub fn usable_range(range: &Value) -> Option<&str> {
+    let is_usable = |network: ipnet::IpNet| {
+        network.addr().is_ipv4() && PREFIX_LENGTHS.contains(&network.prefix_len().into())
+    };
+    let mut cidrs = items(&range["spec"]["cidrs"]).iter().map(text);
+    cidrs.find(|cidr| addresses::parse_cidr(cidr).is_some_and(is_usable))
+}
+
+/// The allocator reads the stored object, so a range is ready as soon as it is written.
+fn report_readiness(range: &mut Value, context: &Context) {
+    let (status, reason, message) = match usable_range(range) {
+        Some(_) => ("True", "", "Kubernetes Service CIDR is ready"),
+        None => (
+            "False",
+            "Unsupported",
+            "cluster IPs are allocated only from IPv4 ranges between /8 and /30",
+        ),
+    };
+    range["status"] = json!({"conditions": [
+        {"type": "Ready", "status": status, "lastTransitionTime": context.now, "reason": reason, "message": message},
+    ]});
+}
+
+fn prepare_update(old: &Value, new: &mut Value, context: &Context) {
+    keep_status(old, new);
+    if usable_range(old) != usable_range(new) {
+        report_readiness(new, context);
+    }
 }
 
 fn validate(range: &Value) -> Vec<FieldError> {
@@ -113,6 +148,21 @@ impl RestoreHooks for ServiceCidrRestore {
 mod tests {
     use super::*;
     use crate::resources::sample::Sample;
+
+    #[test]
+    fn a_range_is_ready_if_addresses_can_be_allocated_from_it() {
+        let ipv6 = Sample::new(&KIND, "{spec: {cidrs: ['fd00::/112']}}");
+        for (range, ready) in [
+            (ipv6.with("{spec: {cidrs: [10.0.0.0/31]}}"), "False"),
+            (
+                ipv6.updated("{spec: {cidrs: ['fd00::/112', 10.0.0.0/24]}}"),
+                "True",
+            ),
+            (ipv6, "False"),
+        ] {
+            assert_eq!(range.stored["status"]["conditions"][0]["status"], ready);
+        }
+    }
 
     #[test]
     fn ranges_are_validated_and_printed() {

@@ -1,0 +1,52 @@
+//! The cluster-scoped objects that every cluster has. Those that are missing are created in one event; the others are left as they are.
+
+use crate::config::Config;
+use apiserver::registry::{Plan, Registry, WriteError};
+use eventstore::{Intent, Key, View};
+use kinds::catalog::Catalog;
+use kinds::error::StatusError;
+use kinds::resources::flowcontrol;
+use kinds::resources::networking::servicecidr;
+use kinds::resources::scheduling::priorityclass::{SYSTEM_CLASSES, SystemClass};
+use kinds::write::Write;
+use serde_json::{Value, json};
+use types::json::text;
+use types::write::Operation;
+
+/// Each source gives objects of built-in kinds, with `apiVersion` and `kind`.
+const SOURCES: &[fn(&Config) -> Vec<Value>] = &[
+    |_| SYSTEM_CLASSES.iter().map(SystemClass::to_object).collect(),
+    |config| vec![service_cidr(&config.service_cidr)],
+    |_| flowcontrol::defaults::objects(),
+];
+
+pub(super) async fn ensure(registry: &Registry, config: &Config) -> Result<(), WriteError> {
+    let objects = SOURCES.iter().flat_map(|source| source(config));
+    let creates: Result<Vec<Write>, _> = objects.map(create).collect();
+    let creates = creates.map_err(WriteError::Refused)?;
+    let mut planner = |view: &View| {
+        let missing = creates
+            .iter()
+            .filter(|create| view.get(&create.key).is_none());
+        Ok(Plan::new(Intent::Create, missing.cloned().collect()))
+    };
+    super::write(registry, &mut planner).await
+}
+
+fn create(object: Value) -> Result<Write, StatusError> {
+    let (api_version, name) = (text(&object["apiVersion"]), text(&object["kind"]));
+    let catalog = Catalog::builtin();
+    let kind = catalog.by_kind(api_version, name);
+    let kind = kind.ok_or_else(|| {
+        StatusError::internal(&format!("{api_version} {name} is not a built-in kind"))
+    })?;
+    let key = Key::new(kind.resource(), "", text(&object["metadata"]["name"]));
+    Ok(Write::new(kind, key, Operation::Create(object)))
+}
+
+fn service_cidr(cidr: &str) -> Value {
+    json!({
+        "kind": "ServiceCIDR", "apiVersion": "networking.k8s.io/v1",
+        "metadata": {"name": servicecidr::DEFAULT_NAME}, "spec": {"cidrs": [cidr]},
+    })
+}
