@@ -24,7 +24,6 @@ pub mod formats;
 pub mod metadata;
 pub mod networking;
 pub mod node;
-pub mod node_labels;
 pub mod policy;
 pub mod rbac;
 #[cfg(test)]

@@ -3,9 +3,10 @@
 use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
+use crate::resources::core::node_labels;
 use crate::resources::core::pod::validation;
 use crate::resources::formats::indexed;
-use crate::resources::{metadata, node_labels};
+use crate::resources::metadata;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

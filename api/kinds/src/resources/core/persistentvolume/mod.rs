@@ -6,8 +6,8 @@ mod tests;
 pub mod validation;
 
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
+use crate::resources::core::node_labels;
 use crate::resources::formats::{amount, indexed};
-use crate::resources::node_labels;
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};

@@ -3,8 +3,8 @@
 use super::source::{self, SOURCES};
 use crate::error::FieldError;
 use crate::resources::checks::{Findings, IMMUTABLE};
+use crate::resources::core::node_labels;
 use crate::resources::formats::{ABOVE_ZERO, amount, items_mut};
-use crate::resources::node_labels;
 use serde_json::{Value, json};
 use types::json::{entries, go_json, items, take_from, text};
 use types::names;

@@ -1,8 +1,8 @@
 //! Node labels in the objects that select nodes by them: validation, and warnings about deprecated keys.
 
-use super::checks::Findings;
-use super::core::pod::validation;
-use super::formats::indexed;
+use super::pod::validation;
+use crate::resources::checks::Findings;
+use crate::resources::formats::indexed;
 use serde_json::Value;
 use types::json::text;
 use types::names;
