@@ -101,7 +101,7 @@ impl Check<'_> {
         }
         if !spec.runtime_class_name.is_empty() {
             let cause = format!(
-                "RuntimeClass {:?} not found; only the default runtime is supported",
+                "RuntimeClass {:?} cannot be used; only the default runtime is supported",
                 spec.runtime_class_name
             );
             self.add("spec.runtimeClassName", &cause);
