@@ -45,12 +45,14 @@ pub(crate) async fn serve(
         (Subresource::Scale, "update" | "patch") => rescale(call, target).await,
         (Subresource::Binding, "create") => bind(call, target).await,
         (Subresource::Eviction, "create") => eviction::serve(call, target).await,
-        (Subresource::EphemeralContainers | Subresource::Resize, verb) => match verb {
-            "get" => read::get(call, target, moment).await,
-            "update" => update::replace(call, target, Part::Spec(subresource)).await,
-            "patch" => patch::change(call, target, Part::Spec(subresource)).await,
-            _ => Err(StatusError::method_not_allowed()),
-        },
+        (Subresource::Approval | Subresource::EphemeralContainers | Subresource::Resize, verb) => {
+            match verb {
+                "get" => read::get(call, target, moment).await,
+                "update" => update::replace(call, target, Part::Spec(subresource)).await,
+                "patch" => patch::change(call, target, Part::Spec(subresource)).await,
+                _ => Err(StatusError::method_not_allowed()),
+            }
+        }
         (Subresource::Log, "get") => log::serve(call, target, moment).await,
         (Subresource::Token, "create") => token(call, target).await,
         _ => Err(StatusError::method_not_allowed()),

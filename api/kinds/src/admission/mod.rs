@@ -5,6 +5,7 @@
 
 mod default_class;
 mod default_toleration_seconds;
+mod device_admin_access;
 mod namespace_lifecycle;
 mod node_binds;
 mod overlay;
@@ -12,6 +13,7 @@ mod plugin;
 mod priority;
 mod runtime_class;
 mod service_account;
+mod signing_requests;
 pub(crate) mod storage_protection;
 
 pub use namespace_lifecycle::IMMORTAL_NAMESPACES;
@@ -38,6 +40,8 @@ impl Chain {
             Arc::new(storage_protection::StorageProtection),
             Arc::new(runtime_class::RuntimeClass),
             Arc::new(default_class::INGRESS),
+            Arc::new(signing_requests::SigningRequests),
+            Arc::new(device_admin_access::DeviceAdminAccess),
             Arc::new(node_binds::NodeBinds),
         ])
     }

@@ -5,6 +5,8 @@
 pub enum Subresource {
     /// PUT and PATCH change `status` (and metadata as Kubernetes lets them) alone.
     Status,
+    /// CertificateSigningRequest: PUT and PATCH change its conditions.
+    Approval,
     /// `autoscaling/v1` Scale over `.spec.replicas`.
     Scale,
     /// Pod: POST a Binding.
@@ -36,6 +38,7 @@ impl Subresource {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Status => "status",
+            Self::Approval => "approval",
             Self::Scale => "scale",
             Self::Binding => "binding",
             Self::EphemeralContainers => "ephemeralcontainers",
@@ -53,7 +56,7 @@ impl Subresource {
 
     pub const fn verbs(self) -> &'static [&'static str] {
         match self {
-            Self::Status | Self::Scale => &["get", "patch", "update"],
+            Self::Status | Self::Approval | Self::Scale => &["get", "patch", "update"],
             Self::Binding | Self::Eviction | Self::Token => &["create"],
             Self::Log => &["get"],
             Self::EphemeralContainers | Self::Resize => &["get", "patch", "update"],
@@ -66,7 +69,7 @@ impl Subresource {
     /// The (group, version, kind) of the request and response bodies, if it differs from `of`, the object's own kind.
     pub fn other_kind(self, of: &str) -> Option<(&'static str, &'static str, &'static str)> {
         match self {
-            Self::Status | Self::Log | Self::Finalize => None,
+            Self::Status | Self::Approval | Self::Log | Self::Finalize => None,
             Self::Scale => Some(("autoscaling", "v1", "Scale")),
             Self::EphemeralContainers | Self::Resize => None,
             Self::Binding => Some(("", "v1", "Binding")),

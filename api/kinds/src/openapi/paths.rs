@@ -54,6 +54,7 @@ pub(super) fn body_of(
     match subresource {
         Subresource::Status
         | Subresource::Finalize
+        | Subresource::Approval
         | Subresource::EphemeralContainers
         | Subresource::Resize => (Some(kind.schema()), &["get", "put", "patch"]),
         Subresource::Scale => (

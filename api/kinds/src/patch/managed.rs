@@ -376,6 +376,7 @@ pub(super) fn reset_fields(schema: &Schema, subresource: &str) -> Set {
         "" if has_status => Set::of(&[&["status"]]),
         "status" if definition.is_some() => Set::of(&[&["metadata"], &["spec"]]),
         "status" => Set::of(&[&["spec"]]),
+        "approval" => Set::of(&[&["spec"], &["status", "certificate"]]),
         _ => Set::default(),
     }
 }

@@ -134,7 +134,7 @@ fn writes_and_tables_are_as_recorded() {
 /// The differences; None if the step is none that hooks alone can answer.
 fn replay(step: &Value, made: &mut BTreeMap<String, Value>) -> Option<Vec<String>> {
     let path = step["path"].as_str()?;
-    let (kind, object_path, status) = place(path)?;
+    let (kind, object_path, subresource) = place(path)?;
     let kind = &kind;
     let shown_otherwise = step["headers"]["Accept"]
         .as_str()
@@ -162,7 +162,7 @@ fn replay(step: &Value, made: &mut BTreeMap<String, Value>) -> Option<Vec<String
             Some(found)
         }
         ("PUT" | "PATCH", false) => {
-            let (object, found) = replay_update(kind, step, made.get(object_path)?, status)?;
+            let (object, found) = replay_update(kind, step, made.get(object_path)?, subresource)?;
             made.insert(object_path.to_owned(), object);
             Some(found)
         }
@@ -174,11 +174,11 @@ fn replay(step: &Value, made: &mut BTreeMap<String, Value>) -> Option<Vec<String
     }
 }
 
-/// (kind, the object's path or "", whether it is its status) of a path that ends there.
-fn place(path: &str) -> Option<(Kind, &str, bool)> {
-    let (object_path, status) = match path.strip_suffix("/status") {
-        Some(object_path) => (object_path, true),
-        None => (path, false),
+/// (kind, the object's path or "", its subresource or "") of a path that ends there.
+fn place(path: &str) -> Option<(Kind, &str, &str)> {
+    let (object_path, subresource) = match path.rsplit_once('/') {
+        Some((object_path, last @ ("status" | "approval"))) => (object_path, last),
+        _ => (path, ""),
     };
     let words: Vec<&str> = object_path.trim_start_matches('/').split('/').collect();
     let (group, version, rest) = match words[..] {
@@ -190,11 +190,11 @@ fn place(path: &str) -> Option<(Kind, &str, bool)> {
         ["namespaces", _, plural, _] | [plural, _] if plural != "namespaces" || rest.len() == 2 => {
             Catalog::builtin()
                 .by_plural(group, version, plural)
-                .map(|kind| (kind.clone(), object_path, status))
+                .map(|kind| (kind.clone(), object_path, subresource))
         }
         ["namespaces", _, plural] | [plural] => Catalog::builtin()
             .by_plural(group, version, plural)
-            .map(|kind| (kind.clone(), "", status)),
+            .map(|kind| (kind.clone(), "", subresource)),
         _ => None,
     }
 }
@@ -261,7 +261,7 @@ fn replay_update(
     kind: &Kind,
     step: &Value,
     old: &Value,
-    status: bool,
+    subresource: &str,
 ) -> Option<(Value, Vec<String>)> {
     let schema = kind.schema();
     let mut new = match step["method"].as_str()? {
@@ -289,7 +289,9 @@ fn replay_update(
     }
     metadata.insert("namespace".to_owned(), old["metadata"]["namespace"].clone());
     let mut new = decoded(kind, new);
-    let answered = if status {
+    let answered = if subresource == "approval" {
+        super::certificates::request::update_approval(kind, old, &mut new, &context()).map(|_| ())
+    } else if subresource == "status" {
         strategy::update_status(kind, old, &mut new, &context()).map(|_| ())
     } else {
         strategy::update(kind, old, &mut new, &context()).map(|_| give(kind, &mut new))
@@ -374,6 +376,10 @@ fn sorted_causes(status: &Value) -> Value {
 /// What the server's admission adds to a new object.
 fn admit(kind: &Kind, object: &mut Value) {
     crate::admission::storage_protection::protect(&kind.resource(), object);
+    if kind.kind == "CertificateSigningRequest" {
+        object["spec"]["username"] = json!("ann");
+        object["spec"]["groups"] = json!(["system:masters", "system:authenticated"]);
+    }
     if kind.plural != "pods" {
         return;
     }

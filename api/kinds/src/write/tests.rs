@@ -2,6 +2,7 @@
 
 mod addresses;
 mod classes;
+mod requests;
 
 use super::*;
 use crate::admission::{Attributes, Chain, Effects, Plugin, Random};

@@ -5,6 +5,7 @@ use super::{Environment, Refusal, Stage};
 use crate::admission::{Origin, Overlay};
 use crate::error::StatusError;
 use crate::kind::{Checked, Context, Kind};
+use crate::resources::certificates::request;
 use crate::resources::core::{namespace, pod};
 use crate::resources::{metadata, strategy};
 use eventstore::{Actor, Key};
@@ -48,6 +49,7 @@ impl Pending {
             return Ok(warnings);
         };
         let update: Update = match self.step {
+            Step::Update if self.subresource == "approval" => request::update_approval,
             Step::Update => pod::update_of(self.subresource).unwrap_or(strategy::update),
             Step::Status => strategy::update_status,
             Step::Finalize => {

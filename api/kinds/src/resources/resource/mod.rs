@@ -1,5 +1,24 @@
 //! The group `resource.k8s.io`.
 
-use crate::kind::KindRow;
+pub mod claim;
+pub mod deviceclass;
+mod fields;
+pub mod slice;
 
-pub(super) static ROWS: &[&KindRow] = &[];
+use crate::kind::KindRow;
+use crate::table::NAME_AND_AGE;
+
+/// What the kinds of the group have in common.
+const ROW: KindRow = KindRow {
+    group: "resource.k8s.io",
+    columns: NAME_AND_AGE,
+    returns_deleted: true,
+    ..KindRow::DEFAULT
+};
+
+pub(super) static ROWS: &[&KindRow] = &[
+    &deviceclass::KIND,
+    &claim::KIND,
+    &claim::TEMPLATE_KIND,
+    &slice::KIND,
+];
