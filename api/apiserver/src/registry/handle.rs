@@ -54,12 +54,14 @@ impl Registry {
             .unwrap_or_else(PoisonError::into_inner) = webhooks.into();
     }
 
+    /// Empty if outbound calls are disabled.
     pub fn webhooks(&self) -> Arc<[Arc<dyn Webhook>]> {
-        self.0
-            .webhooks
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        let webhooks = self.0.webhooks.read();
+        let webhooks = webhooks.unwrap_or_else(PoisonError::into_inner).clone();
+        match webhooks.is_empty() || self.may_call_out() {
+            true => webhooks,
+            false => Arc::default(),
+        }
     }
 
     pub fn environment(&self, origin: Origin, actor: &Actor) -> Environment {

@@ -4,6 +4,7 @@
 
 mod admit;
 mod handle;
+pub mod outbound;
 pub mod read_at;
 mod webhook;
 mod write;
