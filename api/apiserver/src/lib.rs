@@ -13,9 +13,11 @@ mod metrics;
 pub mod node_streams;
 pub mod registry;
 pub mod request;
+mod request_catalog;
 pub mod response;
 mod router;
 mod routes;
+pub mod service_endpoints;
 mod state;
 
 pub use router::{Api, Extensions, LongRunning};

@@ -17,6 +17,7 @@ use crate::request::headers::text;
 use crate::request::limits::{deadline, read_body};
 use crate::request::request_info::{RequestInfo, ResourcePath};
 use crate::request::{Caller, Query, RequestContext, Target};
+use crate::request_catalog;
 use crate::response::{self, Body, Reply, errors, pretty};
 use crate::routes::{self, Routes};
 use crate::state::{ApiState, ReadinessCheck, Settings};
@@ -211,9 +212,7 @@ impl Api {
                 Err(error) => return Err(error),
             },
         };
-        if let Some(moment) = &moment {
-            call.catalog = self.catalogs().at(moment.revision());
-        }
+        call.catalog = request_catalog::for_request(&call, moment.as_ref()).await?;
         let call = &call;
         match call.info.resource.clone() {
             Some(path) => resource(call, path, moment).await,
@@ -252,8 +251,9 @@ async fn resource(
     } else {
         String::new()
     };
+    let deadline = (call.info.verb != "watch").then_some(call.deadline);
     let target = Target {
-        kind: kind.clone(),
+        kind: call.registry().converting(kind, deadline, moment.is_some()),
         namespace,
         name: path.name,
     };

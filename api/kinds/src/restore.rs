@@ -69,6 +69,16 @@ pub trait RestoreHooks: Debug + Send + Sync {
         false
     }
 
+    /// False if a restore must not delete an object that cannot be updated to its past version in order to create it again.
+    fn may_be_replaced(&self) -> bool {
+        true
+    }
+
+    /// True if a new cluster has the object with its past status, which nothing could observe again.
+    fn keeps_status_in_new_cluster(&self) -> bool {
+        false
+    }
+
     /// True if an object stands for processes on a node. In a new cluster such an object gets a new uid, because the old processes may
     /// still run, and one that has a controller is left to that controller.
     fn runs_on_node(&self) -> bool {

@@ -16,6 +16,7 @@ mod metrics;
 pub mod peers;
 pub mod server;
 mod tls;
+mod webhook_client;
 
 pub use config::Config;
 pub use server::{STACK_BYTES, run};

@@ -9,6 +9,7 @@ use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::tls::{self, TlsError};
+use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, bootstrap};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
@@ -141,6 +142,8 @@ pub async fn run_on(
             let damaged = error.is_corrupt();
             error.with_advice(&config.name, damaged)
         })?;
+    let webhooks = HttpsWebhookClient::new(parts.replica.clone(), Arc::new(parts.hub.clone()));
+    parts.api.registry().set_webhook_client(Arc::new(webhooks));
     tokio::spawn(warn_of_certificate_expiry(
         parts.replica.clone(),
         identity.cert_pem,
@@ -226,7 +229,7 @@ impl Parts {
         let plugins = Chain::builtin(config.default_not_ready_toleration_s);
         let registry = Registry::new(
             replica.clone(),
-            Catalogs::default(),
+            Catalogs::new(replica.store().clone()),
             plugins,
             &config.service_cidr,
         );
@@ -267,6 +270,7 @@ impl Parts {
             tokio::spawn(hash_check::run(replica.clone())).abort_handle(),
             tokio::spawn(disk_check::run(replica.clone())).abort_handle(),
             tokio::spawn(dispatch_watches(replica.clone())).abort_handle(),
+            tokio::spawn(registry.catalogs().clone().follow()).abort_handle(),
         ];
         if let Some(url) = config.archive.clone() {
             let keeping = archive::run(replica.clone(), url, archiving.clone());

@@ -5,6 +5,7 @@
 pub mod conditions;
 pub mod cron;
 pub mod decode;
+pub mod definition;
 pub mod deletion;
 pub mod events;
 pub mod field_error;

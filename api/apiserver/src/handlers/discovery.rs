@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kinds::discovery::{self, Aggregated, version};
 use kinds::error::StatusError;
 use kinds::openapi::protobuf;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -83,16 +83,6 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
 
 /// Answers a resource path that is not in the catalog.
 pub(crate) fn unknown(call: &RequestContext, path: &ResourcePath) -> Result<Reply, StatusError> {
-    // kubectl lists these before it reports an unknown kind, and reports only its failure if it cannot.
-    let is_crds = (&*path.group, &*path.version, &*path.resource)
-        == ("apiextensions.k8s.io", "v1", "customresourcedefinitions");
-    if is_crds && call.info.verb == "list" && path.namespace.is_empty() {
-        let empty = json!({
-            "kind": "CustomResourceDefinitionList", "apiVersion": "apiextensions.k8s.io/v1",
-            "metadata": {"resourceVersion": call.replica().view().revision.to_string()}, "items": [],
-        });
-        return document(call, &empty);
-    }
     let group_known =
         path.group.is_empty() || call.catalog.discovery().group(&path.group).is_some();
     if group_known && (call.catalog.is_served(&path.group, &path.version) || !path.group.is_empty())

@@ -2,13 +2,14 @@
 
 use super::commit::{self, Outcome};
 use super::{body, create};
+use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
 use crate::registry::Plan;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use eventstore::{Intent, View};
 use kinds::error::{FieldError, StatusError};
-use kinds::kind::Subresource;
+use kinds::kind::{Conversions, Subresource};
 use kinds::write::Write;
 use serde_json::{Value, json};
 use types::json::text;
@@ -124,6 +125,13 @@ pub(super) async fn change(
         let current = view.get(&key).ok_or_else(|| target.not_found())?;
         let old = target.kind.from_storage(current.to_value())?;
         let updated = modify(&old, &call.replica().now().to_string())?;
+        if target
+            .kind
+            .conversions()
+            .is_some_and(Conversions::has_questions)
+        {
+            return Err(Conversions::unanswered());
+        }
         warnings = updated.warnings;
         let write = Write {
             manager: commit::field_manager(options, &updated.intent),
@@ -137,8 +145,17 @@ pub(super) async fn change(
         };
         Ok(Plan::new(updated.intent, vec![write]))
     };
-    let outcome = commit::commit(call, target, options.dry_run, &mut planner).await?;
-    Ok(outcome.after_warnings(warnings))
+    for _ in 0..MAX_ROUNDS {
+        match commit::commit(call, target, options.dry_run, &mut planner).await {
+            Ok(outcome) => return Ok(outcome.after_warnings(warnings)),
+            // Only a plan that asked for a conversion is made again. Any other error may have followed a proposal.
+            Err(error) if error == Conversions::unanswered() => {
+                Box::pin(answer_questions(&target.kind)).await
+            }
+            Err(error) => return Err(error),
+        };
+    }
+    Err(too_many_rounds())
 }
 
 /// The response to a `POST` to a subresource that has no object of its own to show.

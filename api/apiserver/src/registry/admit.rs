@@ -2,7 +2,9 @@
 
 use super::Registry;
 use super::webhook::{Phase, Webhook};
+use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
 use kinds::error::StatusError;
+use kinds::kind::Kind;
 use kinds::write::{Origin, Pending, Refusal, Stage, Transaction, Write, Written};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
@@ -30,7 +32,17 @@ impl Registry {
             Origin::Restore => Arc::default(),
             _ => self.webhooks(),
         };
-        let mut pending = transaction.begin(write)?;
+        let converting = match mode {
+            _ if !write.kind.calls_webhook() => None,
+            Webhooks::Call { deadline } => {
+                Some(self.converting(&write.kind, Some(deadline), false))
+            }
+            Webhooks::Defer => return Ok(None),
+        };
+        let mut pending = match &converting {
+            Some(kind) => Box::pin(begin_converting(transaction, kind, write)).await?,
+            None => transaction.begin(write)?,
+        };
         if !review(&webhooks, Phase::Mutating, transaction, &mut pending, mode).await? {
             return Ok(None);
         }
@@ -46,8 +58,33 @@ impl Registry {
         {
             return Ok(None);
         }
+        if let Some(kind) = &converting
+            && kind.to_storage(pending.object().clone()).is_err()
+        {
+            // The commit makes the same conversion, and finds the answer.
+            Box::pin(answer_questions(kind)).await;
+        }
         transaction.commit(pending).map(Some)
     }
+}
+
+/// Runs the first stage until the conversion webhook has answered all that it needs.
+async fn begin_converting(
+    transaction: &Transaction<'_>,
+    kind: &Kind,
+    mut write: Write,
+) -> Result<Pending, Refusal> {
+    write.kind = kind.clone();
+    for _ in 0..MAX_ROUNDS {
+        let begun = transaction.begin(write.clone());
+        if !answer_questions(kind).await {
+            return begun.map_err(|refusal| match refusal.status.code {
+                500 => Stage::Webhook.refuses(*refusal.status),
+                _ => refusal,
+            });
+        }
+    }
+    Err(Stage::Webhook.refuses(too_many_rounds()))
 }
 
 /// Calls one phase's webhooks in order. False if the write is deferred instead.

@@ -1,13 +1,14 @@
 //! The `Registry` handle: what every write needs besides the objects.
 
-use super::Webhook;
+use super::{Webhook, WebhookClient};
 use crate::catalogs::Catalogs;
 use eventstore::{Actor, Key};
 use kinds::admission::{Chain, Random};
 use kinds::error::StatusError;
 use kinds::write::{Environment, Origin, Write};
 use replica::Replica;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use types::json::text;
 use types::write::Operation;
 
 /// The way into the log for every writer of objects. Cheap to clone.
@@ -19,6 +20,7 @@ struct Inner {
     catalogs: Catalogs,
     plugins: Arc<Chain>,
     webhooks: RwLock<Arc<[Arc<dyn Webhook>]>>,
+    webhook_client: OnceLock<Arc<dyn WebhookClient>>,
     service_cidr: Arc<str>,
     random: Random,
 }
@@ -32,6 +34,7 @@ impl Registry {
             catalogs,
             plugins: Arc::new(plugins),
             webhooks: RwLock::default(),
+            webhook_client: OnceLock::new(),
             service_cidr: service_cidr.into(),
             random: Random::new(move || entropy.next_u64()),
         }))
@@ -64,6 +67,20 @@ impl Registry {
         }
     }
 
+    /// Only the first call has an effect.
+    pub fn set_webhook_client(&self, client: Arc<dyn WebhookClient>) {
+        self.0.webhook_client.get_or_init(|| client);
+    }
+
+    /// None if there is none, or outbound calls are disabled.
+    pub fn webhook_client(&self) -> Option<Arc<dyn WebhookClient>> {
+        self.0
+            .webhook_client
+            .get()
+            .filter(|_| self.may_call_out())
+            .cloned()
+    }
+
     pub fn environment(&self, origin: Origin, actor: &Actor) -> Environment {
         Environment {
             origin,
@@ -76,10 +93,28 @@ impl Registry {
         }
     }
 
-    /// A write in the storage version of the key's resource, for writers that work on stored objects.
-    pub fn resolve(&self, key: Key, operation: Operation) -> Result<Write, StatusError> {
-        let catalog = self.0.catalogs.current();
+    /// A write in the storage version of the key's resource, for writers that work on stored objects. A custom resource is written in
+    /// the version that it is stored in, and so needs no conversion webhook.
+    pub fn resolve(&self, key: Key, mut operation: Operation) -> Result<Write, StatusError> {
+        let catalog = match self.0.catalogs.base() {
+            base if base.by_resource(&key.resource).is_some() => base,
+            _ => self.0.catalogs.refreshed(),
+        };
         match catalog.by_resource(&key.resource) {
+            Some(kind) if kind.definition.is_some() => {
+                let stored = self
+                    .0
+                    .replica
+                    .view()
+                    .get(&key)
+                    .map(|object| object.to_value());
+                let kind = kind.pinned_to(text(&stored.unwrap_or_default()["apiVersion"]));
+                // The object that it replaces is read with today's defaults.
+                if let Operation::Update(object) | Operation::Status(object) = &mut operation {
+                    *object = kind.from_storage(object.take())?;
+                }
+                Ok(Write::new(&kind, key, operation))
+            }
             Some(kind) => Ok(Write::new(kind, key, operation)),
             None => Err(StatusError::bad_request(format!(
                 "the resource {} is not served",

@@ -7,9 +7,11 @@ mod handle;
 pub mod outbound;
 pub mod read_at;
 mod webhook;
+mod webhook_client;
 mod write;
 
 pub use admit::Webhooks;
 pub use handle::Registry;
 pub use webhook::{Phase, Verdict, Webhook};
+pub use webhook_client::WebhookClient;
 pub use write::{Committed, Plan, Planner, WriteError, Writer};

@@ -3,6 +3,7 @@
 //! A plugin is a pure function of the request and the cluster's objects. It may add expectations and changes to the proposal, which
 //! keeps its decision exact under concurrent writes. To add one, implement [`Plugin`] and list it in [`Chain::builtin`].
 
+mod custom_definition;
 mod default_class;
 mod default_toleration_seconds;
 mod device_admin_access;
@@ -43,6 +44,7 @@ impl Chain {
             Arc::new(signing_requests::SigningRequests),
             Arc::new(device_admin_access::DeviceAdminAccess),
             Arc::new(node_binds::NodeBinds),
+            Arc::new(custom_definition::CustomDefinition),
         ])
     }
 

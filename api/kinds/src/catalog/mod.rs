@@ -3,8 +3,11 @@
 //! A catalog is an immutable value, shared as `Arc<Catalog>`. Adding or removing a resource gives a new one, so a request that took a
 //! catalog sees the same resources until it ends. Discovery and OpenAPI are rendered on first use and cached with the catalog.
 
+mod definitions;
 #[cfg(test)]
 mod tests;
+
+pub use definitions::Definitions;
 
 use crate::discovery::Discovery;
 use crate::kind::{Kind, Resource, ResourceError, VirtualKind, in_group, split_group};
@@ -98,6 +101,32 @@ impl Catalog {
         }
         let stored = self.stored.iter().cloned().chain([kind]).collect();
         Ok(Self::new(stored, self.virtual_kinds))
+    }
+
+    /// This catalog and the kinds of definitions, whose names their controller has checked. One whose path is taken is left out.
+    pub fn with_kinds<'a>(&self, kinds: impl Iterator<Item = &'a Kind>) -> Self {
+        let is_free = |kind: &&Kind| {
+            let is_same = |own: &VirtualKind| own.group == kind.group && own.plural == kind.plural;
+            self.position((&kind.group, &kind.plural)).is_none()
+                && !self.virtual_kinds.iter().any(is_same)
+        };
+        let mut stored = self.stored.clone();
+        stored.extend(kinds.filter(is_free).cloned());
+        Self::new(stored, self.virtual_kinds)
+    }
+
+    /// The plural of the resource of `group` that has this kind, or this plural, singular or short name.
+    pub fn holder_of(&self, group: &str, name: &str) -> Option<&str> {
+        let mut stored = self.stored.iter().filter(|own| own.group == group);
+        let mut virtual_kinds = self.virtual_kinds.iter().filter(|own| own.group == group);
+        match stored.find(|own| own.kind == name || names(own).any(|word| word == name)) {
+            Some(kind) => Some(&kind.plural),
+            None => Some(
+                virtual_kinds
+                    .find(|own| [own.kind, own.plural, own.singular].contains(&name))?
+                    .plural,
+            ),
+        }
     }
 
     /// This catalog without a resource, named as in the store.

@@ -5,6 +5,7 @@
 
 mod columns;
 mod jsonpath;
+pub mod review;
 mod rules;
 mod strategy;
 #[cfg(test)]

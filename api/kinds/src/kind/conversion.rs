@@ -4,7 +4,8 @@
 //! version changes. As with Kubernetes' conversion webhooks, a conversion can change no metadata but labels and annotations, so
 //! `managedFields` entries keep the `apiVersion` that their manager used.
 
-use super::handle::Kind;
+use super::handle::{Access, Kind};
+use super::webhook::ConversionWebhook;
 use crate::error::StatusError;
 use crate::schema::decode;
 use serde::Deserialize;
@@ -22,6 +23,8 @@ pub enum Conversion {
     None,
     /// A pure function converts between any two versions. Its result is checked against the schema of the wanted version, and pruned.
     Function(Arc<Convert>),
+    /// A custom resource's webhook converts.
+    Webhook(Arc<ConversionWebhook>),
 }
 
 impl Conversion {
@@ -40,7 +43,7 @@ impl Kind {
             #[serde(borrow, rename = "apiVersion")]
             api_version: Cow<'a, str>,
         }
-        if self.versions.len() == 1 {
+        if self.versions.len() == 1 && self.definition.is_none() {
             return self.alias.is_some();
         }
         // The store writes the type first, so most objects need not be parsed.
@@ -69,6 +72,9 @@ impl Kind {
         if let Some(alias) = &self.alias {
             return Ok((alias.from_stored)(object));
         }
+        if self.definition.is_some() {
+            return self.read_custom(object);
+        }
         if self.versions.len() == 1 {
             return Ok(object);
         }
@@ -91,13 +97,19 @@ impl Kind {
         if let Some(alias) = &self.alias {
             return Ok((alias.to_stored)(object));
         }
-        self.convert_to(&self.storage(), object)
+        match self.access() {
+            Access::Pinned => Ok(object),
+            Access::Catalog | Access::Request(_) => self.convert_to(&self.storage(), object),
+        }
     }
 
     /// Converts an object of this version to `target`, another version of the same resource.
     pub fn convert_to(&self, target: &Self, mut object: Value) -> Result<Value, StatusError> {
         if self.version() == target.version() {
             return Ok(object);
+        }
+        if self.definition.is_some() {
+            return target.convert_custom(&self.api_version(), object);
         }
         let metadata = object["metadata"].clone();
         let fail = |cause: &str| failed(&metadata, &self.api_version(), target, cause);
@@ -111,11 +123,21 @@ impl Kind {
         fields.insert("kind".into(), json!(target.kind));
         fields.insert("apiVersion".into(), json!(target.api_version()));
         if let Conversion::Function(_) = &self.conversion {
-            object = decode::convert(target.schema(), object)
-                .map_err(|cause| fail(&cause))?
-                .value;
-            object["metadata"] = with_labels_and_annotations(metadata, &object["metadata"]);
+            return target
+                .finish_conversion(metadata.clone(), object)
+                .map_err(|cause| fail(&cause));
         }
+        Ok(object)
+    }
+
+    /// Prunes an object that was converted to this version, and gives it the `metadata` that it had.
+    pub(crate) fn finish_conversion(
+        &self,
+        metadata: Value,
+        object: Value,
+    ) -> Result<Value, String> {
+        let mut object = decode::convert(self.schema(), object)?.value;
+        object["metadata"] = with_labels_and_annotations(metadata, &object["metadata"]);
         Ok(object)
     }
 }

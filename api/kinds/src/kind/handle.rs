@@ -3,6 +3,7 @@
 use super::column::Column;
 use super::resource::{Resource, Version, in_group};
 use super::subresource::Subresource;
+use super::webhook::Conversions;
 use crate::schema::{Reference, Schema};
 use std::fmt;
 use std::ops::Deref;
@@ -14,6 +15,17 @@ pub struct Kind {
     shared: Arc<Shared>,
     /// An index into the resource's versions.
     version: usize,
+    access: Access,
+}
+
+/// How a handle gets the conversions that need a webhook.
+#[derive(Clone)]
+pub(super) enum Access {
+    /// It does not: the catalog's handles belong to no request.
+    Catalog,
+    Request(Arc<Conversions>),
+    /// It does without, and stores objects in its own version.
+    Pinned,
 }
 
 struct Shared {
@@ -91,6 +103,7 @@ impl Kind {
                 schemas,
             }),
             version: storage,
+            access: Access::Catalog,
         })
     }
 
@@ -193,6 +206,18 @@ impl Kind {
         Self {
             shared: self.shared.clone(),
             version,
+            access: self.access.clone(),
+        }
+    }
+
+    pub(super) fn access(&self) -> &Access {
+        &self.access
+    }
+
+    pub(super) fn with_access(&self, access: Access) -> Self {
+        Self {
+            access,
+            ..self.clone()
         }
     }
 }

@@ -3,6 +3,7 @@
 mod alias;
 pub(crate) mod column;
 mod conversion;
+mod custom_conversion;
 #[cfg(test)]
 pub(crate) mod example;
 mod handle;
@@ -11,6 +12,7 @@ mod resource;
 mod row;
 mod strategy;
 mod subresource;
+mod webhook;
 
 pub use crate::claim::{Claim, Want};
 pub use alias::Alias;
@@ -23,6 +25,9 @@ pub(crate) use resource::{in_group, split_group};
 pub use row::{KindRow, VirtualKind};
 pub use strategy::{Context, DefaultStrategy, Strategy, keep_all_but, keep_all_but_status};
 pub use subresource::Subresource;
+pub use webhook::{
+    ClientConfig, ConversionWebhook, Conversions, WebhookAddress, WebhookCall, WebhookCaller,
+};
 
 /// The result of a check over an object.
 pub type Checked<T> = Result<T, crate::error::StatusError>;

@@ -37,6 +37,8 @@ pub struct Resource {
     /// The version in which objects are written. Objects written before it changed stay in their old version.
     pub storage_version: String,
     pub versions: Vec<Version>,
+    /// The uid of the CustomResourceDefinition that it was compiled from.
+    pub definition: Option<String>,
     pub strategy: Arc<dyn Strategy>,
     pub conversion: Conversion,
     pub alias: Option<Alias>,
@@ -112,6 +114,7 @@ impl Resource {
                 .map(|first| first.name.clone())
                 .unwrap_or_default(),
             versions,
+            definition: None,
             strategy: Arc::new(DefaultStrategy),
             conversion: Conversion::None,
             alias: None,

@@ -99,6 +99,7 @@ impl KindRow {
         };
         let versions = std::iter::once(&self.version).chain(self.other_versions);
         Resource {
+            definition: None,
             group: self.group.to_owned(),
             kind: self.kind.to_owned(),
             plural: self.plural.to_owned(),

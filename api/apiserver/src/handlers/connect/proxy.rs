@@ -6,16 +6,14 @@ use super::{forward, invalid_port, open, port_number, tunnel_request};
 use crate::handlers::read;
 use crate::request::{RequestContext, Target};
 use crate::response::{self, Body, Reply};
+use crate::service_endpoints::{is_tcp, name_of, number_of, pod_of, ready_endpoints, service_port};
 use agent_protocol::proto::PodPort;
 use agent_protocol::proto::tunnel_request::Target as To;
-use eventstore::{Key, View};
 use http::{HeaderName, Method, Request, Response, StatusCode, Uri, header};
 use kinds::error::StatusError;
 use serde_json::Value;
 use types::json::items;
 
-const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
-const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 /// The slashes of `/api/v1/namespaces/NAMESPACE/pods/NAME/proxy`.
 const PREFIX_SLASHES: usize = 7;
 
@@ -106,20 +104,6 @@ fn through_proxy(location: &str, host: &str, prefix: &str) -> Option<String> {
     })
 }
 
-fn is_tcp(port: &Value) -> bool {
-    port["protocol"]
-        .as_str()
-        .is_none_or(|protocol| protocol == "TCP")
-}
-
-fn name_of(port: &Value) -> &str {
-    port["name"].as_str().unwrap_or_default()
-}
-
-fn number_of(value: &Value) -> Option<u32> {
-    u32::try_from(value.as_u64()?).ok()
-}
-
 /// Without a port: the first that the pod declares, or 80.
 fn pod_port(pod: &Value, port: &str) -> Result<u32, StatusError> {
     let spec = &pod["spec"];
@@ -139,32 +123,6 @@ fn pod_port(pod: &Value, port: &str) -> Result<u32, StatusError> {
     named.ok_or_else(|| StatusError::bad_request(format!("the pod has no TCP port named {port:?}")))
 }
 
-/// The name of the service's port, by which EndpointSlices know it. Without a port: the service's only one.
-fn service_port<'a>(service: &'a Value, port: &str) -> Result<&'a str, StatusError> {
-    let ports = items(&service["spec"]["ports"])
-        .iter()
-        .filter(|one| is_tcp(one));
-    let ports: Vec<&Value> = ports.collect();
-    let number = port_number(port);
-    let is_meant = |one: &&&Value| match number {
-        Some(_) => number_of(&one["port"]) == number,
-        None => name_of(one) == port || (port.is_empty() && ports.len() == 1),
-    };
-    let name = &service["metadata"]["name"];
-    match ports.iter().find(is_meant) {
-        Some(found) => Ok(name_of(found)),
-        None if port.is_empty() && !ports.is_empty() => Err(StatusError::bad_request(format!(
-            "service {name} has several ports: name one, as in SERVICE:PORT"
-        ))),
-        None if port.is_empty() => Err(StatusError::service_unavailable(format!(
-            "service {name} has no TCP port"
-        ))),
-        None => Err(StatusError::service_unavailable(format!(
-            "no service port {port} found for service {name}"
-        ))),
-    }
-}
-
 /// A random ready pod of the service, and its port.
 fn service_endpoint(
     call: &RequestContext,
@@ -173,45 +131,12 @@ fn service_endpoint(
     port_name: &str,
 ) -> Result<(Value, u32), StatusError> {
     let view = call.replica().view();
-    // Most slices belong to other services, and parsing them all would be slow.
-    let slices = view.list(ENDPOINT_SLICES, Some(&service.namespace));
-    let slices: Vec<Value> = slices
-        .filter(|slice| str::from_utf8(&slice.bytes).is_ok_and(|json| json.contains(&service.name)))
-        .map(|slice| slice.to_value())
-        .filter(|slice| slice["metadata"]["labels"][SERVICE_NAME_LABEL] == service.name.as_str())
-        .collect();
-    let mut ready = Vec::new();
-    for slice in &slices {
-        let port = items(&slice["ports"])
-            .iter()
-            .find(|port| name_of(port) == port_name);
-        if let Some(port) = port.and_then(|port| number_of(&port["port"])) {
-            let endpoints = items(&slice["endpoints"]).iter();
-            let endpoints = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
-            ready.extend(endpoints.map(|endpoint| (endpoint, port)));
-        }
-    }
-    if !ready.is_empty() {
-        let first = call.replica().ids().below(ready.len() as u64);
-        ready.rotate_left(first as usize);
-    }
-    let mut pods = ready.into_iter();
-    pods.find_map(|(endpoint, port)| Some((pod_of(&view, &service.namespace, endpoint)?, port)))
+    let mut pods =
+        ready_endpoints(call.replica(), &service.namespace, &service.name, port_name).into_iter();
+    pods.find_map(|(endpoint, port)| Some((pod_of(&view, &service.namespace, &endpoint)?, port)))
         .ok_or_else(|| {
             StatusError::service_unavailable(format!("no endpoints available for service {id:?}"))
         })
-}
-
-fn pod_of(view: &View, namespace: &str, endpoint: &Value) -> Option<Value> {
-    let reference = &endpoint["targetRef"];
-    let name = reference["name"].as_str()?;
-    let pod = view.get(&Key::new("pods", namespace, name))?.to_value();
-    let (status, address) = (&pod["status"], &endpoint["addresses"][0]);
-    let has_address = status["podIP"] == *address
-        || items(&status["podIPs"])
-            .iter()
-            .any(|ip| ip["ip"] == *address);
-    (reference["kind"] == "Pod" && has_address).then_some(pod)
 }
 
 #[cfg(test)]

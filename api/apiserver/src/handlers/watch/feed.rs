@@ -68,7 +68,7 @@ pub(super) struct Feed {
     pub initial_ends: Option<u64>,
     /// Taken from the store, and not yet sent.
     pub taken: std::vec::IntoIter<Arc<Change>>,
-    /// Takes the place of `taken` for a resource with several versions.
+    /// Takes the place of `taken` for a resource with several versions, and for a custom resource.
     pub converted: std::vec::IntoIter<Event>,
     /// The revision at which the resource left the catalog. `ends` has completed then.
     pub removed_at: Option<u64>,
@@ -140,7 +140,7 @@ impl Feed {
             changes.retain(|change| change.revision <= revision);
         }
         let kind = &self.printer.target.kind;
-        if !kind.converts() {
+        if !kind.converts() && kind.definition.is_none() {
             self.taken = changes.into_iter();
         } else {
             self.converted = Box::pin(converted_events(kind, &self.selection, &changes))

@@ -3,9 +3,13 @@
 //! Every object on its way to a client passes through [`to_served`]. It is async and takes a batch so that a conversion webhook can be
 //! awaited here, once for a whole page or watch batch.
 
+mod custom;
+pub(crate) mod webhook;
+
 use eventstore::{Body, Object};
 use kinds::error::StatusError;
 use kinds::kind::Kind;
+use serde_json::Value;
 use std::sync::Arc;
 
 /// Objects that are converted between two yields to the runtime.
@@ -17,6 +21,10 @@ pub async fn to_served(
     kind: &Kind,
     mut objects: Vec<Arc<Object>>,
 ) -> Result<Vec<Arc<Object>>, StatusError> {
+    if kind.definition.is_some() {
+        Box::pin(custom::to_served(kind, &mut objects)).await?;
+        return Ok(objects);
+    }
     let mut pending: Vec<&mut Arc<Object>> = objects
         .iter_mut()
         .filter(|object| kind.needs_conversion(&object.bytes))
@@ -27,18 +35,24 @@ pub async fn to_served(
         }
         let values = kind.convert(chunk.iter().map(|object| object.to_value()).collect())?;
         for (object, value) in chunk.iter_mut().zip(values) {
-            let body = Body::cut(&value).map_err(|error| {
-                StatusError::internal(&format!("failed to convert {}: {error}", object.key))
-            })?;
-            **object = Arc::new(Object::stamp(
-                object.key.clone(),
-                &body,
-                object.stamps,
-                object.salt,
-            ));
+            restamp(object, &value)?;
         }
     }
     Ok(objects)
+}
+
+/// Replaces an object's body.
+fn restamp(object: &mut Arc<Object>, value: &Value) -> Result<(), StatusError> {
+    let body = Body::cut(value).map_err(|error| {
+        StatusError::internal(&format!("failed to convert {}: {error}", object.key))
+    })?;
+    *object = Arc::new(Object::stamp(
+        object.key.clone(),
+        &body,
+        object.stamps,
+        object.salt,
+    ));
+    Ok(())
 }
 
 /// [`to_served`] for one object.
