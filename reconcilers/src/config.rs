@@ -1,15 +1,17 @@
 //! The reconcilers' configuration, and the list of all reconcilers.
 
+use crate::controllers::definition::CustomDefinitions;
 use crate::controllers::deployment::Deployments;
 use crate::controllers::endpoint_slice::EndpointSlices;
 use crate::controllers::event_retention::EventRetention;
-use crate::controllers::garbage_collector::{GarbageCollector, ServedKind};
+use crate::controllers::garbage_collector::GarbageCollector;
 use crate::controllers::load_balancer::LoadBalancers;
 use crate::controllers::namespace::Namespaces;
 use crate::controllers::node_health::NodeHealth;
 use crate::controllers::node_ipam::NodeIpam;
 use crate::controllers::pod_gc::PodGc;
 use crate::controllers::replica_set::ReplicaSets;
+use crate::controllers::served_kinds::{ServedKind, ServedKinds};
 use crate::controllers::service_account::ServiceAccounts;
 use crate::controllers::taint_eviction::TaintEviction;
 use crate::runtime::{Reconciler, Reconcilers};
@@ -35,7 +37,7 @@ pub struct Config {
     pub cluster_cidr: Option<Ipv4Net>,
     /// The range of cluster IPs, which no pod CIDR may overlap.
     pub service_cidr: Option<Ipv4Net>,
-    /// The kinds that the API stores. Only an owner of one of these can be proven absent.
+    /// The built-in kinds. Only an owner of one of these, or of an established definition, can be proven absent.
     pub kinds: Vec<ServedKind>,
     /// Whether LoadBalancer Services without a class get the nodes' addresses.
     pub load_balancer: bool,
@@ -87,6 +89,7 @@ pub fn all_indexes() -> Vec<Index> {
 
 /// Every reconciler, in the order that `WorkQueue` numbers them by.
 pub fn all(config: &Config) -> Reconcilers {
+    let kinds = || ServedKinds(config.kinds.clone());
     let mut all: Vec<Box<dyn Reconciler>> = vec![
         Box::new(NodeHealth),
         Box::new(NodeIpam {
@@ -100,13 +103,12 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(ReplicaSets),
         Box::new(Scheduler::default()),
         Box::new(EndpointSlices),
-        Box::new(Namespaces),
+        Box::new(Namespaces { kinds: kinds() }),
         Box::new(ServiceAccounts {
             root_ca_pem: config.root_ca_pem.clone(),
         }),
-        Box::new(GarbageCollector {
-            kinds: config.kinds.clone(),
-        }),
+        Box::new(GarbageCollector { kinds: kinds() }),
+        Box::new(CustomDefinitions { kinds: kinds() }),
         Box::new(PodGc),
         Box::new(EventRetention {
             ttl_ms: config.event_ttl_ms,

@@ -11,7 +11,7 @@ pub mod scheduler;
 mod world;
 
 pub use config::{Config, all, all_indexes};
-pub use controllers::garbage_collector::ServedKind;
+pub use controllers::served_kinds::ServedKind;
 pub use runtime::change;
 pub use runtime::{
     Comparison, Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, Refusal,

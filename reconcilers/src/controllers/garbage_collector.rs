@@ -3,11 +3,13 @@
 //! Owners are identified by uid, so a recreated owner does not inherit dependents. An owner counts as gone only if that can be proven;
 //! a reference that cannot be resolved keeps its dependent. Follows Kubernetes' pkg/controller/garbagecollector.
 
+use super::served_kinds::{ESTABLISHED, ServedKinds, serving_changed};
 use crate::runtime::change::{Write, delete, delete_with, unchanged, update};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Delta, Owner, World, resource};
+use crate::world::{CachedObject, Delta, Index, Owner, World, resource};
 use eventstore::{Intent, Key, Time};
 use std::sync::Arc;
+use types::definition::{DEFINITIONS, resource_of};
 use types::deletion::{DeleteOptions, FOREGROUND, ORPHAN, Propagation};
 
 pub const NAME: &str = "generic-garbage-collector";
@@ -15,18 +17,9 @@ pub const NAME: &str = "generic-garbage-collector";
 /// How many dependents one decision of an owner changes; more follow in the next.
 const MAX_ORPHANS: usize = 500;
 
-/// A kind as owner references name it.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ServedKind {
-    pub api_version: String,
-    pub kind: String,
-    pub namespaced: bool,
-}
-
 #[derive(Debug)]
 pub struct GarbageCollector {
-    pub kinds: Vec<ServedKind>,
+    pub kinds: ServedKinds,
 }
 
 impl Reconciler for GarbageCollector {
@@ -40,20 +33,29 @@ impl Reconciler for GarbageCollector {
             .when(|delta, _| ownership_changed(delta))
             .watches(resource::ANY, terminating_owners)
             .watches(resource::ANY, dependents_of_deleted)
+            .watches(DEFINITIONS, affected_by_definition)
+            .when(serving_changed)
+    }
+
+    fn indexes(&self) -> Vec<Index> {
+        vec![ESTABLISHED]
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {
-        let Some(cached) = world.get(key) else {
+        let Some(cached) = world
+            .get(key)
+            .filter(|cached| self.kinds.serves(world, cached))
+        else {
             return Decision::nothing();
         };
         if !cached.object.is_terminating() {
             return hold_or_collect(world, &self.kinds, cached);
         }
         if cached.meta.has_finalizer(ORPHAN) {
-            return orphan(world, cached);
+            return orphan(world, &self.kinds, cached);
         }
         if cached.meta.has_finalizer(FOREGROUND) {
-            return wait_for_dependents(world, cached);
+            return wait_for_dependents(world, &self.kinds, cached);
         }
         Decision::nothing()
     }
@@ -100,6 +102,28 @@ fn dependents_of_deleted(delta: &Delta, world: &World) -> Vec<Key> {
         .collect()
 }
 
+/// What may be decided otherwise once a resource is served or no longer is: its own objects, the dependents of its group's kinds, and
+/// owners that wait. This scans all objects, because definitions change rarely.
+fn affected_by_definition(delta: &Delta, world: &World) -> Vec<Key> {
+    let resource = resource_of(&delta.key.name);
+    let group = resource.split_inclusive('/').next().unwrap_or_default();
+    let affected = world.objects().filter(|cached| {
+        let is_instance = *cached.object.key.resource == resource;
+        let mut owners = cached.meta.owners.iter();
+        cached.object.is_terminating()
+            || owners.any(|owner| is_instance || owner.api_version.starts_with(group))
+    });
+    affected.map(|cached| cached.object.key.clone()).collect()
+}
+
+/// Whether the collector has yet to delete this object, or to take an absent owner out of it.
+pub(super) fn has_absent_owner(world: &World, kinds: &ServedKinds, cached: &CachedObject) -> bool {
+    let mut owners = cached.meta.owners.iter();
+    !cached.object.is_terminating()
+        && kinds.serves(world, cached)
+        && owners.any(|owner| state(world, kinds, cached, owner) == State::Gone)
+}
+
 /// What there is of an owner that a reference names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -111,7 +135,7 @@ enum State {
     Gone,
 }
 
-fn state(world: &World, kinds: &[ServedKind], dependent: &CachedObject, owner: &Owner) -> State {
+fn state(world: &World, kinds: &ServedKinds, dependent: &CachedObject, owner: &Owner) -> State {
     let Some(uid) = owner.uid else {
         return State::Holds;
     };
@@ -127,19 +151,16 @@ fn state(world: &World, kinds: &[ServedKind], dependent: &CachedObject, owner: &
         Some(_) if cluster_scoped => State::Holds,
         // An owner in another namespace counts as absent, as in Kubernetes.
         Some(_) | None => {
-            let kind = kinds
-                .iter()
-                .find(|kind| kind.api_version == *owner.api_version && kind.kind == *owner.kind);
             // A cluster-scoped dependent does not say which namespace to look in.
-            match kind {
-                Some(kind) if !(kind.namespaced && cluster_scoped) => State::Gone,
+            match kinds.is_namespaced(world, &owner.api_version, &owner.kind) {
+                Some(namespaced) if !(namespaced && cluster_scoped) => State::Gone,
                 Some(_) | None => State::Holds,
             }
         }
     }
 }
 
-fn hold_or_collect(world: &World, kinds: &[ServedKind], cached: &Arc<CachedObject>) -> Decision {
+fn hold_or_collect(world: &World, kinds: &ServedKinds, cached: &Arc<CachedObject>) -> Decision {
     if cached.meta.owners.is_empty() {
         return Decision::nothing();
     }
@@ -209,10 +230,13 @@ fn delete_in_foreground(cached: &CachedObject) -> Write {
 }
 
 /// Takes the owner's references out of its dependents, then its own finalizer.
-fn orphan(world: &World, owner: &Arc<CachedObject>) -> Decision {
+fn orphan(world: &World, kinds: &ServedKinds, owner: &Arc<CachedObject>) -> Decision {
     let uid = owner.object.uid();
     let mut drafts = Vec::new();
-    for dependent in world.dependents(uid).take(MAX_ORPHANS) {
+    let dependents = world
+        .dependents(uid)
+        .filter(|cached| kinds.serves(world, cached));
+    for dependent in dependents.take(MAX_ORPHANS) {
         let held: Vec<&Owner> = dependent
             .meta
             .owners
@@ -236,7 +260,7 @@ fn orphan(world: &World, owner: &Arc<CachedObject>) -> Decision {
     }
 }
 
-fn wait_for_dependents(world: &World, owner: &Arc<CachedObject>) -> Decision {
+fn wait_for_dependents(world: &World, kinds: &ServedKinds, owner: &Arc<CachedObject>) -> Decision {
     let uid = owner.object.uid();
     let blocks = |cached: &&Arc<CachedObject>| {
         cached
@@ -246,7 +270,9 @@ fn wait_for_dependents(world: &World, owner: &Arc<CachedObject>) -> Decision {
             .any(|reference| reference.uid == Some(uid) && reference.block_owner_deletion)
     };
     // A dependent with an invalid reference may never be collected, so it must not block.
-    let dependents = world.dependents(uid).filter(|cached| owner.may_own(cached));
+    let dependents = world
+        .dependents(uid)
+        .filter(|cached| owner.may_own(cached) && kinds.serves(world, cached));
     let left = dependents.filter(blocks).count();
     if left > 0 {
         return Decision::wait(Waiting::Dependents { left });

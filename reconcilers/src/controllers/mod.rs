@@ -1,6 +1,8 @@
-//! The controllers, one file or folder each. `claim` and `selector_index` are shared by those that have label selectors.
+//! The controllers, one file or folder each. `claim` and `selector_index` are shared by those that have label selectors,
+//! and `served_kinds` by those that handle objects of any kind.
 
 mod claim;
+pub mod definition;
 pub mod deployment;
 pub mod endpoint_slice;
 pub mod event_retention;
@@ -13,5 +15,6 @@ pub mod node_ipam;
 pub mod pod_gc;
 pub mod replica_set;
 mod selector_index;
+pub mod served_kinds;
 pub mod service_account;
 pub mod taint_eviction;

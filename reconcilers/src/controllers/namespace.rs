@@ -3,15 +3,17 @@
 //! No object can be added meanwhile, because every creation expects its namespace to be active. The namespace's conditions report what
 //! remains. Follows Kubernetes' pkg/controller/namespace.
 
+use super::served_kinds::{ESTABLISHED, ServedKinds, serving_changed};
 use crate::runtime::change::{delete, finalize, unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, World, resource};
+use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::conditions::{self, Condition};
 use types::decode;
+use types::definition::DEFINITIONS;
 use types::k8s_openapi::api::core::v1::Namespace;
 
 pub const NAME: &str = "namespace-controller";
@@ -23,7 +25,9 @@ const FINALIZER: &str = "kubernetes";
 const MAX_DELETIONS: usize = 1000;
 
 #[derive(Debug)]
-pub struct Namespaces;
+pub struct Namespaces {
+    pub kinds: ServedKinds,
+}
 
 impl Reconciler for Namespaces {
     fn name(&self) -> &'static str {
@@ -40,6 +44,18 @@ impl Reconciler for Namespaces {
                 let namespace = &delta.key.namespace;
                 !namespace.is_empty() && !world.namespace_is_active(namespace)
             })
+            .watches(DEFINITIONS, |_, world| {
+                let namespaces = world
+                    .list(resource::NAMESPACES, None)
+                    .map(|cached| &cached.object);
+                let terminating = namespaces.filter(|namespace| namespace.is_terminating());
+                terminating.map(|namespace| namespace.key.clone()).collect()
+            })
+            .when(serving_changed)
+    }
+
+    fn indexes(&self) -> Vec<Index> {
+        vec![ESTABLISHED]
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
@@ -53,7 +69,8 @@ impl Reconciler for Namespaces {
             Ok(namespace) => namespace,
             Err(why) => return Decision::wait(Waiting::Unreadable { why }),
         };
-        let contents: Vec<&Arc<CachedObject>> = world.in_namespace(&key.name).collect();
+        let contents = world.in_namespace(&key.name);
+        let contents = Vec::from_iter(contents.filter(|cached| self.kinds.serves(world, cached)));
         if contents.is_empty() {
             return finish(cached, &namespace);
         }

@@ -2,11 +2,12 @@
 
 use eventstore::{Actor, Key, Time, View};
 use kinds::admission::{Chain, Random};
-use kinds::catalog::Catalog;
+use kinds::catalog::{Catalog, Definitions};
 use kinds::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction, Write};
 use reconcilers::{Draft, Refusal, Verb};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use types::definition::DEFINITIONS;
 use types::write::Operation;
 
 pub struct Admission {
@@ -63,8 +64,15 @@ impl Admission {
             }
             transaction.expect(expectation);
         }
+        let definitions =
+            Definitions::fold(&Vec::from_iter(view.list(DEFINITIONS, None).cloned()), &[]);
         for (key, operation) in draft.writes {
             let kind = self.catalog.by_resource(&key.resource);
+            let kind = kind.or_else(|| {
+                definitions
+                    .established()
+                    .find(|kind| kind.resource() == *key.resource)
+            });
             let kind = kind.unwrap_or_else(|| panic!("{key} is not in the catalog"));
             let (verb, is_event) = (
                 Verb::of(&operation),

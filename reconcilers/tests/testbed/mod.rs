@@ -12,6 +12,7 @@ use eventstore::{
     Actor, Body, Cause, Change, Command, Deletion, Digest, Entry, Event, Expectation, Intent, Key,
     Mutation, Outcome, Position, Proposal, ProposalId, Round, Salt, State, Time,
 };
+use kinds::catalog::Catalog;
 use reconcilers::{
     Comparison, Config, Decided, Draft, LOGIC, Limits, Reconcilers, Refusal, RoundOutcome,
     RoundState, ServedKind, WorkQueue, World, all, replay, report_refusal, run_round,
@@ -64,11 +65,17 @@ impl Bed {
             ("v1", "Service", true),
             ("apps/v1", "Deployment", true),
             ("apps/v1", "ReplicaSet", true),
+            ("apiextensions.k8s.io/v1", "CustomResourceDefinition", false),
+            ("discovery.k8s.io/v1", "EndpointSlice", true),
         ];
         let kinds = kinds.map(|(api_version, kind, namespaced)| ServedKind {
             api_version: api_version.to_owned(),
             kind: kind.to_owned(),
             namespaced,
+            resource: Catalog::builtin()
+                .by_kind(api_version, kind)
+                .unwrap()
+                .resource(),
         });
         let config = Config {
             root_ca_pem: "PEM".to_owned(),
@@ -416,7 +423,10 @@ impl Bed {
             // Adoptions, a namespace's contents, an owner's orphans: first these, then what follows from them.
             let first = said[0].starts_with("adopt")
                 || said[0].starts_with("release")
-                || matches!(name, "namespace-controller" | "generic-garbage-collector");
+                || matches!(
+                    name,
+                    "namespace-controller" | "crd-controller" | "generic-garbage-collector"
+                );
             assert!(
                 stage == 0 || first && stage < 4,
                 "{name} {key} decides again on its own result: {said:#?}"

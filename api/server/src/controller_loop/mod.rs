@@ -62,11 +62,13 @@ pub async fn run(
     mut config: Config,
     broken: BrokenDecisions,
 ) -> Result<(), LeaderError> {
-    let catalog = registry.catalogs().current();
+    // The reconcilers read the custom kinds from their definitions.
+    let catalog = registry.catalogs().base();
     config.kinds = Vec::from_iter(catalog.served().iter().map(|kind| ServedKind {
         api_version: kind.api_version(),
         kind: kind.kind.clone(),
         namespaced: kind.namespaced,
+        resource: kind.resource(),
     }));
     let replica = registry.replica().clone();
     let view = replica.view();
