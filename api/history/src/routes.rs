@@ -1,7 +1,7 @@
 //! The routes under `/reckon/v1/`, which the `reckon` command calls: history, why, events, status, verify, holds, backup and restore.
 
 use crate::archive::{self, download};
-use crate::audit::{blame, changes, compare, effects, history, holds, verify};
+use crate::audit::{blame, changes, compare, effects, history, holds, resource, verify};
 use crate::restore::live;
 use crate::{status, why};
 use apiserver::Routes;
@@ -42,6 +42,8 @@ async fn serve(
     if let Some(("backup", what)) = path.split_once('/') {
         return download::serve(call, what).await;
     }
+    let with_custom_kinds = resource::with_custom_kinds(call).await?;
+    let call = with_custom_kinds.as_ref().unwrap_or(call);
     match path {
         "history" => history::serve(call).await,
         "changes" => changes::serve(call).await,
@@ -51,6 +53,7 @@ async fn serve(
         "diff" => compare::serve(call).await,
         "blame" => blame::serve(call).await,
         "replay" => crate::replay::route::serve(call).await,
+        "resource" => resource::serve(call),
         "status" => status::serve(call, archiving),
         "verify" => verify::serve(call).await,
         _ => Err(StatusError::no_such_path()),

@@ -28,7 +28,23 @@ impl Target {
         else {
             bail!("invalid object '{word}': expected KIND/NAME, such as deployment/web");
         };
+        let qualified = kind;
         let (kind, qualifier) = kind.split_once('.').unwrap_or((kind, ""));
+        let namespace = namespace
+            .or(client.namespace.as_deref())
+            .unwrap_or("default");
+        let target = |group, version, plural: &str, found: &Value| Self {
+            group,
+            version,
+            plural: plural.to_string(),
+            namespace: if found["namespaced"] == true {
+                namespace
+            } else {
+                ""
+            }
+            .to_string(),
+            name: name.to_string(),
+        };
         for (group, version, path) in groups(client).await? {
             if !qualifies(qualifier, &group, &version) {
                 continue;
@@ -39,21 +55,14 @@ impl Target {
                 .map(Vec::as_slice)
                 .unwrap_or_default();
             if let Some(found) = resources.iter().find(|resource| is_called(resource, kind)) {
-                let namespaced = found["namespaced"] == true;
-                let namespace = if namespaced {
-                    let of_context = client.namespace.as_deref();
-                    namespace.or(of_context).unwrap_or("default")
-                } else {
-                    ""
-                };
-                return Ok(Self {
-                    group,
-                    version,
-                    plural: text(found, "name").to_string(),
-                    namespace: namespace.to_string(),
-                    name: name.to_string(),
-                });
+                return Ok(target(group, version, text(found, "name"), found));
             }
+        }
+        // A deleted definition's resource is not in discovery, nor is one that its group's preferred version lacks.
+        let path = format!("/reckon/v1/resource?resource={}", escape(qualified));
+        if let Some(found) = &client.find(&path).await? {
+            let [group, version] = ["group", "version"].map(|field| text(found, field).to_string());
+            return Ok(target(group, version, text(found, "plural"), found));
         }
         bail!(
             "the server does not have a resource type '{}'; run 'kubectl api-resources' to list them",

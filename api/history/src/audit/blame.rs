@@ -43,6 +43,15 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         );
         error
     })?;
+    // A custom resource's schema, which names the items of its lists, may have been another.
+    let then = kind
+        .definition
+        .is_some()
+        .then(|| call.api.catalogs().at(moment.revision()));
+    let kind = then
+        .as_ref()
+        .and_then(|then| then.by_resource(&key.resource))
+        .unwrap_or(kind);
     let (mut fields, events) = blocking(|| search(call, kind, &object))?;
     if !call.query.flag("showSecrets") {
         for field in &mut fields {

@@ -12,6 +12,7 @@ pub(crate) mod history;
 pub(crate) mod holds;
 pub mod mask;
 pub(crate) mod query;
+pub(crate) mod resource;
 pub mod verify;
 
 pub use history::of_key as object_history;

@@ -1,5 +1,7 @@
 //! Finds the objects that one object owned, directly or through others, at a past moment.
+//! A CustomResourceDefinition counts as the owner of its custom resources.
 
+use super::definitions::definition_key;
 use apiserver::registry::read_at::Moment;
 use eventstore::{Key, Object};
 use kinds::catalog::Catalog;
@@ -41,12 +43,22 @@ fn by_owner(
         if kind.nature != Nature::Desired || (namespace.is_some() && !kind.namespaced) {
             continue;
         }
+        let definition = match definition_key(kind) {
+            Some(key) => past.get(&key)?,
+            None => None,
+        };
+        let definition = definition.map(|definition| definition.uid().to_string());
         let mut after = None;
         loop {
             let page = past.chunk(&kind.resource(), namespace, after.as_ref(), PAGE_SIZE)?;
             for object in page.objects.iter().filter(|it| !it.is_terminating()) {
-                for reference in items(&object.to_value()["metadata"]["ownerReferences"]) {
-                    let dependents = by_owner.entry(text(&reference["uid"]).to_owned());
+                let value = object.to_value();
+                let references = items(&value["metadata"]["ownerReferences"]).iter();
+                for owner in references
+                    .map(|it| text(&it["uid"]))
+                    .chain(definition.as_deref())
+                {
+                    let dependents = by_owner.entry(owner.to_owned());
                     let dependent = (object.key.clone(), object.uid().to_string());
                     dependents.or_default().push(dependent);
                 }

@@ -4,6 +4,7 @@
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
 
 use super::batch::next_event;
+use super::definitions::RestoreCatalog;
 use super::plan::{Inputs, plan};
 use super::report::Report;
 use super::request::{RestoreRequest, check_exists};
@@ -47,11 +48,14 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     }
     let body = RestoreRequest::parse(&call.body)?;
     let (resource, name) = (body.resource.as_deref(), body.name.as_deref());
-    let scope = Scope::new(&call.catalog, body.namespace.as_deref(), resource, name)?;
     let then = Moment::named(call.replica(), &body.at, call.deadline).await?;
+    let mut catalog = RestoreCatalog::default();
+    let view = now(call).await?;
+    let known = blocking(|| catalog.build(call.api.catalogs(), &then, &view, None))?;
+    let scope = Scope::new(&known, body.namespace.as_deref(), resource, name)?;
     // A restore that is being resumed may have deleted the object already.
     if body.id.is_none() {
-        check_exists(&scope, &then, &now(call).await?)?;
+        check_exists(&scope, &then, &view)?;
     }
     let own = call.with(call.request());
     let mut restore = Restore {
@@ -63,6 +67,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         at: then.revision(),
         then,
         scope,
+        catalog,
         dry_run: body.dry_run,
         restored: Restored::new(),
         wait: Wait::new(body.wait_seconds),
@@ -95,6 +100,7 @@ struct Restore {
     at: u64,
     then: Moment,
     scope: Scope,
+    catalog: RestoreCatalog,
     dry_run: bool,
     sink: Sink,
     restored: Restored,
@@ -209,8 +215,9 @@ impl Restore {
 
     fn plan(&mut self, view: &View) -> Result<Plan, StatusError> {
         let registry = self.call.registry();
-        // Taken for each plan, because an earlier one may have restored the definition of a resource.
-        let catalog = registry.catalogs().current();
+        let catalog =
+            self.catalog
+                .build(registry.catalogs(), &self.then, view, Some(&self.scope))?;
         self.scope.add_dependents(&catalog, &self.then, view)?;
         plan(&Inputs {
             env: &registry.environment(Origin::Restore, &self.call.request().actor),

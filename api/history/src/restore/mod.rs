@@ -3,6 +3,7 @@
 //! A restore only appends events, so it is audited, and can be undone, like any other change.
 
 mod batch;
+mod definitions;
 mod dependents;
 mod desired;
 pub mod live;

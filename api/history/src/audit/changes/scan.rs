@@ -190,7 +190,7 @@ impl Scan<'_> {
         let past_catalog;
         let mut kind = self.catalog.by_resource(resource);
         if kind.is_none() {
-            past_catalog = self.catalogs.at(record.revision);
+            past_catalog = self.catalogs.with_deleted()?;
             kind = past_catalog.by_resource(resource);
         }
         let fold = filter.fold(event, verb, kind);

@@ -17,7 +17,6 @@ use crate::local_proposal::new_id;
 use eventstore::{Command, Intent, MAX_GAP, Proposal, Time, encode};
 use eventstore_disk::{Store, StoreConfig};
 use first_start::{IDENTITY, MARKER, UNFINISHED};
-use kinds::catalog::Catalog;
 use kinds::kind::Context;
 use past::{as_of, base_at, revision_of};
 use plan::PastObjects;
@@ -285,9 +284,10 @@ fn apply_plans(
         user: writer.user.to_owned(),
         suffix: String::new(),
     };
+    let catalog = super::definitions::of_objects(then.values());
     for _ in 0..MAX_PLANS {
         let steps = plan::plan(
-            &Catalog::builtin(),
+            &catalog,
             then,
             &writer.store.view(),
             &context,

@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::restore::definitions::kind_for;
 use crate::restore::desired::{recreated, rolled_back};
 use crate::restore::owners::{self, Owner, has_controller, is_owned};
 use eventstore::{Body, Change, Digest, Key, Mutation, Object, View};
@@ -93,6 +94,10 @@ impl Planner<'_> {
         let Some(kind) = self.catalog.by_resource(&object.key.resource) else {
             return Ok(Target::Absent);
         };
+        // The backup may be the only copy of an object whose version its definition has dropped.
+        let Ok(kind) = &kind_for(kind, object) else {
+            return Ok(Target::Store(object.body()));
+        };
         let was = kind.from_storage(object.to_value())?;
         if !self.is_restored(kind, object, &was) {
             return Ok(Target::Absent);
@@ -122,6 +127,9 @@ impl Planner<'_> {
         // an earlier release admitted under other rules.
         let _ = strategy::create(kind, &mut new, self.context);
         take_from(&was["metadata"], &mut new["metadata"], "generation");
+        if kind.strategy.restore().keeps_status_in_new_cluster() {
+            take_from(&was, &mut new, "status");
+        }
         Ok(match uid {
             Some(uid) => Target::StoreWithUid(body_of(&new)?, uid),
             None => Target::Store(body_of(&new)?),

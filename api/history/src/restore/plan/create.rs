@@ -1,6 +1,7 @@
 //! Plans the restore of an object that no longer exists.
 
 use super::{CONTROLLED, NAMESPACE_TERMINATING, Planner};
+use crate::restore::definitions::definition_key;
 use crate::restore::desired::recreated;
 use crate::restore::owners::is_owned;
 use crate::restore::step::Action;
@@ -74,6 +75,18 @@ impl Planner<'_> {
         }
         if let Some(why) = self.namespace_problem(key) {
             self.skip(key, why);
+            return None;
+        }
+        if let Some(definition) = definition_key(kind)
+            && self.overlay.get(&definition).is_none()
+        {
+            let name = definition.name;
+            self.skip(
+                key,
+                &format!(
+                    "its CustomResourceDefinition {name} does not exist; restore crd/{name} first"
+                ),
+            );
             return None;
         }
         let owners = self.owners(key, &was)?;

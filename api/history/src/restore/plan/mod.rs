@@ -9,6 +9,7 @@ mod create;
 mod managed;
 mod update;
 
+use super::definitions::{definition_key, kind_for};
 use super::owners::{self, Owner};
 use super::reallocate;
 use super::scope::Scope;
@@ -85,6 +86,17 @@ impl Planner<'_> {
         let mut past = scope.objects(self.inputs.past, kind)?;
         // An object that was terminating was no longer desired.
         past.retain(|_, object| !object.is_terminating());
+        // The objects may not fit the definition that stays.
+        if let Some(definition) = definition_key(kind)
+            && self.plan.skipped.iter().any(|note| note.key == definition)
+        {
+            let why = format!(
+                "its CustomResourceDefinition {} was not restored",
+                definition.name
+            );
+            past.keys().for_each(|key| self.skip(key, &why));
+            return Ok(());
+        }
         let mut claim_updates = Vec::new();
         for (key, current) in scope.objects(&Moment::now(view.clone()), kind)? {
             match (past.remove(&key), restored.get(&key)) {
@@ -93,15 +105,24 @@ impl Planner<'_> {
                 {
                     self.warn_of_lost_claims(kind, &past.to_value(), &key);
                 }
-                (Some(past), _) => claim_updates.extend(self.update(kind, &past, &current)?),
-                (None, None) => self.delete(kind, &current),
+                (Some(past), _) => match kind_for(kind, &past) {
+                    Ok(kind) => claim_updates.extend(self.update(&kind, &past, &current)?),
+                    Err(why) => self.skip(&key, &why),
+                },
+                (None, None) => match kind_for(kind, &current) {
+                    Ok(kind) => self.delete(&kind, &current),
+                    Err(why) => self.skip(&key, &why),
+                },
                 (None, Some(_)) => {}
             }
         }
         self.reallocate(claim_updates);
         let mut claim_conflicts = Vec::new();
         for past in past.values() {
-            claim_conflicts.extend(self.create(kind, past)?);
+            match kind_for(kind, past) {
+                Ok(kind) => claim_conflicts.extend(self.create(&kind, past)?),
+                Err(why) => self.skip(&past.key, &why),
+            }
         }
         // Last, so that a newly allocated address or port is none that another restored object needs.
         for object in claim_conflicts {

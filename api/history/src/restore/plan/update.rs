@@ -71,7 +71,8 @@ impl Planner<'_> {
                 let was_replaced = self.inputs.restored.get(key) == Some(&Action::Delete);
                 if hooks.has_completed(&was) {
                     self.leave_out(key, COMPLETED);
-                } else if was_replaced || hooks.is_permanent(&key.name) {
+                } else if was_replaced || hooks.is_permanent(&key.name) || !hooks.may_be_replaced()
+                {
                     self.skip(key, &refusal.status.message);
                 } else if let Err(refusal) =
                     self.replace(kind, current, recreated(kind, was, owners))

@@ -1,0 +1,53 @@
+//! Resolves the resource that an audit request names, also if its CustomResourceDefinition has been deleted.
+//!
+//! `GET /reckon/v1/resource?resource=WORD` does only that, for the command line.
+
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, past_error, unavailable};
+use kinds::catalog::Catalog;
+use kinds::error::StatusError;
+use kinds::kind::Kind;
+use serde_json::json;
+
+fn find<'a>(catalog: &'a Catalog, word: &str) -> Option<&'a Kind> {
+    catalog.by_resource(word).or_else(|| catalog.by_word(word))
+}
+
+/// The request with a catalog of all history, if it names a resource that is not built in.
+pub(crate) async fn with_custom_kinds(
+    call: &RequestContext,
+) -> Result<Option<RequestContext>, StatusError> {
+    let break_on = call
+        .query
+        .text("breakOn")
+        .split('/')
+        .next()
+        .unwrap_or_default();
+    let is_builtin = |word: &str| word.is_empty() || find(&Catalog::builtin(), word).is_some();
+    if is_builtin(call.query.text("resource")) && is_builtin(break_on) {
+        return Ok(None);
+    }
+    let confirmed = call.replica().linearizable(call.deadline).await;
+    confirmed.map_err(|error| unavailable(&error))?;
+    let mut call = call.with(call.request());
+    call.catalog = call.api.catalogs().with_deleted().map_err(past_error)?;
+    Ok(Some(call))
+}
+
+pub(crate) fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    let word = call.query.text("resource");
+    let kind = find(&call.catalog, word).ok_or_else(|| {
+        let message = format!("no resource is or was called {word:?}");
+        StatusError::new(404, "NotFound", message, serde_json::Value::Null)
+    })?;
+    let served = kind.all_versions().find(Kind::is_served);
+    let version = served
+        .as_ref()
+        .filter(|_| !kind.is_served())
+        .unwrap_or(kind)
+        .version();
+    let answer = json!({
+        "group": kind.group, "version": version, "plural": kind.plural, "kind": kind.kind, "namespaced": kind.namespaced,
+    });
+    Ok(Reply::json(200, &answer))
+}

@@ -1,0 +1,87 @@
+//! The kinds that a restore works with: those that the cluster will have once the restore has put its definitions back.
+//!
+//! A definition and its custom resources can therefore come back in one event, and a dry run needs no controller.
+
+use super::scope::Scope;
+use apiserver::catalogs::Catalogs;
+use apiserver::registry::read_at::Moment;
+use eventstore::{Key, Object, View};
+use kinds::catalog::{Catalog, Definitions};
+use kinds::error::StatusError;
+use kinds::kind::Kind;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use types::definition::{DEFINITIONS, name_of};
+use types::json::text;
+
+/// Keeps the compiled definitions from one plan to the next.
+#[derive(Default)]
+pub(super) struct RestoreCatalog(Definitions);
+
+impl RestoreCatalog {
+    /// A past definition counts if `scope` covers it, or if `view` lacks it. Without a scope, none is covered.
+    pub fn build(
+        &mut self,
+        catalogs: &Catalogs,
+        past: &Moment,
+        view: &View,
+        scope: Option<&Scope>,
+    ) -> Result<Catalog, StatusError> {
+        let live = view.list(DEFINITIONS, None);
+        let mut chosen = BTreeMap::from_iter(live.map(|live| (&live.key, live.clone())));
+        let past = past.chunk(DEFINITIONS, None, None, usize::MAX)?.objects;
+        for was in &past {
+            let is_restored =
+                !was.is_terminating() && scope.is_some_and(|scope| covers(scope, &was.key));
+            if is_restored || !chosen.contains_key(&was.key) {
+                chosen.insert(&was.key, was.clone());
+            }
+        }
+        let objects = Vec::from_iter(chosen.into_values());
+        self.0 = Definitions::fold(&objects, &[&self.0, &catalogs.definitions()]);
+        Ok(catalogs.base().with_kinds(self.0.all()))
+    }
+}
+
+fn covers(scope: &Scope, definition: &Key) -> bool {
+    match scope {
+        Scope::Cluster => true,
+        Scope::Namespace(_) => false,
+        Scope::Object { key, dependents } => {
+            key == definition
+                || dependents
+                    .as_ref()
+                    .is_some_and(|keys| keys.contains(definition))
+        }
+    }
+}
+
+/// The catalog of a new cluster that is restored from these objects.
+pub(super) fn of_objects<'a>(objects: impl Iterator<Item = &'a Arc<Object>>) -> Catalog {
+    let definitions =
+        objects.filter(|one| &*one.key.resource == DEFINITIONS && !one.is_terminating());
+    let definitions = Definitions::fold(&Vec::from_iter(definitions.cloned()), &[]);
+    Catalog::builtin().with_kinds(definitions.all())
+}
+
+/// The key of a custom kind's definition.
+pub(super) fn definition_key(kind: &Kind) -> Option<Key> {
+    let name = name_of(&kind.resource()).filter(|_| kind.definition.is_some())?;
+    Some(Key::new(DEFINITIONS, "", name))
+}
+
+/// The kind through which a past object is written. A restore calls no conversion webhook, so an object of a kind that has one stays in
+/// its version. The error says why it cannot be restored.
+pub(super) fn kind_for(kind: &Kind, past: &Object) -> Result<Kind, String> {
+    if kind.webhook().is_none() {
+        return Ok(kind.clone());
+    }
+    let past = past.to_value();
+    let version = text(&past["apiVersion"]);
+    match kind.in_api_version(version) {
+        Some(_) => Ok(kind.pinned_to(version)),
+        None => Err(format!(
+            "its CustomResourceDefinition no longer has the version {version}; restore the definition first"
+        )),
+    }
+}
