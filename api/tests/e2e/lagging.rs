@@ -53,6 +53,9 @@ fn it_is_rebuilt_from_a_snapshot() {
     cluster.signal(cluster.pid(behind).unwrap(), Signal::SIGSTOP);
     let stands_since = Instant::now();
     let writes = Writes::start(&cluster, "meanwhile");
+    let definition = crate::custom_resources::DEFINITION;
+    let defined = cluster.kubectl_with(&["--context", &leader, "apply", "-f", "-"], definition);
+    assert!(defined.status.success(), "{defined:?}");
     let others: Vec<u16> = (1..=3).filter(|other| *other != number).collect();
     // 5,000 bytes a write or so with what it brings along: a few hundred are far more than what is kept.
     wait::until("the log to be cut off beyond it", 60, || {
@@ -112,6 +115,7 @@ fn it_is_rebuilt_from_a_snapshot() {
     let history =
         api.get("/reckon/v1/history?resource=deployments.apps&namespace=default&name=web");
     assert_eq!(history.code, 200, "{history:?}");
+    assert_eq!(api.get("/apis/example.com/v1/widgets").code, 200);
     let verified = cluster.reckon_json(&["verify"]);
     let servers = verified["servers"].as_array().map_or(0, Vec::len);
     assert_eq!((&verified["ok"], servers), (&true.into(), 3), "{verified}");

@@ -13,6 +13,7 @@ mod backup;
 mod bad_input;
 mod cluster;
 mod controllers;
+mod custom_resources;
 mod damaged;
 mod disaster;
 mod disk_full;

@@ -138,6 +138,7 @@ fn websocket_clients_proxy_and_limits() {
         proxies.push((local, port));
     }
     let ports: Vec<u16> = proxies.iter().map(|(_, port)| *port).collect();
+    crate::custom_resources::conversion::check_service(&cluster);
     proxy::check_node_limit(&ports);
     websocket::check_stalled_clients(&cluster, &ports);
 }

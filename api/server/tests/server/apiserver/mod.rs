@@ -3,7 +3,7 @@
 mod at_once;
 mod bad_input;
 mod bad_moment;
-mod catalog;
+pub(crate) mod catalog;
 mod connect;
 mod depth;
 mod encodings;

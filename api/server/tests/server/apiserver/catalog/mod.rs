@@ -1,5 +1,6 @@
 //! A resource with two versions, registered at run time: reads and watches in either version, discovery, and removal.
 
+pub(crate) mod definitions;
 mod widgets;
 mod writes;
 

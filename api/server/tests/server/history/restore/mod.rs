@@ -1,6 +1,7 @@
 //! Restores on one server without sockets, its reconcilers running.
 
 mod batches;
+mod definitions;
 mod hooks;
 mod owned;
 mod reallocate;
