@@ -212,7 +212,7 @@ fn change_the_schema(cluster: &Cluster) {
     kubectl(cluster, "label wg/a -n shop seen=yes");
     assert!(!watching.is_finished());
     cluster.apply(&format!(
-        "{DEFINITION}              color: {{type: string, default: red}}"
+        "{DEFINITION}              color: {{type: string, default: red}}\n    selectableFields: [{{jsonPath: .spec.color}}]"
     ));
     assert_eq!(
         watching.join().unwrap().body["object"]["metadata"]["labels"]["seen"],
@@ -222,6 +222,11 @@ fn change_the_schema(cluster: &Cluster) {
         cluster.api(3).get(&format!("{WIDGETS}/a")).body["spec"]["color"],
         "red"
     );
+    let selected = kubectl(
+        cluster,
+        "get widgets -n shop --field-selector spec.color=red -o name",
+    );
+    assert_eq!(selected.lines().count(), 2, "{selected}");
 }
 
 fn delete_a_namespace(cluster: &Cluster) {

@@ -57,7 +57,9 @@ impl Selection {
 
     /// True if objects must be converted to the request's version before they can be matched.
     pub fn depends_on_version(&self) -> bool {
-        self.kind.converts() && (self.whole || !self.labels.is_empty())
+        // A custom resource may get a selectable field as a default when it is read.
+        let is_defaulted = self.whole && self.kind.schema().normalizes_stored();
+        is_defaulted || (self.kind.converts() && (self.whole || !self.labels.is_empty()))
     }
 
     /// The one name it is about, if it says so.
