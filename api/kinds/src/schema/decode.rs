@@ -176,8 +176,13 @@ pub fn decode(
             return Err(StatusError::bad_request(text));
         }
     }
+    // A custom resource is pruned after it is parsed, so its unknown fields come last.
+    let is_mixed = !repeated.is_empty() && !strict.is_empty() && schema.definition().is_none();
     let mut complaints: Vec<String> = repeated;
     complaints.extend(strict);
+    if is_mixed && matches!(body, Body::Json(_)) {
+        sort_as_written(text, &mut complaints);
+    }
     match validation {
         FieldValidation::Ignore => Ok((value, Vec::new())),
         FieldValidation::Strict if !complaints.is_empty() => {
@@ -185,6 +190,21 @@ pub fn decode(
         }
         _ => Ok((value, complaints)),
     }
+}
+
+/// Go's decoder reports unknown and duplicate fields as it meets them.
+fn sort_as_written(text: &[u8], complaints: &mut [String]) {
+    fn path(complaint: &str) -> &str {
+        complaint.split('"').nth(1).unwrap_or_default()
+    }
+    let offsets = json::offsets(text, complaints.iter().map(|complaint| path(complaint)));
+    complaints.sort_by_key(|complaint| {
+        let occurrence = usize::from(complaint.starts_with("duplicate"));
+        let found = offsets
+            .get(path(complaint))
+            .and_then(|all| all.get(occurrence));
+        found.copied().unwrap_or(usize::MAX)
+    });
 }
 
 /// Decodes what a JSON patch or a merge patch has made of an object. Errors are the 422 that the patch handler gives.

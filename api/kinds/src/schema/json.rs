@@ -5,6 +5,7 @@
 //! also inside strings: serde_json's depth limit can be bypassed through its raw-value key.
 
 use serde_json::{Map, Number, Value};
+use std::collections::BTreeMap;
 
 /// A document and the paths of keys that came more than once (`data.a`); the last one counts.
 #[derive(Debug, PartialEq)]
@@ -20,14 +21,7 @@ pub const MAX_STRICT_ERRORS: usize = 100;
 
 /// The error is Go's text: `invalid character 'n' looking for beginning of object key string`.
 pub fn parse(text: &[u8]) -> Result<Parsed, String> {
-    let mut reader = Reader {
-        text,
-        at: 0,
-        depth: 0,
-        path: String::new(),
-        duplicates: Vec::new(),
-        repeats: 0,
-    };
+    let mut reader = Reader::new(text);
     reader.space();
     let value = reader.value()?;
     reader.space();
@@ -38,6 +32,21 @@ pub fn parse(text: &[u8]) -> Result<Parsed, String> {
         }),
         Some(_) => Err(reader.wrong("after top-level value")),
     }
+}
+
+/// Where the keys with these paths first occur in a valid document, and where they repeat. A path that is not found has no offsets.
+pub(super) fn offsets<'a>(
+    text: &[u8],
+    paths: impl Iterator<Item = &'a str>,
+) -> BTreeMap<String, Vec<usize>> {
+    /// Each key's path is compared with the watched ones.
+    const PATH_BYTES_MAX: usize = 1024;
+    let mut reader = Reader::new(text);
+    let short = paths.filter(|path| path.len() <= PATH_BYTES_MAX);
+    reader.watched = short.map(|path| (path.to_owned(), Vec::new())).collect();
+    reader.space();
+    let _ = reader.value();
+    reader.watched
 }
 
 /// A float as it reads after Go has written it as JSON: a whole number has no fraction. The error is Go's for NaN and infinity.
@@ -66,11 +75,25 @@ struct Reader<'a> {
     duplicates: Vec<String>,
     /// Counts a path each time that it repeats, because comparing long paths is costly.
     repeats: usize,
+    /// The offsets of the keys with these paths.
+    watched: BTreeMap<String, Vec<usize>>,
 }
 
 const END: &str = "unexpected end of JSON input";
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(text: &'a [u8]) -> Self {
+        Self {
+            text,
+            at: 0,
+            depth: 0,
+            path: String::new(),
+            duplicates: Vec::new(),
+            repeats: 0,
+            watched: BTreeMap::new(),
+        }
+    }
+
     fn peek(&self) -> Option<u8> {
         self.text.get(self.at).copied()
     }
@@ -135,6 +158,9 @@ impl Reader<'_> {
                 self.path.push('.');
             }
             self.path.push_str(&key);
+            if let Some(offsets) = self.watched.get_mut(&self.path) {
+                offsets.push(self.at);
+            }
             if map.contains_key(&key) && self.repeats < MAX_STRICT_ERRORS {
                 self.repeats += 1;
                 if !self.duplicates.contains(&self.path) {

@@ -159,9 +159,9 @@ fn bodies_that_do_not_fit_are_refused_in_the_servers_words() {
 fn unknown_and_repeated_fields_are_told_as_asked() {
     let body = r#"{"spec":{"containers":[{"name":"m","imagee":"x"}],"restartPolice":"Never"},"metadata":{"name":"a","name":"b"}}"#;
     let said = [
-        "duplicate field \"metadata.name\"",
         "unknown field \"spec.containers[0].imagee\"",
         "unknown field \"spec.restartPolice\"",
+        "duplicate field \"metadata.name\"",
     ];
     let decoded = |validation| decode(schema("Pod"), Body::Json(body.as_bytes()), validation);
     assert_eq!(decoded(FieldValidation::Warn).unwrap().1, said);
