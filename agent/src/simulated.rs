@@ -3,6 +3,10 @@
 //!
 //! A node costs two tasks and a few kilobytes. Timers are tokio's; the wall clock and the seed are arguments.
 
+mod stand_in;
+
+pub use stand_in::run_stand_ins;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -16,7 +20,7 @@ use types::conditions::Condition;
 use crate::proto;
 use crate::session::dial::Dialer;
 use crate::session::jitter::Jitter;
-use crate::session::link::{self, LinkConfig};
+use crate::session::link::{self, DescribeNode, LinkConfig};
 use crate::session::outbox::Outbox;
 use crate::session::{Command, Seen, StreamCommand};
 use crate::{Timestamp, WallClock, rfc3339};
@@ -90,15 +94,38 @@ pub async fn run_simulated_node(
     wall_clock: WallClock,
 ) {
     let name = format!("{}-{index}", config.prefix);
+    let (node, clock) = (node_object(&config, index, &name), wall_clock.clone());
+    let identity = Identity {
+        name,
+        host_ip: address(index, 1).to_string(),
+        pod_network: address(index, 0),
+        describe: Arc::new(move || with_conditions(&node, clock())),
+        is_stand_in: false,
+    };
+    run_node(config, identity, dialer, wall_clock).await;
+}
+
+/// What distinguishes one simulated node from another.
+struct Identity {
+    name: String,
+    host_ip: String,
+    /// The first address of the /24 that its pods' addresses come from.
+    pod_network: Ipv4Addr,
+    describe: DescribeNode,
+    is_stand_in: bool,
+}
+
+async fn run_node(
+    config: SimulatedConfig,
+    identity: Identity,
+    dialer: Arc<dyn Dialer>,
+    wall_clock: WallClock,
+) {
+    let name = identity.name;
     let (commands, received) = mpsc::channel(COMMAND_QUEUE);
     // Nothing is ever streamed from a simulated node: opened streams are answered at once through this.
     let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
     let outbox = Outbox::default();
-    let node = Arc::new(node_object(&config, index, &name));
-    let described = {
-        let (node, wall_clock) = (node.clone(), wall_clock.clone());
-        Arc::new(move || with_conditions(&node, wall_clock()))
-    };
     let link = link::keep(
         LinkConfig {
             node_name: name.clone(),
@@ -111,12 +138,13 @@ pub async fn run_simulated_node(
         outbox.clone(),
         commands,
         outgoing,
-        described,
+        identity.describe,
         Arc::new(|_| {}),
     );
     let node = SimulatedNode {
-        host_ip: address(index, 1).to_string(),
-        index,
+        host_ip: identity.host_ip,
+        pod_network: identity.pod_network,
+        is_stand_in: identity.is_stand_in,
         outbox,
         wall_clock,
         streams,
@@ -204,8 +232,9 @@ fn with_conditions(node: &Value, now: Timestamp) -> Value {
 
 struct SimulatedNode {
     config: SimulatedConfig,
-    index: u32,
     host_ip: String,
+    pod_network: Ipv4Addr,
+    is_stand_in: bool,
     outbox: Outbox,
     wall_clock: WallClock,
     streams: mpsc::Sender<proto::StreamData>,
@@ -287,10 +316,15 @@ impl SimulatedNode {
         let fresh = !self.pods.contains_key(&uid);
         let (now, wall) = (Instant::now(), (self.wall_clock)());
         if fresh {
-            let ip = self.address_for(&object);
+            let keeps_status = self.is_stand_in && stand_in::keeps_status(&object);
+            let ip = match (self.is_stand_in, object["status"]["podIP"].as_str()) {
+                (false, _) => self.address_for(&object),
+                // It gets one when it starts. The addresses of the other pods are known by then.
+                (true, had) => had.unwrap_or_default().to_owned(),
+            };
             let status = &object["status"];
             // A node that came back: what it had reported running still is.
-            let started = (status["phase"] == "Running").then_some(wall);
+            let started = (keeps_status || status["phase"] == "Running").then_some(wall);
             let pod = SimulatedPod {
                 object,
                 revision,
@@ -300,9 +334,11 @@ impl SimulatedNode {
                 gone: false,
             };
             self.pods.insert(uid.clone(), pod);
-            self.due
-                .insert((now + self.config.start_delay, uid.clone()));
-            self.report(&uid);
+            if !keeps_status {
+                self.due
+                    .insert((now + self.config.start_delay, uid.clone()));
+                self.report(&uid);
+            }
         } else if let Some(pod) = self.pods.get_mut(&uid) {
             pod.object = object;
             pod.revision = revision;
@@ -328,12 +364,16 @@ impl SimulatedNode {
             } else {
                 self.last_address + 1
             };
-            let candidate = address(self.index, self.last_address).to_string();
+            let candidate = self.last_pod_address();
             if !used.contains(candidate.as_str()) {
                 return candidate;
             }
         }
-        address(self.index, self.last_address).to_string()
+        self.last_pod_address()
+    }
+
+    fn last_pod_address(&self) -> String {
+        Ipv4Addr::from(u32::from(self.pod_network) | self.last_address).to_string()
     }
 
     fn proceed(&mut self, uid: &str) {
@@ -355,6 +395,13 @@ impl SimulatedNode {
             });
         } else if pod.started.is_none() {
             pod.started = Some(now);
+            if pod.ip.is_empty() {
+                let object = pod.object.clone();
+                let ip = self.address_for(&object);
+                self.pods
+                    .entry(uid.to_owned())
+                    .and_modify(|pod| pod.ip = ip);
+            }
             self.report(uid);
         }
     }
