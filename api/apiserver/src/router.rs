@@ -128,7 +128,10 @@ impl Api {
             let deadline = deadline(&info, &query, started)?;
             let (body, unread) = match info.connects() {
                 true => (Bytes::new(), Some(Request::from_parts(parts.clone(), body))),
-                false => (read_body(&parts.method, body, deadline).await?, None),
+                false => (
+                    read_body(&parts.method, &info.path, body, deadline).await?,
+                    None,
+                ),
             };
             let call = RequestContext {
                 api: state.clone(),

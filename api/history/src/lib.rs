@@ -3,6 +3,7 @@
 
 pub mod archive;
 pub mod audit;
+mod backup_source;
 mod local_proposal;
 pub mod offline;
 pub mod replay;

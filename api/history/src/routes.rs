@@ -32,7 +32,8 @@ async fn serve(
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     match path.split_once('/') {
         None if path == "holds" => return holds::serve(call, None).await,
-        None if path == "restore" => return live::serve(call).await,
+        None if path == "restore" => return live::serve(call, false).await,
+        Some(("restore", "upload")) => return live::serve(call, true).await,
         Some(("holds", name)) => return holds::serve(call, Some(name)).await,
         _ => {}
     }

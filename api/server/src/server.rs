@@ -233,6 +233,11 @@ impl Parts {
             plugins,
             &config.service_cidr,
         );
+        if config.archive.is_some() && !registry.may_call_out() {
+            let why =
+                "this cluster is a fork, which makes no outbound calls: start it without --archive";
+            return Err(RunError::Place(why.to_owned()));
+        }
         let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
         let archiving = archive::initial_status(config.archive.as_deref());
         Peers::listen(&replica, &hub, archiving.clone());

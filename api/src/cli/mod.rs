@@ -13,6 +13,7 @@ mod diff;
 mod effects;
 mod event_text;
 mod export;
+mod fork;
 mod history;
 mod hold;
 mod join;
@@ -20,6 +21,7 @@ mod kubeconfig;
 mod member;
 mod offline;
 mod parent;
+mod progress;
 mod replay;
 mod resource;
 mod restore;
@@ -96,6 +98,8 @@ enum Command {
     Effects(effects::Args),
     /// Make the controllers' recorded decisions again, show them, and compare them with the record
     Replay(replay::Args),
+    /// Start a throw-away local cluster from a moment of a cluster or a backup, with simulated nodes
+    Fork(fork::Args),
     /// Show how an object, a namespace or the cluster differs between two revisions or times
     Diff(diff::Args),
     /// Show who set each field of an object, and when
@@ -138,6 +142,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Why(args) => block_on(why::run(args)),
         Command::Effects(args) => block_on(effects::run(args)),
         Command::Replay(args) => block_on(replay::run(args)),
+        Command::Fork(args) => fork::run(args),
         Command::Diff(args) => block_on(diff::run(args)),
         Command::Blame(args) => block_on(blame::run(args)),
         Command::Restore(args) => block_on(restore::run(args)),

@@ -1,26 +1,30 @@
-//! `reckon restore`: returns objects of a running cluster to a past state by writing new events, or creates a new cluster from a backup.
+//! `reckon restore`: returns objects of a running cluster to a state from its history or from a backup, or creates a new cluster from a
+//! backup.
 
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use serde_json::json;
 
-use super::Connection;
 use super::resource::Target;
+use super::{Connection, shutdown_signal};
 use crate::client::Client;
-use crate::input;
+use crate::exit_code::INTERRUPTED;
+use crate::{input, output};
 
 mod from_backup;
 mod live;
+mod upload;
 
 #[derive(clap::Args)]
-#[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run"]).multiple(true)))]
+#[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run
   reckon restore configmap/a --at 120
   reckon restore --namespace shop --at 2026-11-21T08:00:00Z
   reckon restore --all-namespaces --at 1042  all desired state in the cluster
+  reckon restore --from s3://backups/reckon -n shop --at 2026-11-21T08:00:00Z
   reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new
   reckon restore --from s3://backups/reckon --keep-workloads --data-dir /var/lib/reckon
 
@@ -36,8 +40,11 @@ A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it 
 referring to the previous one. Dependents of an owner that must be recreated also go into a later event, because the owner's new uid is \
 known only then. Ctrl-C stops between two events and reports the progress; run the same command to resume.
 
-With --from, the command creates the data directory of the first server of a new cluster. That cluster has the old cluster's whole \
-history or, if the backup has gaps, the contiguous range that contains the moment (see 'reckon backup list'). It starts from the \
+With --from and a namespace or an object, the past state comes from that backup, which may be another cluster's. The command reads it \
+and uploads the objects, up to 64 MiB, to the running cluster.
+
+With --from and --data-dir, the command creates the data directory of the first server of a new cluster. That cluster has the old \
+cluster's history from the newest base before the moment on (see 'reckon backup list' and --full-history). It starts from the \
 desired state at that moment, without controller-owned or finished pods, Nodes, Leases or status; --keep-workloads keeps the Nodes and \
 pods. The old cluster's agents rejoin it. Its revisions continue above any that the old cluster may have issued (--revision-gap); \
 clients at a skipped revision must relist. Start it with 'reckon server --init --data-dir DIR' and join the other servers, or, on one \
@@ -75,12 +82,14 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    if let Some(url) = &args.backup.from {
+    let is_scoped = args.object.is_some() || args.namespace.is_some();
+    if let Some(url) = args.backup.from.as_ref().filter(|_| !is_scoped) {
         let (at, format) = (args.moment(None).await?, args.connection.output);
         return from_backup::run(url, &args.backup, at, args.dry_run, format).await;
     }
     let client = args.connection.client()?;
-    let mut asked = json!({ "at": args.moment(Some(&client)).await?, "dryRun": args.dry_run });
+    let clock = args.backup.from.is_none().then_some(&client);
+    let mut asked = json!({ "at": args.moment(clock).await?, "dryRun": args.dry_run });
     match &args.object {
         Some(object) => {
             let object = input::object::join(object, args.name.as_deref())?;
@@ -88,6 +97,17 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             target.name_in(&mut asked);
         }
         None => asked["namespace"] = json!(args.whole_namespace(client.namespace.as_deref())?),
+    }
+    if let Some(url) = &args.backup.from {
+        // The loaded history contains Secrets, so an interruption must remove it too.
+        let stop = shutdown_signal()?;
+        tokio::select! {
+            added = upload::add_objects(&mut asked, url, args.backup.cluster) => added?,
+            () = stop => {
+                output::eprint_line("Interrupted: nothing was changed.");
+                return Ok(ExitCode::from(INTERRUPTED));
+            }
+        }
     }
     live::run(&client, asked, &args.live, args.connection.output).await
 }
@@ -142,6 +162,17 @@ mod tests {
             ("--at 1 -A cm/a", None, Err("cannot be used with")),
             ("--from file:///b", None, Err("--data-dir")),
             ("--from file:///b --dry-run", None, Ok("*")),
+            ("--from file:///b -n shop", None, Ok("shop")),
+            (
+                "--from file:///b -n shop --data-dir d",
+                None,
+                Err("cannot be used with"),
+            ),
+            (
+                "--from file:///b cm/a --keep-workloads",
+                None,
+                Err("cannot be used with"),
+            ),
             ("--at 1 --keep-workloads", None, Err("--from")),
             (
                 "-A --from file:///b --data-dir d",

@@ -6,13 +6,14 @@ mod pod_access;
 mod setup;
 mod tunables;
 
+use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use clap::ArgGroup;
+use clap::{ArgGroup, Args as _, FromArgMatches};
 use history::offline::RecoveryOptions;
 
 use super::join::TokenArgs;
@@ -184,6 +185,13 @@ pub fn run(args: Args) -> Result<ExitCode> {
     });
     runtime.shutdown_timeout(THREADS_END);
     ended
+}
+
+/// The configuration that these flags of `reckon server` stand for.
+pub async fn config_of(flags: Vec<OsString>) -> Result<server::Config> {
+    let command = Args::augment_args(clap::Command::new("server").no_binary_name(true));
+    let args = Args::from_arg_matches(&command.try_get_matches_from(flags)?)?;
+    setup::config(args).await
 }
 
 fn member(text: &str) -> Result<(String, String), String> {

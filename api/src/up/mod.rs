@@ -380,7 +380,7 @@ fn count(number: u32, what: &str) -> String {
 }
 
 /// Ctrl-C, SIGTERM, or the terminal going away.
-struct Interrupts {
+pub struct Interrupts {
     interrupt: Signal,
     terminate: Signal,
     /// None: whoever started us wants the cluster to outlive the terminal.
@@ -388,7 +388,7 @@ struct Interrupts {
 }
 
 impl Interrupts {
-    fn new() -> Result<Self> {
+    pub fn new() -> Result<Self> {
         let listen = |kind| signal(kind).context("failed to install the signal handlers");
         let outlives =
             ignores_hangup(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
@@ -401,7 +401,7 @@ impl Interrupts {
         })
     }
 
-    async fn next(&mut self) {
+    pub async fn next(&mut self) {
         let Self {
             interrupt,
             terminate,

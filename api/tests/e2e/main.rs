@@ -21,6 +21,8 @@ mod disk_stalled;
 mod disks;
 mod fenced;
 mod five_hosts;
+mod fork;
+mod from_backup;
 mod hosts;
 mod image;
 mod install;

@@ -80,6 +80,7 @@ pub async fn through_the_archive(
         gap: GAP,
         user: "operator".to_owned(),
         keep_workloads: false,
+        full_history: false,
     };
     let made = restore_in(&outside, archive, &asked).await;
     let made: Restored = made.map_err(violated)?;

@@ -13,6 +13,9 @@ use tokio::time::Instant;
 
 /// The most a request's body may have (Kubernetes: 3 MiB).
 pub const BODY_BYTES_MAX: usize = 3 << 20;
+/// The same for the route that takes the objects of a restore from a backup, which must be planned together.
+pub const UPLOAD_BYTES_MAX: usize = 64 << 20;
+const UPLOAD_PATH: &str = "/reckon/v1/restore/upload";
 /// What is read past of a body that is too large.
 const PASSED_BYTES_MAX: usize = 16 << 20;
 /// How long a request may take that is no watch and no log (Kubernetes: 60 s), unless its `timeout` says less.
@@ -42,12 +45,17 @@ pub(crate) fn deadline(
 /// The whole body, bounded in bytes and time.
 pub(crate) async fn read_body(
     method: &Method,
+    path: &str,
     mut body: UnsyncBoxBody<Bytes, io::Error>,
     deadline: Instant,
 ) -> Result<Bytes, StatusError> {
     if method == Method::GET || method == Method::HEAD {
         return Ok(Bytes::new());
     }
+    let limit = match path {
+        UPLOAD_PATH => UPLOAD_BYTES_MAX,
+        _ => BODY_BYTES_MAX,
+    };
     let reading = async {
         let mut read = BytesMut::new();
         let (mut over, mut passed) = (false, 0);
@@ -58,7 +66,7 @@ pub(crate) async fn read_body(
             let Ok(piece) = frame.into_data() else {
                 continue;
             };
-            over |= read.len() + piece.len() > BODY_BYTES_MAX;
+            over |= read.len() + piece.len() > limit;
             if !over {
                 read.extend_from_slice(&piece);
                 continue;
@@ -71,7 +79,7 @@ pub(crate) async fn read_body(
             }
         }
         if over {
-            return Err(StatusError::request_entity_too_large(BODY_BYTES_MAX));
+            return Err(StatusError::request_entity_too_large(limit));
         }
         Ok(read.freeze())
     };

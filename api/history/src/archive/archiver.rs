@@ -2,7 +2,8 @@
 
 use super::opener::Opener;
 use super::write::{Next, Source, Written, find_end, write};
-use super::{Archive, ArchiveError, integrity, merge};
+use super::{Archive, ArchiveError, integrity, merge, new_base};
+use apiserver::registry::outbound;
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Time, decode, encode};
@@ -80,12 +81,16 @@ pub async fn run(replica: Replica, url: String, shared: SharedStatus) {
     let written = run_every(INTERVAL, &replica, &url, &shared, opener.clone(), &has_gap);
     // Beside, for what is new must not wait for them.
     let merged = merge::run(&replica, opener.clone());
-    tokio::join!(written, merged, integrity::run(&replica, opener, &has_gap));
+    let bases = new_base::run(&replica, opener.clone());
+    let checked = integrity::run(&replica, opener, &has_gap);
+    tokio::join!(written, merged, bases, checked);
 }
 
 /// Whether the archive is this server's to look after. The history of one that is fenced is not the majority's.
 pub(super) fn is_archiver(replica: &Replica) -> bool {
-    replica.node().status().leads() && replica.fenced().is_none() && replica.view().level > 0
+    let view = replica.view();
+    let may_archive = view.level > 0 && !outbound::is_disabled(&view);
+    replica.node().status().leads() && replica.fenced().is_none() && may_archive
 }
 
 /// `has_gap`: something is missing before what is archived last (`integrity`).
@@ -125,13 +130,7 @@ pub async fn run_every(
                 (shared.led, shared.error) = (Some(Instant::now()), None);
             }
         });
-        let source = ReplicaSource {
-            replica: replica.clone(),
-            of: StoreSource {
-                store: replica.store().clone(),
-                segment_bytes: SEGMENT_BYTES,
-            },
-        };
+        let source = ReplicaSource::of(replica);
         let rescan = has_gap.load(Ordering::Relaxed);
         let reached = |written: &Written| {
             if rescan {
@@ -248,9 +247,21 @@ fn lag_s(replica: &Replica, revision: u64) -> u64 {
 }
 
 /// A server's own store, of which no horizon passes what is being read.
-struct ReplicaSource {
+pub(super) struct ReplicaSource {
     replica: Replica,
     of: StoreSource,
+}
+
+impl ReplicaSource {
+    pub(super) fn of(replica: &Replica) -> Self {
+        Self {
+            replica: replica.clone(),
+            of: StoreSource {
+                store: replica.store().clone(),
+                segment_bytes: SEGMENT_BYTES,
+            },
+        }
+    }
 }
 
 #[async_trait]
@@ -293,7 +304,7 @@ impl Source for StoreSource {
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
-        let page = self.store.base_page(from).map_err(store_error)?;
+        let page = seams::blocking(|| self.store.base_page(from)).map_err(store_error)?;
         Ok(page.map(|(_, page)| page.into()))
     }
 

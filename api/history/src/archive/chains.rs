@@ -27,7 +27,7 @@ pub struct Chains {
     pub cluster: Uuid,
     /// From the oldest on. None is part of another.
     pub all: Vec<Chain>,
-    /// Bases inside of a chain, which goes without them.
+    /// Bases inside a chain. A load of the whole chain does not need them, and a load from the latest base starts at one.
     pub spare: Vec<BaseFiles>,
     /// Pages of bases whose writer was stopped before the last: of no use, and no loss.
     pub incomplete: Vec<StoredFile>,
@@ -37,6 +37,8 @@ pub struct Chains {
     /// The highest revision that any file tells of, and the latest time.
     pub highest: u64,
     pub latest: Time,
+    /// The scan started at a base, and left out history before it.
+    pub omits_earlier_files: bool,
 }
 
 impl Chains {
@@ -58,9 +60,19 @@ impl Chains {
         cluster: Uuid,
         heads: &mut Heads,
     ) -> Result<Option<Self>, ArchiveError> {
+        Self::find_since(archive, cluster, 0, heads).await
+    }
+
+    /// The same, as if the archive began with the base at revision `since`. With 0 it is the whole archive.
+    pub(super) async fn find_since(
+        archive: &Archive,
+        cluster: Uuid,
+        since: u64,
+        heads: &mut Heads,
+    ) -> Result<Option<Self>, ArchiveError> {
         let (mut before, mut scans) = (None, 1);
         loop {
-            match Self::scan(archive, cluster, heads).await {
+            match Self::scan(archive, cluster, since, heads).await {
                 Ok(None) => return Ok(None),
                 Ok(Some(chains)) => {
                     // A long list is several answers, between which segments may have become one whose place was passed already: what is
@@ -81,9 +93,12 @@ impl Chains {
     async fn scan(
         archive: &Archive,
         cluster: Uuid,
+        since: u64,
         heads: &mut Heads,
     ) -> Result<Option<Self>, ArchiveError> {
-        let Contents { bases, segments } = archive.contents(cluster).await?;
+        let mut contents = archive.contents(cluster).await?;
+        let omits_earlier_files = since > 0 && contents.retain_since(since);
+        let Contents { bases, segments } = contents;
         if segments.is_empty() && bases.is_empty() {
             return Ok(None);
         }
@@ -96,10 +111,15 @@ impl Chains {
             needless: Vec::new(),
             highest: 0,
             latest: Time::default(),
+            omits_earlier_files,
         };
-        let segments = chains.segments(archive, segments, heads).await?;
+        let mut segments = chains.segments(archive, segments, heads).await?;
+        chains.omits_earlier_files |= segments.iter().any(|(_, head)| head.first <= since);
+        segments.retain(|(_, head)| head.last > since);
         let bases = chains.bases(archive, bases).await?;
-        chains.join(bases, &segments);
+        let first_event = (since == 0).then_some(None);
+        let starts = first_event.into_iter().chain(bases.into_iter().map(Some));
+        chains.join(starts.collect(), &segments);
         for chain in &mut chains.all {
             chain.count_twice(archive).await?;
         }
@@ -321,8 +341,8 @@ impl Chains {
         None
     }
 
-    fn join(&mut self, bases: Vec<BaseFiles>, segments: &[(StoredFile, SegmentHead)]) {
-        let starts = std::iter::once(None).chain(bases.into_iter().map(Some));
+    /// A start is a base, or None for the cluster's first event.
+    fn join(&mut self, starts: Vec<Option<BaseFiles>>, segments: &[(StoredFile, SegmentHead)]) {
         for base in starts {
             let chain = Chain::from(self.cluster, base, segments);
             if chain.base.is_none() && chain.segments.is_empty() {

@@ -25,6 +25,22 @@ pub struct Contents {
     pub segments: BTreeMap<SegmentName, StoredFile>,
 }
 
+impl Contents {
+    /// Drops the files that a load from the base at this revision does not need. True if there were any.
+    pub(super) fn retain_since(&mut self, base: u64) -> bool {
+        let files = self.bases.len() + self.segments.len();
+        // A short name does not tell whether its segment goes on after the base.
+        let is_continued = self.segments.keys().any(|name| name.first == base + 1);
+        let last_before = self.segments.keys().rfind(|name| name.first <= base);
+        let may_span = last_before.filter(|name| name.merged.is_none() && !is_continued);
+        let may_span = may_span.copied();
+        self.bases.retain(|revision, _| *revision >= base);
+        self.segments
+            .retain(|name, _| name.reaches() > base || Some(*name) == may_span);
+        self.bases.len() + self.segments.len() < files
+    }
+}
+
 /// What a segment's name tells: `<first>`, or `<first>-<last>-<bytes>` where several became one, or where a damaged file has the short name.
 /// Both sort by the first revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

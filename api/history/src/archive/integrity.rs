@@ -3,8 +3,9 @@
 //! The archiver sees only the last file. A bucket's lifecycle rule or an operator may delete an older one, which makes all later files
 //! unusable. The check logs such a gap and tells the archiver to fill it from the retained history.
 
-use super::archiver::is_archiver;
+use super::archiver::{ReplicaSource, is_archiver};
 use super::chains::Heads;
+use super::holes;
 use super::opener::Opener;
 use super::{ArchiveError, Chains};
 use replica::Replica;
@@ -61,12 +62,25 @@ pub async fn run_every(
     }
 }
 
-/// Why the end of the archive can't be restored, if it can't.
+/// Why the end of the archive can't be restored, if it can't. A hole before the newest base is filled here, because the archiver only appends.
 async fn find_defect(
     replica: &Replica,
     opener: &mut Opener,
 ) -> Result<Option<String>, ArchiveError> {
     let (archive, cluster) = (opener.archive().await?, replica.view().cluster);
-    let chains = Chains::find(&archive, cluster, &mut Heads::new()).await?;
-    Ok(chains.and_then(|chains| chains.lost().map(ToString::to_string)))
+    let Some(chains) = Chains::find(&archive, cluster, &mut Heads::new()).await? else {
+        return Ok(None);
+    };
+    if let Some(lost) = chains.lost() {
+        return Ok(Some(lost.to_string()));
+    }
+    let horizon = replica.store().horizon();
+    if let Some((after, _)) = holes::first(&chains, horizon) {
+        tracing::warn!(
+            after,
+            "events before a base are missing from the archive; archiving them again"
+        );
+        holes::fill(&archive, &ReplicaSource::of(replica), horizon).await?;
+    }
+    Ok(None)
 }

@@ -1,7 +1,7 @@
 //! Loads a chain into a new database, checking every checksum and digest.
 
 use super::chains::{Heads, MAX_SCANS};
-use super::{Archive, ArchiveError, Chain, Chains, READS, StoredFile, file_error};
+use super::{Archive, ArchiveError, Chain, Chains, Progress, READS, Step, StoredFile, file_error};
 use bytes::Bytes;
 use eventstore::View;
 use eventstore_disk::StoreConfig;
@@ -27,21 +27,54 @@ pub struct Loaded {
 }
 
 /// Loads all of a chain into a database that is not there yet; every checksum, hash and digest is checked on the way. `on_progress` is called
-/// after each file with the revision reached.
+/// after each file.
 pub async fn load(
     archive: &Archive,
     chain: &Chain,
     directory: &dyn Directory,
     database: &str,
-    on_progress: impl Fn(u64),
+    on_progress: impl Fn(Progress),
 ) -> Result<Loaded, ArchiveError> {
+    load_until(
+        archive,
+        chain,
+        chain.last(),
+        directory,
+        database,
+        on_progress,
+    )
+    .await
+}
+
+/// The same, up to the event that ends at revision `last`.
+pub(super) async fn load_until(
+    archive: &Archive,
+    chain: &Chain,
+    last: u64,
+    directory: &dyn Directory,
+    database: &str,
+    on_progress: impl Fn(Progress),
+) -> Result<Loaded, ArchiveError> {
+    let mut segments = chain.segments.clone();
+    segments.retain(|(_, head)| head.first <= last);
+    let pages = chain.base.iter().flat_map(|base| &base.pages);
+    let files = pages.chain(segments.iter().map(|(file, _)| file));
+    let mut progress = Progress {
+        step: Step::Loading,
+        done: 0,
+        total: files.map(|file| file.bytes).sum(),
+    };
+    let mut file_loaded = |file: &StoredFile| {
+        progress.done = progress.total.min(progress.done + file.bytes);
+        on_progress(progress);
+    };
     let of = |file: &str| {
         let file = file.to_owned();
         move |error| ArchiveError::Load { file, error }
     };
     let config = StoreConfig::default();
     let loader = Loader::new(directory, database, &config, chain.without());
-    let mut loader = loader.map_err(of(database))?.up_to(chain.last());
+    let mut loader = loader.map_err(of(database))?.up_to(last);
     let mut begins = None;
     if let Some(base) = &chain.base {
         let reads = base.pages.iter().map(|page| read_with_retry(archive, page));
@@ -59,18 +92,18 @@ pub async fn load(
                 ))));
             }
             loader.base(read).map_err(of(page.name.as_ref()))?;
+            file_loaded(page);
             // As in `replay`.
             tokio::task::yield_now().await;
         }
         begins = Some(loader.view().clone());
     }
     let (mut events, mut scans) = (0, 0);
-    let mut segments = chain.segments.clone();
     loop {
         let before = loader.view().revision;
-        let end = replay(archive, &segments, &mut loader, |added, revision| {
+        let end = replay(archive, &segments, &mut loader, |added, file| {
             events += added;
-            on_progress(revision);
+            file_loaded(file);
         });
         let Err(error) = end.await else { break };
         let after = loader.view().revision;
@@ -79,7 +112,7 @@ pub async fn load(
             return Err(error);
         }
         // It was made part of a longer one meanwhile.
-        segments = rest(archive, chain, after).await?.ok_or(error)?;
+        segments = rest(archive, chain, after, last).await?.ok_or(error)?;
     }
     let view = loader.finish().map_err(of(database))?;
     Ok(Loaded {
@@ -89,12 +122,12 @@ pub async fn load(
     })
 }
 
-/// Loads segments one after the other, and fetches ahead. `on_progress` is called with how many events each added, and the revision reached.
+/// Loads segments one after the other, and fetches ahead. `on_progress` is called with each file, and how many events it added.
 async fn replay(
     archive: &Archive,
     segments: &[(StoredFile, SegmentHead)],
     loader: &mut Loader,
-    mut on_progress: impl FnMut(u64, u64),
+    mut on_progress: impl FnMut(u64, &StoredFile),
 ) -> Result<(), ArchiveError> {
     let reads = segments
         .iter()
@@ -117,7 +150,7 @@ async fn replay(
                 file: file.name.to_string(),
                 error,
             })?;
-        on_progress(added, loader.view().revision);
+        on_progress(added, file);
         // Files that were fetched ahead would let nobody else have this thread: not even who is to stop it.
         tokio::task::yield_now().await;
     }
@@ -151,19 +184,22 @@ async fn rest(
     archive: &Archive,
     chain: &Chain,
     after: u64,
+    last: u64,
 ) -> Result<Option<Vec<(StoredFile, SegmentHead)>>, ArchiveError> {
+    let base = chain.base.as_ref();
+    let since = base.map_or(0, |base| base.head.beginning.revision);
     let (mut heads, mut retries) = (Heads::new(), 0);
     let found = loop {
-        match Chains::find(archive, chain.cluster, &mut heads).await {
+        match Chains::find_since(archive, chain.cluster, since, &mut heads).await {
             Err(error) => wait_to_retry(error, &mut retries).await?,
             Ok(found) => break found,
         }
     };
     let mut all = found.into_iter().flat_map(|chains| chains.all);
-    let same = all.find(|now| now.first() == chain.first() && now.last() >= chain.last());
+    let same = all.find(|now| now.first() == chain.first() && now.last() >= last);
     Ok(same.map(|same| {
         let segments = same.segments.into_iter();
-        let wanted = |head: &SegmentHead| head.last > after && head.first <= chain.last();
+        let wanted = |head: &SegmentHead| head.last > after && head.first <= last;
         segments.filter(|(_, head)| wanted(head)).collect()
     }))
 }

@@ -1,7 +1,9 @@
 //! Backups: a cluster's history as files under a URL, on a disk or in an object store. `eventstore_disk::backup` defines their contents.
 //!
 //! `<url>/<cluster id>/events/<first revision>` are segments of events. `<url>/<cluster id>/base/<revision>-<page>` are bases (snapshots),
-//! written when the history that the archive needs next has been pruned. Files are immutable, so several writers can share an archive: the
+//! written from time to time, and when the history that the archive needs next has been pruned.
+//!
+//! Files are immutable, so several writers can share an archive: the
 //! first one wins, and the others would have written the same history.
 
 pub mod archiver;
@@ -13,10 +15,15 @@ mod contents;
 mod defects;
 pub(crate) mod download;
 mod error;
+pub mod holes;
 pub mod integrity;
+mod latest_base;
 mod load;
+mod locate;
 pub mod merge;
+pub mod new_base;
 pub mod opener;
+mod progress;
 mod select;
 mod verify;
 pub mod write;
@@ -30,8 +37,10 @@ pub use chains::Chains;
 pub use contents::{Contents, SegmentName, StoredFile};
 pub use defects::{Defect, Gap};
 pub use error::ArchiveError;
+pub use latest_base::Until;
 pub use load::{Loaded, load};
 pub use merge::merge;
+pub use progress::{Progress, Step};
 pub use select::{Moment, select_cluster};
 pub use verify::{Report, Verified, verify};
 pub use write::{Next, Source, Written, write};

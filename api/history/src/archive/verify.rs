@@ -1,8 +1,12 @@
 //! `reckon backup verify`: loads every chain as a restore would, and reads the files that belong to no chain.
 
+mod bases;
+
 use super::chain::{read_page, read_segment};
 use super::load;
-use super::{Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, READS, StoredFile};
+use super::{
+    Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, Progress, READS, Step, StoredFile,
+};
 use eventstore::Digest;
 use eventstore_disk::{Store, StoreConfig};
 use futures::StreamExt;
@@ -11,6 +15,11 @@ use seams::{Directory, Runtime, ThreadRuntime};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::timeout;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Of one that is sound.
 #[derive(Clone, Debug)]
@@ -33,13 +42,13 @@ pub struct Report {
     pub needless: Vec<String>,
 }
 
-/// Reads every file. Takes room for the longest stretch under a directory, and leaves nothing there. `on_progress` is called with the revision reached.
+/// Reads every file. Takes room for the longest stretch under a directory, and leaves nothing there.
 /// An error says that the store, or that directory, can't be used.
 pub async fn verify(
     archive: &Archive,
     chains: &Chains,
     place: &Path,
-    on_progress: impl Fn(u64),
+    on_progress: impl Fn(Progress),
 ) -> Result<Report, ArchiveError> {
     let mut report = Report {
         gaps: chains.gaps(),
@@ -80,28 +89,22 @@ async fn verify_chain(
     chain: &Chain,
     spare: &[BaseFiles],
     folder: &Path,
-    on_progress: impl Fn(u64),
+    on_progress: impl Fn(Progress),
 ) -> Result<Verified, ArchiveError> {
     let directory = FileDirectory::open(folder).map_err(|error| source(&error))?;
     let directory: Arc<dyn Directory> = Arc::new(directory);
-    let loaded = load(archive, chain, &*directory, "state", on_progress).await?;
+    let loaded = load(archive, chain, &*directory, "state", &on_progress).await?;
     let store = Store::open(directory, "state", StoreConfig::default());
     let store = store.map_err(|error| source(&error))?;
-    let versions = verify_store(&store, chain).await?;
-    for base in spare {
-        let beginning = &base.head.beginning;
-        let event = match store.recorded_at(beginning.revision) {
-            Ok(Some(event)) => event,
-            // It is inside of another.
-            Ok(None) | Err(_) => continue,
-        };
-        if (event.revision(), event.digest) != (beginning.revision, beginning.digest) {
-            let name = base.pages.first().map(|page| page.name.to_string());
-            return Err(ArchiveError::Refused(format!(
-                "{}: the base belongs to a different history than the segments around it",
-                name.unwrap_or_default()
-            )));
-        }
+    let versions = verify_store(&store, chain, &on_progress).await?;
+    for (base, done) in spare.iter().zip(0..) {
+        on_progress(Progress {
+            step: Step::CheckingBases,
+            done,
+            total: spare.len() as u64,
+        });
+        bases::compare(archive, base, &store).await?;
+        tokio::task::yield_now().await;
     }
     Ok(Verified {
         chain: chain.clone(),
@@ -113,17 +116,39 @@ async fn verify_chain(
 
 /// Checks all that was loaded of a chain, and says how many versions of objects that is. On a thread of its own, and only for as long as it is
 /// waited for: who stops waiting removes all of it, and nothing may have it open then.
-async fn verify_store(store: &Store, chain: &Chain) -> Result<u64, ArchiveError> {
+async fn verify_store(
+    store: &Store,
+    chain: &Chain,
+    on_progress: impl Fn(Progress),
+) -> Result<u64, ArchiveError> {
     let worker = ThreadRuntime.worker("verify");
     let worker = worker.map_err(|error| source(&error))?;
     // It goes before the worker does, which waits for its thread.
-    let waits = Arc::new(());
-    let (store, waited_for) = (store.clone(), Arc::downgrade(&waits));
+    let reached = Arc::new(AtomicU64::new(0));
+    let (store, waited_for) = (store.clone(), Arc::downgrade(&reached));
     let check = move || {
         let all = store.horizon().max(1)..=u64::MAX;
-        store.verify_while(all, |_| waited_for.strong_count() > 0)
+        store.verify_while(all, |revision| {
+            let Some(reached) = waited_for.upgrade() else {
+                return false;
+            };
+            reached.store(revision, Ordering::Relaxed);
+            true
+        })
     };
-    let found = seams::run(&*worker, check).await;
+    let mut checking = std::pin::pin!(seams::run(&*worker, check));
+    let found = loop {
+        on_progress(Progress {
+            step: Step::CheckingHistory,
+            done: reached
+                .load(Ordering::Relaxed)
+                .saturating_sub(chain.first()),
+            total: chain.last().saturating_sub(chain.first()),
+        });
+        if let Ok(found) = timeout(PROGRESS_INTERVAL, &mut checking).await {
+            break found;
+        }
+    };
     match found.map_err(|error| source(&error))? {
         Ok(verified) => Ok(verified.versions),
         Err(error) => Err(ArchiveError::Refused(format!("{chain}: {error}"))),

@@ -67,19 +67,15 @@ pub async fn write(
 ) -> Result<Written, ArchiveError> {
     let cluster = source.cluster().await?;
     let known = known.filter(|known| known.cluster == cluster && known.last.is_some());
-    let mut writer = Writer {
-        archive,
-        source,
-        written: Written {
-            cluster,
+    let mut writer = Writer::new(archive, source, cluster);
+    if let Some(known) = known {
+        writer.written = Written {
             files: 0,
             bytes: 0,
             unchecked: None,
-            ..known.cloned().unwrap_or_default()
-        },
-        heads: Heads::new(),
-        scans: 0,
-    };
+            ..known.clone()
+        };
+    }
     // Also where nothing is to be written: an archive that was emptied is no archive of all that.
     if known.is_none() || !writer.last_file_exists().await? {
         writer.scan().await?;
@@ -101,15 +97,29 @@ pub async fn write(
 }
 
 /// What a call of `write` knows.
-struct Writer<'a> {
+pub(super) struct Writer<'a> {
     archive: &'a Archive,
     source: &'a dyn Source,
-    written: Written,
-    heads: Heads,
+    pub written: Written,
+    pub heads: Heads,
     scans: usize,
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    pub fn new(archive: &'a Archive, source: &'a dyn Source, cluster: Uuid) -> Self {
+        let written = Written {
+            cluster,
+            ..Written::default()
+        };
+        Self {
+            archive,
+            source,
+            written,
+            heads: Heads::new(),
+            scans: 0,
+        }
+    }
+
     /// Whether the file is there behind which it goes on.
     async fn last_file_exists(&self) -> Result<bool, ArchiveError> {
         let Some(last) = &self.written.last else {
@@ -214,24 +224,7 @@ impl Writer<'_> {
         (written.revision, written.digest, written.last) = (0, Digest::default(), None);
         let mut from = None;
         while let Some(page) = self.source.base_page(from).await? {
-            let mut head = Base::read_head(&page).map_err(invalid_source_file)?;
-            let (revision, digest) = (head.beginning.revision, head.beginning.digest);
-            let name = self.archive.base_name(written.cluster, revision, head.page);
-            let bytes = page.len() as u64;
-            if self.archive.put_new(&name, page.into()).await? {
-                written.files += 1;
-                written.bytes += bytes;
-            } else {
-                // One that is there is of the same moment, but may end elsewhere: fewer resources may reach back so far by now.
-                let there = self.archive.stored(name.clone()).await?;
-                let found = self.archive.base_head(&there).await;
-                head = found.map_err(blocked_by_damage)?;
-                if (head.beginning.revision, head.beginning.digest) != (revision, digest) {
-                    return Err(foreign_file(&name));
-                }
-            }
-            (written.revision, written.digest, written.last) = (revision, digest, Some(name));
-            from = head.next;
+            from = self.base_page(page).await?;
             if from.is_none() {
                 break;
             }
@@ -239,7 +232,30 @@ impl Writer<'_> {
         Ok(())
     }
 
-    async fn segment(&mut self, file: Bytes) -> Result<(), ArchiveError> {
+    /// Writes one page, and returns where the next begins.
+    pub async fn base_page(&mut self, page: Bytes) -> Result<Option<Continue>, ArchiveError> {
+        let written = &mut self.written;
+        let mut head = Base::read_head(&page).map_err(invalid_source_file)?;
+        let (revision, digest) = (head.beginning.revision, head.beginning.digest);
+        let name = self.archive.base_name(written.cluster, revision, head.page);
+        let bytes = page.len() as u64;
+        if self.archive.put_new(&name, page.into()).await? {
+            written.files += 1;
+            written.bytes += bytes;
+        } else {
+            // The existing page has the same revision, but may end elsewhere, because some resources may have been pruned since.
+            let there = self.archive.stored(name.clone()).await?;
+            let found = self.archive.base_head(&there).await;
+            head = found.map_err(blocked_by_damage)?;
+            if (head.beginning.revision, head.beginning.digest) != (revision, digest) {
+                return Err(foreign_file(&name));
+            }
+        }
+        (written.revision, written.digest, written.last) = (revision, digest, Some(name));
+        Ok(head.next)
+    }
+
+    pub async fn segment(&mut self, file: Bytes) -> Result<(), ArchiveError> {
         let new = Segment::read_head(&file).map_err(invalid_source_file)?;
         self.written.is_followed_by(&new)?;
         let (mut name, mut names) = (SegmentName::of_first(new.first), 1);
@@ -398,6 +414,6 @@ fn foreign_file(name: &Path) -> ArchiveError {
     ))
 }
 
-fn invalid_source_file(error: FileError) -> ArchiveError {
+pub(super) fn invalid_source_file(error: FileError) -> ArchiveError {
     ArchiveError::Source(format!("the server sent an invalid backup file: {error}"))
 }

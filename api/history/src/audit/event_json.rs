@@ -1,6 +1,7 @@
 //! Renders an event as JSON: its actor, intent, cause and effect.
 
 use super::diff::diff;
+use crate::backup_source::BackupSource;
 use eventstore::{Actor, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text};
 use eventstore_disk::{Store, StoreError};
 use serde_json::{Map, Value, json};
@@ -17,7 +18,7 @@ impl Restores {
         store: &Store,
         envelopes: impl Iterator<Item = &'a Envelope>,
     ) -> Result<Self, StoreError> {
-        let restores = envelopes.filter(|event| matches!(event.intent, Intent::Restore { .. }));
+        let restores = envelopes.filter(|event| restored_revision(&event.intent).is_some());
         let (mut uuids, mut first) = (BTreeSet::new(), u64::MAX);
         for event in restores {
             uuids.insert(event.id.uuid);
@@ -45,13 +46,15 @@ impl Restores {
     /// The event's own part; of a restore that took several events, also which came before it and behind it.
     pub fn item(&self, envelope: &Envelope) -> Map<String, Value> {
         let mut item = of_envelope(envelope);
-        if let Intent::Restore { at } = envelope.intent {
+        if let Some(at) = restored_revision(&envelope.intent) {
             let continues = Some(envelope.cause.revision).filter(|revision| *revision > 0);
             let continued_in = self.continued_in(envelope.id);
-            item.insert(
-                "restore".into(),
-                json!({"at": at, "continues": continues, "continuedIn": continued_in}),
-            );
+            let mut restore =
+                json!({"at": at, "continues": continues, "continuedIn": continued_in});
+            if let Some(source) = BackupSource::of(&envelope.intent) {
+                restore["source"] = source.to_json();
+            }
+            item.insert("restore".into(), restore);
             let mut text = intent(&envelope.intent).1;
             if let Some(revision) = continues {
                 text += &format!(", continues revision {revision}");
@@ -62,6 +65,14 @@ impl Restores {
             item.insert("intentText".into(), json!(text));
         }
         item
+    }
+}
+
+/// None: it is not a restore.
+fn restored_revision(intent: &Intent) -> Option<u64> {
+    match intent {
+        Intent::Restore { at } => Some(*at),
+        other => BackupSource::of(other).map(|source| source.revision),
     }
 }
 
@@ -160,6 +171,9 @@ pub(crate) fn intent(intent: &Intent) -> (&'static str, String) {
         Intent::Taint { reason } => ("Taint", format!("Taint: {reason}")),
         Intent::Collect { owner } => ("Collect", format!("Garbage-collect dependents of {owner}")),
         Intent::Remove { reason } => ("Remove", format!("Remove: {reason}")),
+        Intent::Reconcile { what } if BackupSource::of(intent).is_some() => {
+            ("Restore", what.to_string())
+        }
         Intent::Reconcile { what } => ("Reconcile", what.to_string()),
         Intent::Session => ("Session", "Session".into()),
         Intent::Round => ("Round", "Open a round".into()),

@@ -1,7 +1,7 @@
 //! Prepares the replay of a backup, by loading it into a temporary database.
 
 use super::{Replay, Request};
-use crate::archive::{Archive, ArchiveError, Chains, Moment, load, select_cluster};
+use crate::archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, select_cluster};
 use eventstore_disk::{Store, StoreConfig};
 use kinds::catalog::Catalog;
 use raft_storage::FileDirectory;
@@ -11,15 +11,19 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 const DATABASE: &str = "state";
+/// A round reads a state from shortly before its own event, so the base must be somewhat older than the first round.
+const MARGIN_REVISIONS: u64 = 1_000;
+const MARGIN_MS: i64 = 10_000;
 
 /// Loads the contiguous range of the backup that contains `from`, or else `to`, or else the newest one. `folder` must be empty, and holds
-/// Secrets afterwards. `on_progress` is called with the revision that loading has reached, and the last.
+/// Secrets afterwards. With `from` and without `full_history`, it starts at the newest base before `from`.
 pub async fn of_backup(
     archive: &Archive,
     cluster: Option<Uuid>,
     request: &Request,
+    full_history: bool,
     folder: &Path,
-    on_progress: impl Fn(u64, u64),
+    on_progress: impl Fn(Progress),
 ) -> Result<Replay, ArchiveError> {
     let refused = |error: kinds::error::StatusError| ArchiveError::Refused(error.message.clone());
     let catalog = Catalog::builtin();
@@ -29,22 +33,28 @@ pub async fn of_backup(
         Moment::parse(request.from.as_deref())?,
         Moment::parse(request.to.as_deref())?,
     ];
-    let chains = Chains::of(archive, select_cluster(archive, cluster).await?).await?;
-    let newest = chains.all.iter().max_by_key(|chain| chain.last());
-    let mut named = moments.into_iter().filter(|moment| *moment != Moment::End);
-    let chain = match named
-        .find_map(|moment| chains.holding(moment).ok())
-        .or(newest)
-    {
-        Some(chain) => chain,
-        None => chains.holding(Moment::End)?,
+    let cluster = select_cluster(archive, cluster).await?;
+    let start = match moments[0] {
+        _ if full_history => None,
+        Moment::End => None,
+        Moment::Revision(from) => Some(Moment::Revision(from.saturating_sub(MARGIN_REVISIONS))),
+        Moment::Time(from) => Some(Moment::Time(from.plus_ms(-MARGIN_MS))),
     };
+    let chains = match start {
+        Some(start) => Chains::from_latest_base(archive, cluster, start).await?,
+        None => Chains::of(archive, cluster).await?,
+    };
+    let newest = chains.all.iter().map(|chain| chain.last()).max();
+    let mut named = moments.into_iter().filter(|moment| *moment != Moment::End);
+    let moment = named.find(|moment| chains.holding(*moment).is_ok());
+    let moment = moment.unwrap_or(newest.map_or(Moment::End, Moment::Revision));
     let failed = |error: &dyn std::error::Error| ArchiveError::Source(error.to_string());
     let directory: Arc<dyn Directory> =
         Arc::new(FileDirectory::open(folder).map_err(|error| failed(&error))?);
-    let on_progress = |revision| on_progress(revision, chain.last());
-    load(archive, chain, &*directory, DATABASE, on_progress).await?;
+    let extent = (moment, Until::EndOfChain);
+    let loading = chains.load(archive, extent, &*directory, DATABASE, on_progress);
+    let (_, loaded) = loading.await?;
     let store =
         Store::open(directory, DATABASE, StoreConfig::default()).map_err(|error| failed(&error))?;
-    Replay::new(store, catalog, chain.base.is_none(), request).map_err(refused)
+    Replay::new(store, catalog, loaded.begins.is_none(), request).map_err(refused)
 }

@@ -1,4 +1,4 @@
-//! `POST /reckon/v1/restore`: plans and applies until nothing is left to do.
+//! `POST /reckon/v1/restore` and `/restore/upload`: plans and applies until nothing is left to do.
 //!
 //! A restore that fits is one atomic event. A larger one takes several, which share an id and each name the previous one as their cause.
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
@@ -13,12 +13,14 @@ use super::scope::Scope;
 use super::sink::{Sink, copy_state};
 use super::step::{Note, Plan, Restored, Step};
 use super::terminating::Wait;
+use super::upload;
+use crate::backup_source::BackupSource;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
 use bytes::Bytes;
-use eventstore::{Rejection, View};
+use eventstore::{Intent, Rejection, View};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use kinds::error::StatusError;
@@ -42,17 +44,32 @@ const MAX_QUEUED_LINES: usize = 4;
 /// An empty line says that it goes on, where there is nothing else to say for so long.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+/// `is_upload`: the past objects come with the request, not from this cluster's history.
+pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Reply, StatusError> {
     if call.info.verb != "create" {
         return Err(StatusError::method_not_allowed());
     }
-    let body = RestoreRequest::parse(&call.body)?;
+    let mut body = blocking(|| RestoreRequest::parse(&call.body))?;
+    let uploaded = blocking(|| upload::take(&mut body, is_upload, &call.catalog))?;
     let (resource, name) = (body.resource.as_deref(), body.name.as_deref());
-    let then = Moment::named(call.replica(), &body.at, call.deadline).await?;
+    let (then, source) = match uploaded {
+        Some((view, source)) => (Moment::now(view), Some(source)),
+        None => (
+            Moment::named(call.replica(), &body.at, call.deadline).await?,
+            None,
+        ),
+    };
     let mut catalog = RestoreCatalog::default();
     let view = now(call).await?;
     let known = blocking(|| catalog.build(call.api.catalogs(), &then, &view, None))?;
     let scope = Scope::new(&known, body.namespace.as_deref(), resource, name)?;
+    let unserved = match &then {
+        Moment::Now(uploaded) if is_upload => {
+            upload::check_scope(&scope, uploaded)?;
+            upload::unserved(uploaded, &scope, &known)
+        }
+        _ => Vec::new(),
+    };
     // A restore that is being resumed may have deleted the object already.
     if body.id.is_none() {
         check_exists(&scope, &then, &view)?;
@@ -66,6 +83,8 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         call: own,
         at: then.revision(),
         then,
+        source,
+        unserved,
         scope,
         catalog,
         dry_run: body.dry_run,
@@ -80,7 +99,8 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         lines: None,
     };
     if let Some(id) = body.id.filter(|_| !body.dry_run) {
-        let begun = resume::begin(call, id, restore.at, &mut restore.report).await?;
+        let intent = restore.intent();
+        let begun = resume::begin(call, id, (restore.at, &intent), &mut restore.report).await?;
         restore.sink = Sink::Log(begun.1);
         restore.restored = begun.0.restored;
         restore.revisions = begun.0.revisions;
@@ -99,6 +119,10 @@ struct Restore {
     call: RequestContext,
     at: u64,
     then: Moment,
+    /// The backup that `then` was uploaded from.
+    source: Option<BackupSource>,
+    /// Uploaded objects that no plan can see.
+    unserved: Vec<Note>,
     scope: Scope,
     catalog: RestoreCatalog,
     dry_run: bool,
@@ -142,12 +166,24 @@ impl Restore {
     /// All of it, and how it ended.
     async fn run(&mut self) -> Result<Value, StatusError> {
         let skipped = self.plan_and_apply().await;
-        let skipped = skipped.map_err(|error| with_progress(error, &self.revisions))?;
+        let mut skipped = skipped.map_err(|error| with_progress(error, &self.revisions))?;
+        skipped.append(&mut self.unserved);
         let notes = |notes: &[Note]| notes.iter().map(Note::to_json).collect::<Vec<_>>();
-        Ok(json!({
+        let mut end = json!({
             "id": self.id(), "at": self.at, "dryRun": self.dry_run, "revisions": self.revisions, "left": notes(&skipped),
             "plans": self.plans, "warnings": notes(&self.warnings),
-        }))
+        });
+        if let Some(source) = &self.source {
+            end["source"] = source.to_json();
+        }
+        Ok(end)
+    }
+
+    fn intent(&self) -> Intent {
+        let of_history = Intent::Restore { at: self.at };
+        self.source
+            .as_ref()
+            .map_or(of_history, BackupSource::intent)
     }
 
     /// Plan by plan, until there is nothing more to do; what is left then.
@@ -231,6 +267,7 @@ impl Restore {
 
     /// Takes over what was done under its id by whoever was asked before. True: there was something.
     fn catch_up(&mut self) -> Result<bool, StatusError> {
+        let intent = self.intent();
         let Sink::Log(request) = &mut self.sink else {
             return Ok(false);
         };
@@ -239,7 +276,13 @@ impl Restore {
         }
         let store = self.call.replica().store();
         let id = request.audit_id;
-        let done = resume::done(store, id, self.at, &self.revisions, &mut self.report)?;
+        let done = resume::done(
+            store,
+            id,
+            (self.at, &intent),
+            &self.revisions,
+            &mut self.report,
+        )?;
         let Some(last) = done.revisions.last() else {
             return Ok(false);
         };
@@ -262,7 +305,8 @@ impl Restore {
             self.check_client_connected()?;
             let event = next_event(&mut steps, &self.restored);
             is_whole &= steps.is_empty();
-            match self.sink.apply(&self.call, self.at, &event).await {
+            let intent = self.intent();
+            match self.sink.apply(&self.call, intent, &event).await {
                 Ok(revision) => {
                     self.events += 1;
                     self.revisions.extend(revision);

@@ -2,6 +2,7 @@
 //!
 //! A restore only appends events, so it is audited, and can be undone, like any other change.
 
+pub mod backup_objects;
 mod batch;
 mod definitions;
 mod dependents;
@@ -18,3 +19,4 @@ mod scope;
 mod sink;
 mod step;
 mod terminating;
+pub mod upload;

@@ -2,6 +2,7 @@
 
 use super::scope::Scope;
 use super::terminating::MAX_WAIT_S;
+use super::upload::{Entry, UploadSource};
 use apiserver::registry::read_at::Moment;
 use eventstore::View;
 use kinds::error::StatusError;
@@ -24,6 +25,9 @@ pub(super) struct RestoreRequest {
     pub wait_seconds: u64,
     /// The id of an interrupted restore to resume.
     pub id: Option<Uuid>,
+    /// Only for an upload: where `objects` come from.
+    pub source: Option<UploadSource>,
+    pub objects: Option<Vec<Entry>>,
 }
 
 fn max_wait_s() -> u64 {

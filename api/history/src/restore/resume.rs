@@ -30,13 +30,13 @@ pub(super) struct Progress {
 pub(super) async fn begin(
     call: &RequestContext,
     id: Uuid,
-    at: u64,
+    (at, intent): (u64, &Intent),
     report: &mut Report,
 ) -> Result<(Progress, Request), StatusError> {
     // An event of it may be on its way into the log yet.
     let decided = call.replica().decided(call.deadline).await;
     decided.map_err(propose_error)?;
-    let done = done(call.replica().store(), id, at, &[], report)?;
+    let done = done(call.replica().store(), id, (at, intent), &[], report)?;
     let own = call.request();
     let last = done.last_try.unwrap_or_default() / TRIES_APART;
     let place = last + 1 + call.replica().ids().below(PLACES) as u32;
@@ -56,7 +56,7 @@ pub(super) async fn begin(
 pub(super) fn done(
     store: &Store,
     id: Uuid,
-    at: u64,
+    (at, intent): (u64, &Intent),
     known: &[u64],
     report: &mut Report,
 ) -> Result<Progress, StatusError> {
@@ -74,7 +74,7 @@ pub(super) fn done(
     let accepted: BTreeSet<u64> = accepted.filter(|last| !known.contains(last)).collect();
     for last in accepted {
         let event = store.event_at(last).map_err(past_error)?;
-        let event = event.filter(|event| event.envelope.intent == Intent::Restore { at });
+        let event = event.filter(|event| event.envelope.intent == *intent);
         let event = event.ok_or_else(|| {
             StatusError::bad_request(format!("{id} is not the id of a restore to revision {at}"))
         })?;

@@ -26,11 +26,10 @@ impl Sink {
     pub async fn apply(
         &mut self,
         call: &RequestContext,
-        at: u64,
+        intent: Intent,
         steps: &[Step],
     ) -> Result<Option<u64>, ProposeError> {
         let expectations = steps.iter().flat_map(|step| step.expectations.clone());
-        let intent = Intent::Restore { at };
         let draft = Draft::objects(intent, expectations.collect(), reallocate::changes(steps));
         match self {
             Self::Log(request) => {

@@ -11,7 +11,7 @@ use agent_protocol::proto::{
 use agent_protocol::{has_nodes_of, replaces};
 use eventstore::{Actor, Cause, Command, Intent, View};
 use futures::{Stream, StreamExt};
-use history::restore::new_cluster::lineage;
+use history::restore::new_cluster::{fork, lineage};
 use replica::{Draft, ProposeError};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -131,9 +131,9 @@ impl Hub {
             .await
             .map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
         check_cluster(&view, hello).map_err(SessionEnd::Fenced)?;
-        // The certificate of simulated nodes is good for any name that is not a real node's.
+        // The certificate of simulated nodes is good for any name that is not a real node's. A fork has no real nodes.
         let mut expectations = Vec::new();
-        if !identity.may_be(&hello.node_name, false) {
+        if !identity.may_be(&hello.node_name, false) && !fork::is_fork(&view) {
             let checked = report::check_simulated(&view, &hello.node_name);
             expectations.push(checked.map_err(SessionEnd::Fenced)?);
         }

@@ -2,20 +2,19 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::OnceLock;
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
-use bytes::Bytes;
-use eventstore_disk::backup::Continue;
 use history::archive::authority::{self, Authority};
-use history::archive::{Archive, ArchiveError, Next, Source, Written, merge, write};
-use http::StatusCode;
-use serde_json::{Value, json};
-use uuid::Uuid;
+use history::archive::holes;
+use history::archive::new_base::{self, MIN_EVENT_BYTES, When};
+use history::archive::{Archive, ArchiveError, Written, merge, write};
+use serde_json::json;
 
 use super::super::Connection;
-use super::{URLS, passphrase, progress, size};
-use crate::client::{Client, RequestError};
+use super::source::{ApiSource, failed};
+use super::{URLS, passphrase, size};
+use crate::cli::progress::Progress;
 use crate::kubeconfig;
 use crate::output;
 use crate::pki::saved;
@@ -30,7 +29,7 @@ Examples:
 A backup contains the whole history, so 'reckon restore --from URL --at MOMENT --data-dir DIR' can create a cluster as of any moment \
 that it covers. A repeated run writes only the new events, plus any that are missing from the backup and that the cluster still has. \
 The revision that it prints can always be restored. Small files are merged into larger ones, so the credentials must allow deletion. \
-For continuous backups, use 'reckon server --archive URL'.
+Once the events since the last base outweigh it, a new base is written, from which later restores start. For continuous backups, use 'reckon server --archive URL'.
 
 With --include-ca the backup also holds the cluster's CA, so that kubeconfigs and agents' certificates work after a restore. The API \
 does not serve the CA's key, so run this on a server. Only the CA is encrypted: the history, with every Secret, is not.
@@ -40,6 +39,9 @@ pub struct Args {
     /// The URL to write the backup to
     #[arg(long, value_name = "URL")]
     to: String,
+    /// Write a new base now, so that restores of later moments need not read the events before it
+    #[arg(long)]
+    new_base: bool,
     /// Include the cluster's CA, encrypted with the passphrase in --passphrase-file or $RECKON_BACKUP_PASSPHRASE
     #[arg(long)]
     include_ca: bool,
@@ -62,18 +64,39 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::begin(&args.to)?;
     let status = client.get("/reckon/v1/status").await?;
     let newest = status["revision"].as_u64().unwrap_or_default();
-    let bar = progress(newest);
-    let source = ApiSource(&client);
-    let work = async {
-        let told = |written: &Written| bar.set_position(written.revision.min(newest));
-        let written = write(&archive, &source, None, told).await?;
-        // Perhaps nobody else does, and each backup looks at every file.
-        let merged = merge(&archive, written.cluster, &mut 0, || true).await;
-        Ok::<_, ArchiveError>((written, merged))
+    let progress = Progress::start("Scanning the backup");
+    let source = ApiSource {
+        client: &client,
+        progress: &progress,
     };
-    let done = work.await;
-    bar.finish_and_clear();
-    let (written, merged) = done?;
+    let start = OnceLock::new();
+    let told = |written: &Written| {
+        let start = *start.get_or_init(|| written.revision);
+        let done = written.revision.min(newest).saturating_sub(start);
+        progress.advance("Writing events", done, newest.saturating_sub(start));
+    };
+    let mut written = write(&archive, &source, None, told).await?;
+    let when = match args.new_base {
+        true => When::Now,
+        false => When::Due(MIN_EVENT_BYTES),
+    };
+    let base = maintain_bases(&archive, &source, &mut written, when).await;
+    // Perhaps nobody else does, and each backup looks at every file.
+    progress.doing("Merging small files");
+    let merged = merge(&archive, written.cluster, &mut 0, || true).await;
+    drop(progress);
+    let base = match base {
+        Ok(base) => base,
+        Err(error) if args.new_base => {
+            return Err(error).context("the history was backed up, but no base was written");
+        }
+        Err(error) => {
+            output::eprint_line(&format!(
+                "warning: the backup succeeded, but its bases could not be maintained: {error}"
+            ));
+            None
+        }
+    };
     if let Some(why) = &written.unchecked {
         output::eprint_line(&format!(
             "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
@@ -96,6 +119,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         "files": written.files,
         "bytes": written.bytes,
     });
+    if let Some(revision) = base {
+        answer["base"] = json!(revision);
+    }
     if args.include_ca {
         answer["includesCa"] = json!(true);
     }
@@ -108,13 +134,51 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             0 => "no new events".to_owned(),
             files => format!("{files} new files, {}", size(written.bytes)),
         };
+        let base = match (base, args.new_base) {
+            (Some(revision), _) => format!(" A new base is at revision {revision}."),
+            (None, true) => {
+                " No new base was written: there is one at the end, or at the earliest hold."
+                    .to_owned()
+            }
+            (None, false) => String::new(),
+        };
         format!(
-            "Backed up to revision {} at {}: {what}.{ca}\nTo restore it as a new cluster: reckon restore --from {} --data-dir DIR [--at \
+            "Backed up to revision {} at {}: {what}.{base}{ca}\nTo restore it as a new cluster: reckon restore --from {} --data-dir DIR [--at \
              REVISION|TIME]\n",
             written.revision, args.to, args.to
         )
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Writes a new base if one is due, and fills the holes before existing ones. Adds the files to `written`, and returns the new base's
+/// revision.
+async fn maintain_bases(
+    archive: &Archive,
+    source: &ApiSource<'_>,
+    written: &mut Written,
+    when: When,
+) -> Result<Option<u64>, ArchiveError> {
+    source.progress.doing("Checking the bases");
+    let holds = source
+        .client
+        .get("/reckon/v1/holds")
+        .await
+        .map_err(failed)?;
+    let held = holds["items"].as_array().into_iter().flatten();
+    let hold = held.filter_map(|hold| hold["revision"].as_u64()).min();
+    let filled = holes::fill(
+        archive,
+        source,
+        holds["horizon"].as_u64().unwrap_or_default(),
+    )
+    .await?;
+    let base = new_base::write(archive, source, written, hold, when).await?;
+    for more in base.iter().chain([&filled]) {
+        written.files += more.files;
+        written.bytes += more.bytes;
+    }
+    Ok(base.map(|base| base.revision))
 }
 
 /// The CA must be the one that the kubeconfig trusts: another cluster's would be found useless only after a disaster.
@@ -139,59 +203,4 @@ fn ca_and_passphrase(args: &Args) -> Result<(Authority, Vec<u8>)> {
         );
     }
     Ok((ca, passphrase))
-}
-
-/// How Kubernetes says that a revision is still to come.
-const IN_THE_FUTURE: &str = "Too large resource version";
-
-/// A server's API.
-struct ApiSource<'a>(&'a Client);
-
-#[async_trait]
-impl Source for ApiSource<'_> {
-    async fn cluster(&self) -> Result<Uuid, ArchiveError> {
-        let status = self.0.get("/reckon/v1/status").await.map_err(failed)?;
-        let cluster = status["cluster"]
-            .as_str()
-            .and_then(|text| text.parse().ok());
-        cluster
-            .ok_or_else(|| ArchiveError::Source("the server's status has no cluster id".to_owned()))
-    }
-
-    async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
-        let from = from.map(|from| json!(from).to_string()).unwrap_or_default();
-        let path = format!("/reckon/v1/backup/base?continue={}", encoded(&from));
-        file(self.0.bytes(&path).await.map_err(failed)?)
-    }
-
-    async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError> {
-        let path = format!("/reckon/v1/backup/events?after={after}");
-        match self.0.bytes(&path).await {
-            Ok(answer) => Ok(file(answer)?.map_or(Next::Nothing, Next::Segment)),
-            Err(RequestError::Rejected { code, .. }) if code == StatusCode::GONE => {
-                Ok(Next::Pruned)
-            }
-            // The server has asked the others whether it is behind before it says so.
-            Err(RequestError::Rejected { message, .. }) if message.contains(IN_THE_FUTURE) => {
-                Err(ArchiveError::ahead(after))
-            }
-            Err(failure) => Err(failed(failure)),
-        }
-    }
-}
-
-/// JSON says that there is none.
-fn file(answer: Bytes) -> Result<Option<Bytes>, ArchiveError> {
-    Ok(match serde_json::from_slice::<Value>(&answer) {
-        Ok(_) => None,
-        Err(_) => Some(answer),
-    })
-}
-
-fn failed(failure: RequestError) -> ArchiveError {
-    ArchiveError::Source(failure.to_string())
-}
-
-fn encoded(text: &str) -> String {
-    url::form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use history::archive::{Archive, Chains, Moment};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{URLS, size};
 use crate::output::{self, Format, table};
@@ -15,7 +15,8 @@ Examples:
   reckon backup list --from s3://backups/reckon
 
 Each row is a contiguous range of history; any moment within it can be restored. A cluster has several rows if archiving stopped for \
-longer than its history retention. The history between two rows is lost.
+longer than its history retention. The history between two rows is lost. A restore starts at the newest base before its moment; bases within a row are \
+listed below the table.
 
 {URLS}"))]
 pub struct Args {
@@ -40,10 +41,21 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             }
         };
         items.extend(chains.all.iter().map(|chain| {
-            json!({
+            let mut item = json!({
                 "cluster": cluster, "first": chain.first(), "last": chain.last(), "begins": chain.begins().map(|begins| begins.milli()),
                 "time": chain.time().milli(), "events": chain.events(), "files": chain.files().count(), "bytes": chain.bytes(),
-            })
+            });
+            let bases = chains.spare.iter().map(|base| (&base.head.beginning, &base.pages));
+            let bases = bases.filter(|(at, _)| (chain.first()..=chain.last()).contains(&at.revision));
+            let bases = bases.map(|(at, pages)| {
+                let bytes: u64 = pages.iter().map(|page| page.bytes).sum();
+                json!({ "revision": at.revision, "time": at.clock.milli(), "bytes": bytes })
+            });
+            let bases: Vec<Value> = bases.collect();
+            if !bases.is_empty() {
+                item["bases"] = bases.into();
+            }
+            item
         }));
         if let (true, Err(error)) = (chains.all.is_empty(), chains.holding(Moment::End)) {
             items.push(json!({ "cluster": cluster, "error": error.to_string() }));
@@ -99,8 +111,26 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         });
         let wrong = wrong.iter().chain(&needless);
         let wrong = wrong.map(|wrong| output::escape(wrong) + "\n");
-        let below: String = gaps.chain(wrong).collect();
+        let below: String = items
+            .iter()
+            .flat_map(base_lines)
+            .chain(gaps)
+            .chain(wrong)
+            .collect();
         table(&header, rows) + &below
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn base_lines(item: &Value) -> impl Iterator<Item = String> {
+    let cluster = item["cluster"].as_str().unwrap_or_default();
+    let bases = item["bases"].as_array().into_iter().flatten();
+    bases.map(move |base| {
+        format!(
+            "Cluster {cluster}: base at revision {} ({}), {}.\n",
+            base["revision"],
+            base["time"].as_str().unwrap_or_default(),
+            size(base["bytes"].as_u64().unwrap_or_default())
+        )
+    })
 }

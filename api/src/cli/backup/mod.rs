@@ -3,7 +3,10 @@
 mod create;
 mod list;
 pub mod passphrase;
+mod source;
 mod verify;
+
+pub use source::ApiSource;
 
 use std::process::ExitCode;
 

@@ -3,12 +3,13 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use history::archive::{Archive, Chain, Chains, Report, Verified, select_cluster, verify};
+use history::archive::{Archive, Chains, Report, Verified, select_cluster, verify};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::super::shutdown_signal;
-use super::{URLS, progress, size};
+use super::{URLS, size};
+use crate::cli::progress::Progress;
 use crate::exit_code::INTERRUPTED;
 use crate::output::{self, Format};
 
@@ -36,29 +37,31 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::open(&args.from)?;
+    let progress = Progress::start("Scanning the backup");
     let cluster = select_cluster(&archive, args.cluster).await?;
     let chains = Chains::of(&archive, cluster).await?;
-    let newest = chains.all.iter().map(Chain::last).max();
-    let bar = progress(newest.unwrap_or_default());
     // What is loaded has Secrets, and must not stay.
     let stop = shutdown_signal()?;
     let folder = tempfile::Builder::new()
         .prefix("reckon-verify-")
         .tempdir()
         .context("failed to create a temporary directory; check $TMPDIR")?;
-    let told = |revision| bar.set_position(revision);
+    let told = |step| progress.of_archive(step);
     let report = tokio::select! {
-        report = verify(&archive, &chains, folder.path(), told) => report,
-        () = stop => {
-            bar.finish_and_clear();
-            let place = folder.path().display().to_string();
-            folder.close().with_context(|| format!("failed to remove {place}, which contains data from the backup; remove it manually"))?;
-            output::eprint_line("Interrupted: the backup was only partly verified.");
-            return Ok(ExitCode::from(INTERRUPTED));
-        }
+        report = verify(&archive, &chains, folder.path(), told) => Some(report),
+        () = stop => None,
     };
-    bar.finish_and_clear();
-    let report = report?;
+    drop(progress);
+    let Some(report) = report.transpose()? else {
+        let place = folder.path().display().to_string();
+        folder.close().with_context(|| {
+            format!(
+                "failed to remove {place}, which contains data from the backup; remove it manually"
+            )
+        })?;
+        output::eprint_line("Interrupted: the backup was only partly verified.");
+        return Ok(ExitCode::from(INTERRUPTED));
+    };
     let stretches: Vec<Value> = report.sound.iter().map(stretch).collect();
     let gaps = report.gaps.iter();
     let gaps: Vec<Value> = gaps

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use super::backup::{URLS, progress};
+use super::progress::Progress;
 use super::resource::escape;
 use super::{Connection, shutdown_signal};
 use crate::client::Client;
@@ -62,6 +63,9 @@ pub struct Args {
     /// The id of the cluster to replay, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "backup")]
     cluster: Option<Uuid>,
+    /// With --backup: load the history before the newest base that precedes --from too. It has the agents' earlier sessions
+    #[arg(long, requires = "backup")]
+    full_history: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -146,8 +150,18 @@ async fn offline(url: &str, args: &Args, printer: &mut Printer) -> Result<()> {
         .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
         .tempdir()
         .context("failed to create a temporary directory; check $TMPDIR")?;
-    let on_progress = |revision, last| printer.show_progress(revision, last);
-    let replay = of_backup(&archive, args.cluster, &request, folder.path(), on_progress).await?;
+    let loading = Progress::start("Scanning the backup");
+    let (on_progress, full) = (|step| loading.of_archive(step), args.full_history);
+    let replay = of_backup(
+        &archive,
+        args.cluster,
+        &request,
+        full,
+        folder.path(),
+        on_progress,
+    );
+    let replay = replay.await?;
+    drop(loading);
     let (sender, mut lines) = mpsc::channel(Replay::MAX_QUEUED_LINES);
     let printing = async move {
         while let Some(line) = lines.recv().await {

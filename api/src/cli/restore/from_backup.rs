@@ -10,32 +10,44 @@ use history::restore::new_cluster::{self, RestoreOptions, Restored};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::cli::backup::{passphrase, progress};
+use crate::cli::backup::passphrase;
+use crate::cli::progress::Progress;
 use crate::cli::{REVISION_GAP, operator, shutdown_signal};
 use crate::exit_code::INTERRUPTED;
 use crate::output::{self, Format, shell_quote};
 use crate::pki::saved;
 
+/// The arguments that make it a restore into a running cluster.
+const LIVE: [&str; 2] = ["object", "namespace"];
+
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Flags {
-    /// Create a new cluster from the backup at this URL
-    #[arg(long, value_name = "URL", requires = "destination", conflicts_with_all = ["object", "namespace", "all_namespaces"])]
+    /// Restore from the backup at this URL: a new cluster with --data-dir, or else a namespace or an object into the running cluster
+    #[arg(
+        long,
+        value_name = "URL",
+        requires = "destination",
+        conflicts_with = "all_namespaces"
+    )]
     pub from: Option<String>,
     /// With --from: the data directory to create for the new cluster's first server
-    #[arg(long, value_name = "DIR", requires = "from")]
+    #[arg(long, value_name = "DIR", requires = "from", conflicts_with_all = LIVE)]
     data_dir: Option<PathBuf>,
     /// With --from: the id of the cluster to restore, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "from")]
-    cluster: Option<Uuid>,
+    pub cluster: Option<Uuid>,
     /// With --from: the number of revisions to skip, because the old cluster may have issued more than were backed up
-    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from")]
+    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from", conflicts_with_all = LIVE)]
     revision_gap: u64,
     /// With --from: keep Nodes and pods, so that the agents adopt their running containers
-    #[arg(long, requires = "from")]
+    #[arg(long, requires = "from", conflicts_with_all = LIVE)]
     keep_workloads: bool,
+    /// With --from: also load the history before the newest base that precedes the moment, which takes longer
+    #[arg(long, requires = "from", conflicts_with_all = LIVE)]
+    full_history: bool,
     /// With --from: the file that holds the passphrase of the CA in the backup [default: $RECKON_BACKUP_PASSPHRASE]
-    #[arg(long, value_name = "FILE", requires = "from")]
+    #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = LIVE)]
     passphrase_file: Option<PathBuf>,
 }
 
@@ -99,6 +111,7 @@ pub async fn run(
         gap: flags.revision_gap,
         user: operator(),
         keep_workloads: flags.keep_workloads,
+        full_history: flags.full_history,
     };
     let data_dir = flags.data_dir.as_deref();
     let work = async {
@@ -139,12 +152,17 @@ async fn create(
     output::print(format, &answer, || {
         format!(
             "Restored {}.\nThe next {} revisions are skipped, because the old cluster may have issued them.\nThe new cluster is {}; it \
-             starts at revision {}, and includes the old cluster's history.\n{}\n{}\n\nStart its first server, at an address that the agents \
+             starts at revision {}, and includes the old cluster's history{}.\n{}\n{}\n\nStart its first server, at an address that the agents \
              know:\n  reckon server --init --data-dir {directory}\nor start all of it on this machine:\n  reckon up --data-dir {}\n",
             summary(&restored),
             restored.gap,
             restored.cluster,
             restored.revision,
+            restored.base.map_or_else(String::new, |base| {
+                format!(
+                    " after the base at revision {base} (--full-history loads what precedes it)"
+                )
+            }),
             workloads(options),
             ca.describe(),
             shell_quote(&up_directory(data_dir).to_string_lossy()),
@@ -188,14 +206,12 @@ async fn try_out(
 }
 
 async fn restore(archive: &Archive, data_dir: &Path, options: &RestoreOptions) -> Result<Restored> {
-    let bar = progress(0);
-    let restored = new_cluster::restore(archive, data_dir, options, |revision, last| {
-        bar.set_length(last);
-        bar.set_position(revision);
-    })
-    .await;
-    bar.finish_and_clear();
-    Ok(restored?)
+    let progress = Progress::start("Scanning the backup");
+    let on_progress = |done, total| match done < total {
+        true => progress.advance("Loading the backup", done, total),
+        false => progress.doing("Writing the new cluster's state"),
+    };
+    Ok(new_cluster::restore(archive, data_dir, options, on_progress).await?)
 }
 
 fn summary(restored: &Restored) -> String {

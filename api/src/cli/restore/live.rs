@@ -37,12 +37,18 @@ pub async fn run(
         output::eprint_line(&hint);
     }
     let must_ask = !flags.yes && request["dryRun"] != true && confirm::is_interactive();
-    if must_ask && !confirm::deletions(client, &mut request).await? {
-        output::eprint_line("Cancelled: nothing was changed.");
-        return Ok(ExitCode::FAILURE);
+    let mut stop = std::pin::pin!(shutdown_signal()?);
+    if must_ask {
+        let (is_confirmed, code) = tokio::select! {
+            answer = confirm::deletions(client, &mut request) => (answer?, ExitCode::FAILURE),
+            () = &mut stop => (false, ExitCode::from(INTERRUPTED)),
+        };
+        if !is_confirmed {
+            output::eprint_line("Cancelled: nothing was changed.");
+            return Ok(code);
+        }
     }
     let mut restore = stream::Restore::new(request);
-    let stop = shutdown_signal()?;
     let answer = tokio::select! {
         answer = restore.run(client) => Some(answer?),
         () = stop => None,

@@ -1,4 +1,4 @@
-//! A base: the objects that existed where an archive begins, in pages.
+//! A base: the objects that existed at one revision, in pages. A restore can start from it.
 
 use super::FileError;
 use super::file::{self, Builder};
@@ -75,6 +75,18 @@ pub struct Continue {
     after: Option<(String, String)>,
 }
 
+impl Continue {
+    /// The first page of a base at the end of any event that the store still has.
+    pub fn at(revision: u64) -> Self {
+        Self {
+            revision,
+            page: 0,
+            resource: String::new(),
+            after: None,
+        }
+    }
+}
+
 impl Store {
     /// A page of what lived at the horizon, as a file, with its head. None: history goes back to the founding,
     /// and an archive needs no base.
@@ -89,12 +101,7 @@ impl Store {
                 from
             }
             _ if horizon == 0 => return Ok(None),
-            _ => Continue {
-                revision: self.event_end(horizon)?,
-                page: 0,
-                resource: String::new(),
-                after: None,
-            },
+            _ => Continue::at(self.event_end(horizon)?),
         };
         let published = self.published();
         let retention = published.view.retention.clone();

@@ -1,9 +1,11 @@
 //! Creates a new cluster's data directory from an archive: `reckon restore --from URL --at MOMENT --data-dir DIR`.
 //!
-//! The whole chain that contains the moment is loaded, so the new cluster has the old one's history. A `restored` event then names the old
-//! cluster and skips the revisions that it may have issued after its last backup. Ordinary events make desired state what it was.
+//! The chain that contains the moment is loaded, from the newest base before the moment to its end, and becomes the new cluster's history.
+//! A `restored` event then names the old cluster and skips the revisions that it may have issued after its last backup. Ordinary events
+//! make desired state what it was.
 
 mod first_start;
+pub mod fork;
 pub mod lineage;
 mod past;
 mod plan;
@@ -12,7 +14,9 @@ mod writer;
 
 pub use first_start::{FirstStartError, Stage, begin, relocate, stage};
 
-use crate::archive::{Archive, ArchiveError, Chain, Chains, Moment, load, select_cluster};
+use crate::archive::{
+    Archive, ArchiveError, Chain, Chains, Moment, Progress, Until, select_cluster,
+};
 use crate::local_proposal::new_id;
 use eventstore::{Command, Intent, MAX_GAP, Proposal, Time, encode};
 use eventstore_disk::{Store, StoreConfig};
@@ -28,7 +32,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
-use writer::Writer;
+use writer::{Revisions, Writer};
 
 /// Changes of one event, and their bytes: far below what a proposal may have.
 const MAX_CHANGES: usize = 900;
@@ -49,6 +53,8 @@ pub struct RestoreOptions {
     pub user: String,
     /// Keep Nodes and pods, so that the old cluster's agents adopt their running containers.
     pub keep_workloads: bool,
+    /// Also load the history before the newest base.
+    pub full_history: bool,
 }
 
 /// What was made.
@@ -72,6 +78,9 @@ pub struct Restored {
     pub revision: u64,
     pub digest: String,
     pub events_loaded: u64,
+    /// The revision of the base at which loading began, if the archive has earlier history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub base: Option<u64>,
     pub objects: usize,
     /// The number of objects of each resource.
     #[serde(skip)]
@@ -85,14 +94,14 @@ pub struct RestoreSeams<'a> {
     pub entropy: &'a dyn Entropy,
 }
 
-/// Makes it. `on_progress` is called with the revision that loading has reached, and the last.
+/// Makes it. `on_progress` is called with the bytes that are loaded, and their total.
 pub async fn restore(
     archive: &Archive,
     data_dir: &Path,
     asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
-    let chains = Chains::of(archive, select_cluster(archive, asked.cluster).await?).await?;
+    let chains = scan(archive, asked).await?;
     // Before anything is made.
     let chain = chains.holding(Moment::parse(asked.at.as_deref())?)?;
     revision_gap(chain, &chains, asked)?;
@@ -104,7 +113,7 @@ pub async fn restore(
         clock: &SystemClock,
         entropy: &SystemEntropy,
     };
-    restore_from_chains(archive, &chains, &outside, asked, on_progress).await
+    restore_from_chains(archive, chains, &outside, asked, on_progress).await
 }
 
 /// The same in an empty directory that need not be of the file system.
@@ -113,30 +122,38 @@ pub async fn restore_in(
     archive: &Archive,
     asked: &RestoreOptions,
 ) -> Result<Restored, ArchiveError> {
-    let chains = Chains::of(archive, select_cluster(archive, asked.cluster).await?).await?;
-    restore_from_chains(archive, &chains, outside, asked, |_, _| {}).await
+    let chains = scan(archive, asked).await?;
+    restore_from_chains(archive, chains, outside, asked, |_, _| {}).await
+}
+
+async fn scan(archive: &Archive, asked: &RestoreOptions) -> Result<Chains, ArchiveError> {
+    let cluster = select_cluster(archive, asked.cluster).await?;
+    if asked.full_history {
+        return Chains::of(archive, cluster).await;
+    }
+    Chains::from_latest_base(archive, cluster, Moment::parse(asked.at.as_deref())?).await
 }
 
 async fn restore_from_chains(
     archive: &Archive,
-    chains: &Chains,
+    chains: Chains,
     outside: &RestoreSeams<'_>,
     asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
     let moment = Moment::parse(asked.at.as_deref())?;
-    let chain = chains.holding(moment)?;
-    let gap = revision_gap(chain, chains, asked)?;
-    let (directory, last) = (&outside.directory, chain.last());
+    let gap = revision_gap(chains.holding(moment)?, &chains, asked)?;
+    let directory = &outside.directory;
     directory
         .write_file(MARKER, UNFINISHED)
         .map_err(|error| refused(error.to_string()))?;
     let database =
         replica::current_database(&**directory).map_err(|error| refused(error.to_string()))?;
-    let loaded = load(archive, chain, &**directory, &database, |revision| {
-        on_progress(revision, last);
-    })
-    .await?;
+    let on_progress = |progress: Progress| on_progress(progress.done, progress.total);
+    let extent = (moment, Until::EndOfChain);
+    let loading = chains.load(archive, extent, &**directory, &database, on_progress);
+    let (chains, loaded) = loading.await?;
+    let chain = chains.holding(moment)?;
     let store = Store::open(directory.clone(), &database, StoreConfig::default())
         .map_err(|error| refused(error.to_string()))?;
     let at = revision_of(moment, chain, &store)?;
@@ -154,21 +171,7 @@ async fn restore_from_chains(
         before: 0,
         not_before: chains.latest,
     };
-    let cluster = new_id(outside.entropy).uuid;
-    if before.level < 2 {
-        // Said in words that the level before has.
-        let intent = Intent::Reconcile {
-            what: "raise the log's level to 2".into(),
-        };
-        writer.take(intent, Command::RaiseVersion { level: 2 })?;
-        // It is no part of what is restored.
-        writer.before = 0;
-    }
-    let passed_over = writer.take(
-        Intent::Restore { at },
-        Command::Restored { cluster, gap, at },
-    )?;
-    renew_holds(&mut writer)?;
+    let (cluster, passed_over) = start_new_cluster(&mut writer, gap)?;
     apply_plans(&mut writer, &then, asked.keep_workloads)?;
     sessions::reopen(&mut writer, &before)?;
     writer.objects(vec![lineage::record(&before, store.view().clock)])?;
@@ -185,6 +188,7 @@ async fn restore_from_chains(
             .entry(object.key.resource.to_string())
             .or_default() += 1;
     }
+    let base = loaded.begins.as_ref().map(|view| view.revision);
     let restored = Restored {
         from: archive.url().to_owned(),
         before: before.cluster,
@@ -198,6 +202,7 @@ async fn restore_from_chains(
         revision: now.revision,
         digest: now.digest.to_string(),
         events_loaded: loaded.events,
+        base: base.filter(|_| chains.omits_earlier_files),
         objects: resources.values().sum(),
         resources,
     };
@@ -206,6 +211,24 @@ async fn restore_from_chains(
         .write_file(MARKER, &marker)
         .map_err(|error| refused(error.to_string()))?;
     Ok(restored)
+}
+
+/// Writes the `restored` event, and returns the new cluster's id and the skipped revisions.
+fn start_new_cluster(writer: &mut Writer, gap: u64) -> Result<(Uuid, Revisions), ArchiveError> {
+    let (cluster, at) = (new_id(writer.outside.entropy).uuid, writer.at);
+    if writer.store.view().level < 2 {
+        // Level 1 has no intent for a restore.
+        let intent = Intent::Reconcile {
+            what: "raise the log's level to 2".into(),
+        };
+        writer.take(intent, Command::RaiseVersion { level: 2 })?;
+        // It is not part of the restore.
+        writer.before = 0;
+    }
+    let restored = Command::Restored { cluster, gap, at };
+    let skipped = writer.take(Intent::Restore { at }, restored)?;
+    renew_holds(writer)?;
+    Ok((cluster, skipped))
 }
 
 /// Revisions to pass over behind a stretch: whichever is loaded, the old cluster has given out what any of them has.

@@ -4,6 +4,7 @@ use super::{ReportError, Writer, labels, validate};
 use crate::agents::pods::{PODS, Placed};
 use agent_protocol::proto::{Hello, NodeStatus};
 use eventstore::{Expectation, Expected, Intent, Key, View};
+use history::restore::new_cluster::fork;
 use serde_json::{Map, Value, json};
 use types::events::{InvolvedObject, Severity};
 use types::write::Operation;
@@ -57,7 +58,8 @@ impl Writer {
                 Some(why) => refused.push((name, value, why)),
             }
         }
-        if hello.simulated {
+        // In a fork, a Node keeps the labels of the real one.
+        if hello.simulated && !fork::is_fork(&self.replica.view()) {
             allowed.insert(labels::SIMULATED.to_owned(), json!("true"));
         }
         let spec = validate::node_spec(&said["spec"])?;

@@ -46,7 +46,7 @@ pub async fn deletions(client: &Client, request: &mut Value) -> Result<bool> {
             plan["at"],
             lines.join("\n  ")
         ));
-        if !ask()? {
+        if !ask().await? {
             return Ok(false);
         }
         agreed.extend(lines);
@@ -70,10 +70,16 @@ fn deleted(plan: &Value) -> Vec<String> {
     keys("deleted").map(line).collect()
 }
 
-fn ask() -> Result<bool> {
+/// Reads on a thread of its own, so that Ctrl-C is noticed meanwhile.
+async fn ask() -> Result<bool> {
     write!(stderr(), "Continue? [y/N] ").context("failed to write to the terminal")?;
-    let mut answer = String::new();
-    let read = stdin().read_line(&mut answer);
-    read.context("failed to read from the terminal")?;
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        let mut answer = String::new();
+        drop(sender.send(stdin().read_line(&mut answer).map(|_| answer)));
+    });
+    let answer = receiver
+        .await?
+        .context("failed to read from the terminal")?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }

@@ -138,7 +138,10 @@ impl Restore {
         if self.has_begun() {
             self.asked["id"] = self.told["id"].clone();
         }
-        let path = "/reckon/v1/restore?lines=true";
+        let path = match self.asked["objects"].is_array() {
+            true => "/reckon/v1/restore/upload?lines=true",
+            false => "/reckon/v1/restore?lines=true",
+        };
         let body = self.asked.to_string().into();
         let was_asked = std::mem::replace(&mut self.is_asked, true);
         let answer = server.exchange(Method::POST, path, body).await;

@@ -17,7 +17,10 @@ pub fn render(answer: &Value) -> String {
             lines.push(format!("{} {label}: {}", part("key"), part("why")));
         }
     }
-    let at = &answer["at"];
+    let at = match answer["source"].is_object() {
+        true => format!("{} of the backup", answer["at"]),
+        false => answer["at"].to_string(),
+    };
     if lines.is_empty() {
         lines.push(format!(
             "Nothing to restore: no changes since revision {at}."

@@ -3,8 +3,10 @@
 mod archiver;
 mod chains;
 mod files;
+mod fork;
 mod integrity;
 mod merge;
+mod new_base;
 mod new_cluster;
 mod repair;
 
@@ -161,6 +163,7 @@ async fn restored(
         gap,
         user: "tester".to_owned(),
         keep_workloads: false,
+        full_history: false,
     };
     let made = restore(archive, folder, &asked, |_, _| {}).await;
     let made = made.map_err(|error| error.to_string())?;

@@ -63,6 +63,7 @@ async fn a_server_begins_alone_on_what_is_whole() {
         gap: 10,
         user: "tester".to_owned(),
         keep_workloads: false,
+        full_history: false,
     };
     let marker = RefCell::new(Vec::new());
     let told = |_, _| *marker.borrow_mut() = fs::read(place("whole/restored")).unwrap();
@@ -254,6 +255,7 @@ async fn kept_nodes_that_had_agents_get_open_sessions() {
             gap: 10,
             user: "tester".to_owned(),
             keep_workloads,
+            full_history: false,
         };
         let place = folder.path().join(keep_workloads.to_string());
         restore(&archive, &place, &options, |_, _| {})

@@ -11,6 +11,7 @@ mod rollout_history;
 mod several_events;
 mod skipped;
 mod terminating;
+mod upload;
 mod write_path;
 
 use crate::harness::{Server, server};

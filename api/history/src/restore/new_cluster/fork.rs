@@ -1,0 +1,181 @@
+//! Creates the data directory of a fork: a new cluster whose objects are exactly those of another cluster at one moment.
+//!
+//! Unlike a restore, a fork loads nothing after that moment and resets nothing, so every object keeps its uid and status. It drops what
+//! ties it to the real cluster (members, tokens, the lineage that agents follow), and disables outbound calls.
+
+use super::first_start::{MARKER, UNFINISHED};
+use super::writer::Writer;
+use super::{RestoreSeams, must_be_unused, refused, start_new_cluster};
+use crate::archive::{
+    Archive, ArchiveError, Chains, Moment, Progress, Source, Until, select_cluster,
+};
+use crate::local_proposal::new_id;
+use apiserver::registry::outbound;
+use eventstore::{Body, Change, Key, Mutation, Object, View};
+use eventstore_disk::backup::{Base, Continue, Loader};
+use eventstore_disk::{Store, StoreConfig};
+use kinds::catalog::Catalog;
+use kinds::write::claims::is_claim;
+use raft_storage::FileDirectory;
+use reconcilers::World;
+use replica::keys;
+use replica::membership::stored;
+use seams::{Directory, SystemClock, SystemEntropy};
+use serde::{Deserialize, Serialize};
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// Changes in one event. A Node can be large.
+const MAX_CHANGES: usize = 50;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Forked {
+    pub cluster: Uuid,
+    pub source_cluster: Uuid,
+    pub at: u64,
+    pub at_time: String,
+    /// The source's settings, as far as its log records them.
+    pub cluster_cidr: Option<String>,
+    pub load_balancer: bool,
+}
+
+fn key() -> Key {
+    Key::new("~fork", "", "source")
+}
+
+/// A fork has no real nodes, so simulated nodes may take the place of any Node.
+pub fn is_fork(view: &View) -> bool {
+    view.get(&key()).is_some()
+}
+
+/// The fork's history reaches from the newest base before `moment` to that moment.
+pub async fn of_backup(
+    archive: &Archive,
+    cluster: Option<Uuid>,
+    moment: Moment,
+    data_dir: &Path,
+    user: &str,
+    on_progress: impl Fn(Progress),
+) -> Result<Forked, ArchiveError> {
+    let cluster = select_cluster(archive, cluster).await?;
+    let chains = Chains::from_latest_base(archive, cluster, moment).await?;
+    let (directory, database) = open(data_dir)?;
+    let extent = (moment, Until::Moment);
+    let loading = chains.load(archive, extent, &*directory, &database, on_progress);
+    loading.await?;
+    detach(directory, &database, user)
+}
+
+/// Reads only the objects as of `revision`, the end of an event, so the fork has no earlier history.
+pub async fn of_cluster(
+    source: &dyn Source,
+    revision: u64,
+    data_dir: &Path,
+    user: &str,
+) -> Result<Forked, ArchiveError> {
+    let (directory, database) = open(data_dir)?;
+    let config = StoreConfig::default();
+    let mut loader = Loader::new(&*directory, &database, &config, []).map_err(failed)?;
+    let mut next = Some(Continue::at(revision));
+    while let Some(from) = next {
+        let page = source.base_page(Some(from)).await?;
+        let page = page.ok_or_else(|| refused("the cluster has no events yet".to_owned()))?;
+        let page = Base::read(&page).map_err(failed)?;
+        next = page.head.next.clone();
+        loader.base(page).map_err(failed)?;
+    }
+    loader.finish().map_err(failed)?;
+    detach(directory, &database, user)
+}
+
+fn open(data_dir: &Path) -> Result<(Arc<dyn Directory>, String), ArchiveError> {
+    let directory = FileDirectory::open(data_dir).map_err(failed)?;
+    must_be_unused(&directory, data_dir)?;
+    directory.write_file(MARKER, UNFINISHED).map_err(failed)?;
+    let database = replica::current_database(&directory).map_err(failed)?;
+    Ok((Arc::new(directory), database))
+}
+
+/// Turns the loaded state into that of a cluster of its own.
+fn detach(
+    directory: Arc<dyn Directory>,
+    database: &str,
+    user: &str,
+) -> Result<Forked, ArchiveError> {
+    let store = Store::open(directory.clone(), database, StoreConfig::default()).map_err(failed)?;
+    let source = store.view();
+    let outside = RestoreSeams {
+        directory,
+        clock: &SystemClock,
+        entropy: &SystemEntropy,
+    };
+    let mut writer = Writer {
+        store: &store,
+        outside: &outside,
+        user,
+        at: source.revision,
+        id: new_id(outside.entropy),
+        before: 0,
+        not_before: source.clock,
+    };
+    let (cluster, _) = start_new_cluster(&mut writer, 1)?;
+    let config = source.get(&World::config_key());
+    let config = config.and_then(|config| reconcilers::Config::read(config));
+    let config = config.unwrap_or_default();
+    let forked = Forked {
+        cluster,
+        source_cluster: source.cluster,
+        at: source.revision,
+        at_time: source.clock.milli(),
+        cluster_cidr: config.cluster_cidr.map(|range| range.to_string()),
+        load_balancer: config.load_balancer,
+    };
+    let catalog = Catalog::builtin();
+    let changes = source.objects();
+    let changes: Vec<Change> = changes.filter_map(|it| change(&catalog, it)).collect();
+    for changes in changes.chunks(MAX_CHANGES) {
+        writer.objects(changes.to_vec())?;
+    }
+    let record = stored::put(key(), "Fork", &forked);
+    writer.objects(vec![outbound::disable(), record])?;
+    store.flush().map_err(failed)?;
+    let marker = serde_json::to_vec_pretty(&forked).map_err(failed)?;
+    outside
+        .directory
+        .write_file(MARKER, &marker)
+        .map_err(failed)?;
+    Ok(forked)
+}
+
+/// Removes a hidden object that belongs to the real cluster. Restarts an object's grace periods, because the fork's clock is the present.
+fn change(catalog: &Catalog, object: &Object) -> Option<Change> {
+    let key = &object.key;
+    if key.hidden() {
+        let is_state =
+            is_claim(key) || &*key.resource == keys::KEY_VALUES || World::reads(&key.resource);
+        return (!is_state).then(|| stored::remove(key.clone()));
+    }
+    let hooks = catalog.by_resource(&key.resource)?.strategy.restore();
+    if !hooks.is_kept_with_workloads() || object.is_terminating() {
+        return None;
+    }
+    let before = object.to_value();
+    let mut after = before.clone();
+    hooks.restart_timers(&mut after);
+    if after == before {
+        return None;
+    }
+    let what = Mutation::Put {
+        body: Body::cut(&after).ok()?,
+        delete_grace_s: None,
+    };
+    let key = key.clone();
+    Some(Change { key, what })
+}
+
+fn failed(error: impl Display) -> ArchiveError {
+    refused(error.to_string())
+}

@@ -1,0 +1,132 @@
+//! `reckon fork`: a throw-away local cluster with the objects that a cluster or a backup had at one moment.
+//!
+//! `directory` holds its files, and `serve` runs its server and its simulated nodes in this process.
+
+mod directory;
+mod serve;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use history::archive::{Archive, Moment};
+use history::restore::new_cluster::fork::{self, Forked};
+use uuid::Uuid;
+
+use super::backup::{ApiSource, URLS};
+use super::progress::Progress;
+use super::resource::escape;
+use super::{Connection, operator};
+use crate::exit_code::INTERRUPTED;
+use crate::input;
+use crate::output::eprint_line;
+use crate::up::Interrupts;
+use directory::Directory;
+
+/// The time that the runtime's threads get to end before the files are removed.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(clap::Args)]
+#[command(after_help = format!("\
+Examples:
+  reckon fork --at 10m
+  reckon fork --from s3://backups/reckon --at 2026-11-21T08:00:00Z
+  reckon fork --at 1042 --data-dir ./incident   keep it when it ends
+  reckon fork --data-dir ./incident             continue a kept fork
+
+The fork has every object of that moment, with its uid and status. A simulated node takes the place of each Node that was Ready, and \
+reports new pods as running without starting containers. The fork listens on loopback only, has a CA of its own, and calls no agent, \
+webhook or archive. The source is only read. Ctrl-C stops the fork and, without --data-dir, removes its data, which includes every Secret.
+
+{URLS}"))]
+pub struct Args {
+    /// The revision or time to start from, such as 1042, 10m or yesterday [default: now, or the end of the backup]
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    at: Option<String>,
+    /// Fork the backup at this URL instead of the kubeconfig's cluster
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
+    /// With --from: the id of the cluster to fork, if the URL has backups of several
+    #[arg(long, value_name = "ID", requires = "from")]
+    cluster: Option<Uuid>,
+    /// Keep the fork in this directory, or continue the fork that it holds [default: a temporary directory]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The port to listen on, at 127.0.0.1 [default: a free port, or that of the kept fork]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    api_port: Option<u16>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub fn run(args: Args) -> Result<ExitCode> {
+    // It is dropped after the runtime, whose threads write to it.
+    let mut directory = Directory::open(args.data_dir.as_deref())?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .thread_stack_size(server::STACK_BYTES)
+        .enable_all()
+        .build()
+        .context("failed to start the async runtime")?;
+    let ended = runtime.block_on(start(&args, &mut directory));
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    ended
+}
+
+async fn start(args: &Args, directory: &mut Directory) -> Result<ExitCode> {
+    let mut interrupts = Interrupts::new()?;
+    let kept = directory.record()?;
+    if kept.is_some() && (args.at.is_some() || args.from.is_some()) {
+        bail!(
+            "{} already holds a fork: omit --at and --from to continue it, or use another --data-dir",
+            directory.root().display()
+        );
+    }
+    let port = args.api_port.or(kept.as_ref().map(|record| record.port));
+    let socket = serve::bind(port.unwrap_or(0))?;
+    let forked = match kept {
+        Some(record) => record.forked,
+        None => {
+            let data_dir = directory.create_server_data()?;
+            tokio::select! {
+                forked = create(args, &data_dir) => forked?,
+                () = interrupts.next() => {
+                    eprint_line("Interrupted: no fork was created.");
+                    return Ok(ExitCode::from(INTERRUPTED));
+                }
+            }
+        }
+    };
+    directory.keep(&forked, socket.local_addr()?.port())?;
+    let format = args.connection.output;
+    serve::run(socket, directory, &forked, format, interrupts.next()).await?;
+    eprint_line(&directory.farewell());
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn create(args: &Args, data_dir: &Path) -> Result<Forked> {
+    let user = operator();
+    if let Some(url) = &args.from {
+        let at = match &args.at {
+            Some(at) => Some(input::time::for_reading(at, None).await?),
+            None => None,
+        };
+        let (archive, moment) = (Archive::open(url)?, Moment::parse(at.as_deref())?);
+        let progress = Progress::start("Scanning the backup");
+        let on_progress = |step| progress.of_archive(step);
+        let forking = fork::of_backup(&archive, args.cluster, moment, data_dir, &user, on_progress);
+        return Ok(forking.await?);
+    }
+    let client = &args.connection.client()?;
+    let at = input::time::for_reading(args.at.as_deref().unwrap_or("now"), Some(client)).await?;
+    // A list tells the revision that a moment stands for.
+    let path = format!("/at/{}/api/v1/namespaces?limit=1", escape(&at));
+    let list = client.get(&path).await?;
+    let revision = list["metadata"]["resourceVersion"].as_str();
+    let revision = revision.and_then(|text| text.parse().ok());
+    let revision = revision.filter(|revision| *revision > 0);
+    let revision = revision.with_context(|| format!("the cluster has no state at {at}"))?;
+    let progress = &Progress::start("Copying the objects");
+    let source = ApiSource { client, progress };
+    Ok(fork::of_cluster(&source, revision, data_dir, &user).await?)
+}

@@ -1,0 +1,234 @@
+//! Restoring a namespace or an object from another cluster's backup into a running one; new bases; and progress on a terminal.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Options, reckon, run, said_by};
+
+fn one_server(flags: &[&str]) -> Cluster {
+    Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &[&["--servers", "1"], flags].concat(),
+    })
+}
+
+/// What a command prints on a pseudo-terminal, with util-linux's `script`.
+fn on_terminal(cluster: &Cluster, arguments: &str, input: &str) -> String {
+    let mut script = Command::new("script");
+    let command = format!(r#"stty cols 120 rows 40; "$RECKON" {arguments}"#);
+    script
+        .args(["--quiet", "--return", "--command", &command, "/dev/null"])
+        .env("SHELL", "/bin/sh")
+        .env("TERM", "xterm")
+        .env("RECKON", reckon())
+        .env("KUBECONFIG", cluster.kubeconfig());
+    said_by(&run(&mut script, input))
+}
+
+/// Backs up a namespace of more than one ordinary request's size. Returns the revision before its settings were changed.
+fn back_up_a_shop(url: &str) -> String {
+    let cluster = one_server(&[]);
+    cluster.kubectl(&["create", "namespace", "shop"]);
+    for number in 0..4 {
+        let metadata = json!({"name": format!("large-{number}"), "namespace": "shop"});
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "x".repeat(900_000)}});
+        let output = cluster.kubectl_with(&["create", "-f", "-"], &map.to_string());
+        assert!(output.status.success(), "{}", said_by(&output));
+    }
+    let shop = |arguments: &str| {
+        let arguments: Vec<&str> = arguments.split(' ').chain(["-n", "shop"]).collect();
+        cluster.kubectl(&arguments)
+    };
+    shop("create deployment web --image=web");
+    shop("create service clusterip web --tcp=80");
+    let at = shop(
+        "create configmap settings --from-literal=colour=red -o=jsonpath={.metadata.resourceVersion}",
+    );
+    shop(r#"patch configmap settings -p {"data":{"colour":"blue"}}"#);
+    let schema = json!({"openAPIV3Schema": {"type": "object"}});
+    let definition = json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "widgets.example.com"},
+        "spec": {
+            "group": "example.com", "scope": "Namespaced", "names": {"plural": "widgets", "kind": "Widget"},
+            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
+        },
+    });
+    cluster.apply(&definition.to_string());
+    shop("wait crd/widgets.example.com --for=condition=Established");
+    cluster.apply(r#"{"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w", "namespace": "shop"}}"#);
+
+    let said = on_terminal(
+        &cluster,
+        &format!("backup create --to {url} --new-base"),
+        "",
+    );
+    assert!(
+        said.contains("Scanning the backup") && said.contains("A new base is at"),
+        "{said}"
+    );
+    // Uploading an object does not alter it.
+    let same = cluster.reckon_json(&["restore", "--from", url, "-n", "shop"]);
+    assert_eq!((&same["items"], &same["left"]), (&json!([]), &json!([])));
+    at
+}
+
+#[test]
+fn a_namespace_and_an_object_come_from_another_clusters_backup() {
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", folder.path().display());
+    let at = back_up_a_shop(&url);
+    let cluster = one_server(&[]);
+    let restore =
+        |arguments: &[&str]| cluster.reckon(&[&["restore", "--from", &url], arguments].concat());
+    let colour = || {
+        cluster.kubectl(&[
+            "-n",
+            "shop",
+            "get",
+            "cm/settings",
+            "-o=jsonpath={.data.colour}",
+        ])
+    };
+
+    for (arguments, code, expected) in [
+        (
+            &["-n", "shop", "--dry-run"][..],
+            0,
+            "deployments/shop/web would be recreated",
+        ),
+        (
+            &["-n", "shop", "cm/settings"],
+            1,
+            "skipped: its namespace does not exist",
+        ),
+        (&["-n", "shpo"], 1, "does not exist at revision"),
+        (
+            &["-n", "shop", "--at", &at],
+            0,
+            "of the backup; written as revision",
+        ),
+        (
+            &["-n", "shop", "--dry-run"],
+            0,
+            "restore crd/widgets.example.com first",
+        ),
+        (
+            &["crd/widgets.example.com"],
+            0,
+            "example.com/widgets/shop/w recreated",
+        ),
+    ] {
+        let output = restore(arguments);
+        let said = said_by(&output);
+        let end: Vec<_> = said.lines().filter(|line| line.len() < 500).collect();
+        assert!(
+            output.status.code() == Some(code) && said.contains(expected),
+            "{arguments:?}: {end:#?}"
+        );
+    }
+    assert_eq!(colour(), "red");
+    cluster.kubectl(&[
+        "-n",
+        "shop",
+        "get",
+        "deployment/web",
+        "service/web",
+        "cm/large-3",
+    ]);
+    assert!(
+        restore(&["-n", "shop", "configmap", "settings"])
+            .status
+            .success()
+    );
+    assert_eq!(colour(), "blue");
+    let history = said_by(&cluster.reckon(&["history", "-n", "shop", "cm/settings", "-o", "json"]));
+    assert!(
+        history.contains(&format!("from the backup {url}")),
+        "{history}"
+    );
+
+    cluster.kubectl(&["-n", "shop", "create", "configmap", "new"]);
+    for (flags, input, remains) in [("", "n\n", true), ("--yes", "", false)] {
+        let said = on_terminal(
+            &cluster,
+            &format!("restore --from {url} -n shop {flags}"),
+            input,
+        );
+        assert!(said.contains("Scanning the backup"), "{said}");
+        assert_eq!(said.contains("Continue? [y/N]"), remains, "{said}");
+        let found = cluster.kubectl(&["-n", "shop", "get", "cm/new", "--ignore-not-found"]);
+        assert_eq!(!found.is_empty(), remains, "{said}");
+    }
+
+    let listed = cluster.reckon_json(&["backup", "list", "--from", &url]);
+    let base = &listed["items"][0]["bases"][0]["revision"];
+    assert_eq!(
+        (&listed["items"][0]["first"], base),
+        (&json!(1), &listed["items"][0]["last"])
+    );
+    for (flags, expected) in [(&[][..], base), (&["--full-history"], &Value::Null)] {
+        let directory = cluster
+            .path(&format!("new-{}", flags.len()))
+            .display()
+            .to_string();
+        let arguments = ["restore", "--from", &url, "--data-dir", &directory];
+        assert_eq!(
+            &cluster.reckon_json(&[&arguments, flags].concat())["base"],
+            expected
+        );
+    }
+    for command in ["restore --dry-run", "fork --at 900000"] {
+        let said = on_terminal(&cluster, &format!("{command} --from {url}"), "");
+        assert!(said.contains("Scanning the backup"), "{said}");
+    }
+    let said = on_terminal(&cluster, &format!("backup verify --from {url}"), "");
+    assert!(
+        said.contains("Scanning the backup") && said.contains("Verified"),
+        "{said}"
+    );
+    let piped = said_by(&cluster.reckon(&["backup", "verify", "--from", &url]));
+    assert!(
+        piped.contains("Verified") && !piped.contains('\u{1b}'),
+        "{piped}"
+    );
+}
+
+/// A new base leaves the archive readable by the last release, as long as the log's level is.
+#[test]
+fn full_the_last_release_reads_an_archive_with_a_new_base() {
+    let Ok(released) = std::env::var("RECKON_RELEASED") else {
+        eprintln!("skipped: RECKON_RELEASED names no program; 'make test-full' sets it");
+        return;
+    };
+    let cluster = one_server(&["--max-level", "2"]);
+    let url = format!("file://{}", cluster.path("backup").display());
+    let by_release = |arguments: &[&str]| -> Value {
+        let mut command = Command::new(&released);
+        command.env("KUBECONFIG", cluster.kubeconfig());
+        let output = run(command.args(arguments).args(["-o", "json"]), "");
+        assert!(output.status.success(), "{}", said_by(&output));
+        serde_json::from_slice(&output.stdout).unwrap()
+    };
+    by_release(&["backup", "create", "--to", &url]);
+    cluster.kubectl(&["create", "configmap", "a"]);
+    let written = cluster.reckon_json(&["backup", "create", "--to", &url, "--new-base"]);
+    cluster.kubectl(&["create", "configmap", "b"]);
+    let end = by_release(&["backup", "create", "--to", &url]);
+    assert_eq!(
+        by_release(&["backup", "verify", "--from", &url])["ok"],
+        true
+    );
+    let directory = |name: &str| cluster.path(name).display().to_string();
+    let old = by_release(&["restore", "--from", &url, "--data-dir", &directory("old")]);
+    let new = cluster.reckon_json(&["restore", "--from", &url, "--data-dir", &directory("new")]);
+    assert_eq!(
+        (&old["beforeDigest"], &new["beforeDigest"]),
+        (&end["digest"], &end["digest"])
+    );
+    assert!(
+        new["base"].is_u64() && new["base"] == written["base"],
+        "{new}"
+    );
+}
