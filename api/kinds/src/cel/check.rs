@@ -2,7 +2,7 @@
 
 use super::environment::Environment;
 use super::library;
-use super::node::{Access, Constant, Element, Node};
+use super::node::{Access, Constant, Element, Implementation, Node};
 use super::parse::{MAX_NESTING, too_deep};
 use super::schema::is_reserved;
 use super::typing::{Object, Type};
@@ -191,6 +191,10 @@ impl<'e> Checker<'e> {
         {
             return Err(problem(last.id, format!("invalid {name} argument")));
         }
+        // The sum of an empty list has the type of the elements, which only the checker knows.
+        if let ("sum", Type::Named(element)) = (name, &result) {
+            nodes.push(Node::Constant(Constant::Type(element)));
+        }
         Ok((lower(function.name, libraries, nodes), result))
     }
 
@@ -257,11 +261,7 @@ impl<'e> Checker<'e> {
 }
 
 /// Operators that do not simply evaluate all their operands have nodes of their own.
-fn lower(
-    name: &'static str,
-    libraries: Vec<super::node::Implementation>,
-    nodes: Vec<Node>,
-) -> Node {
+fn lower(name: &'static str, libraries: Vec<Implementation>, nodes: Vec<Node>) -> Node {
     let pair: fn(Box<[Node; 2]>) -> Node = match name {
         operators::LOGICAL_AND => |pair| Node::Logical(false, pair),
         operators::LOGICAL_OR => |pair| Node::Logical(true, pair),

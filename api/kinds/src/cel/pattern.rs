@@ -40,6 +40,13 @@ impl Pattern {
             let before = this.states;
             this.states = before.saturating_add(1);
             match token.as_bytes() {
+                // Go has no such flag, and the spaces that it allows would hide what a repetition applies to.
+                [b'(', b'?', flags @ .., b':' | b')'] if flags.contains(&b'x') => {
+                    return Err(format!(
+                        "error parsing regexp: invalid or unsupported Perl syntax: `{token}`"
+                    ));
+                }
+                [b'*' | b'+' | b'?'] => {}
                 [b'(', .., b')'] => this.ignores_case |= token.contains('i'),
                 [b'(', ..] => {
                     if !token.ends_with(':') {

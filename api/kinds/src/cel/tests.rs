@@ -148,6 +148,7 @@ fn the_budget_stops_expensive_expressions() {
         "lists.range(200).map(x, data.text.split(''))".to_owned(),
         "lists.range(10000).map(x, data.text).sort()".to_owned(),
         "data.text.matches('(a{1000}){50}b')".to_owned(),
+        "data.text.matches('a{1000}?{50}b')".to_owned(),
         "data.text.findAll('.*b|a')".to_owned(),
         "lists.range(10000).all(x, !''.matches(string(x)))".to_owned(),
         format!("lists.range(10000).all(x, true{})", " && true".repeat(5000)),

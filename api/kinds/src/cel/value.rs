@@ -295,6 +295,7 @@ impl<'a> Map<'a> {
     pub(super) fn get(&self, key: &Value, budget: &mut Budget) -> Result<Option<Value<'a>>, Error> {
         match (self, key) {
             (Self::Json(_, schema), Value::String(name)) if schema.form == Form::Object => {
+                budget.charge(if name.contains("__") { name.len() } else { 0 })?;
                 self.property(&unescape(name), budget)
             }
             (Self::Json(..), Value::String(name)) => self.property(name, budget),

@@ -35,9 +35,14 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
         ("isSorted", []) => Bool(is_sorted(&list.to_vec(budget)?, budget)?),
         ("min", []) => extreme(name, list, Ordering::Less, budget)?,
         ("max", []) => extreme(name, list, Ordering::Greater, budget)?,
-        ("sum", []) => {
+        ("sum", [] | [Value::Type(_)]) => {
             let mut values = list.to_vec(budget)?.into_iter();
-            let first = values.next().unwrap_or(Int(0));
+            let first = values.next().unwrap_or(match rest {
+                [Value::Type("uint")] => Value::Uint(0),
+                [Value::Type("double")] => Value::Double(0.0),
+                [Value::Type("duration")] => Value::Duration(0),
+                _ => Int(0),
+            });
             values.try_fold(first, |sum, value| arithmetic("_+_", &sum, &value))?
         }
         ("sort", []) => {

@@ -16,6 +16,9 @@ pub(super) const SIGNATURES: &[&str] = &[
     "unwrapOpt(self list<optional<A>>) -> list<A>",
 ];
 
+/// 0001-01-01T00:00:00Z, which is Go's zero time.
+const FIRST_SECOND: i64 = -62_135_596_800;
+
 pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget) -> Outcome<'a> {
     use Value::*;
     Ok(match (name, arguments) {
@@ -47,6 +50,9 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
 fn is_zero(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) | Value::Duration(0) => true,
+        Value::Timestamp(time) => {
+            time.timestamp() == FIRST_SECOND && time.timestamp_subsec_nanos() == 0
+        }
         Value::String(text) => text.is_empty(),
         Value::Bytes(bytes) => bytes.is_empty(),
         Value::List(list) => list.is_empty(),

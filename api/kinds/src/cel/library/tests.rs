@@ -84,6 +84,7 @@ fn optionals() {
         [?optional.none(), ?optional.of(1)] == [1] && {?'a': optional.none(), 'b': 1} == {'b': 1}
         optional.of(1).optMap(x, x + 1).value() == 2 && !optional.of([1]).optFlatMap(x, x[?1]).hasValue()
         [1, 2].first().value() == 1 && [1, 2].last().value() == 2 && [optional.of(1), optional.none()].unwrapOpt() == [1]
+        !optional.ofNonZeroValue(timestamp('0001-01-01T00:00:00Z')).hasValue() && optional.ofNonZeroValue(timestamp(0)).hasValue()
         optional.none().value() == 1 !! optional.none() dereference
     "#,
     );
@@ -118,6 +119,7 @@ fn lists_and_sets() {
         [1, 2, 3].slice(1, 2) == [2] && [1, 2].reverse() == [2, 1] && [1, 2, 1].distinct() == [1, 2] && lists.range(3) == [0, 1, 2]
         [[1], [2, 3]].flatten() == [1, 2, 3] && [[[1]]].flatten(2) == [1] && ['b', 'a'].sort() == ['a', 'b'] && ['aa', 'b'].sortBy(x, size(x)) == ['b', 'aa']
         sets.contains([1, 2], [2]) && !sets.contains([2], [1, 2]) && sets.equivalent([1, 2, 1], [2, 1]) && !sets.intersects([1], [2])
+        [1.0].filter(x, false).sum() + 0.5 == 0.5 && [duration('1s')].filter(x, false).sum() == duration('0')
         [1].filter(x, false).min() == 1 !! min called on empty list
         [1].slice(0, 2) == [] !! cannot slice(0, 2), list is length 1
         [1.0, 0.0 / 0.0].sort() == [] !! must be comparable
@@ -132,6 +134,7 @@ fn regular_expressions() {
         'abc'.matches('b') && matches('a.b', r'^[\w-.]+$') && !'١'.matches(r'\d') && 'A{'.matches('(?i)^(?P<x>a){$')
         'a12b3'.find('[0-9]+') == '12' && 'a'.find('[0-9]') == '' && 'a12b3'.findAll('[0-9]+') == ['12', '3'] && '123'.findAll('[0-9]', 2) == ['1', '2']
         'é'.matches(r'^\pL{1,63}$') && 'ab'.matches(r'^(a|[]b[:digit:]]){2}\z')
+        'a'.matches('(?x)a') !! invalid matches argument
         'a'.matches('(' + '') !! error parsing regexp
     "#,
     );
