@@ -5,6 +5,7 @@ use apiserver::registry::{Plan, Registry, WriteError};
 use eventstore::{Intent, Key, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
+use kinds::resources::apiregistration;
 use kinds::resources::flowcontrol;
 use kinds::resources::networking::servicecidr;
 use kinds::resources::scheduling::priorityclass::{SYSTEM_CLASSES, SystemClass};
@@ -18,6 +19,7 @@ const SOURCES: &[fn(&Config) -> Vec<Value>] = &[
     |_| SYSTEM_CLASSES.iter().map(SystemClass::to_object).collect(),
     |config| vec![service_cidr(&config.service_cidr)],
     |_| flowcontrol::defaults::objects(),
+    |_| apiregistration::local::objects(),
 ];
 
 pub(super) async fn ensure(registry: &Registry, config: &Config) -> Result<(), WriteError> {

@@ -1,5 +1,6 @@
 //! APIService: names the server of a group version, which is this one or a Service. Requests are not proxied to a Service yet.
 
+use super::local;
 use crate::error::{FieldError, go_quote};
 use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::{Findings, range};
@@ -30,6 +31,7 @@ pub static KIND: KindRow = KindRow {
         validate,
         validate_status,
         cells,
+        restore: &local::Restore,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT

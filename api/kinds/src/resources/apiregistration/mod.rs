@@ -1,6 +1,7 @@
 //! The group `apiregistration.k8s.io`.
 
 pub mod apiservice;
+pub mod local;
 
 use crate::kind::KindRow;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 const CLASS: &str = "/apis/scheduling.k8s.io/v1/priorityclasses/system-node-critical";
 const RANGE: &str = "/apis/networking.k8s.io/v1/servicecidrs/kubernetes";
+const API_SERVICE: &str = "/apis/apiregistration.k8s.io/v1/apiservices/v1.";
 const ADDRESSES: &str = "/apis/networking.k8s.io/v1/ipaddresses";
 const SERVICES: &str = "/api/v1/namespaces/default/services";
 
@@ -31,6 +32,8 @@ async fn default_objects_and_ip_addresses_exist_and_come_back() {
     let (_, range) = server.get(RANGE).await;
     assert_eq!(range["spec"]["cidrs"], json!(["10.96.0.0/16"]));
     assert_eq!(range["status"]["conditions"][0]["status"], "True");
+    let (_, api_service) = server.get(API_SERVICE).await;
+    assert_eq!(api_service["status"]["conditions"][0]["reason"], "Local");
 
     let service = json!({"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}]}});
     let (_, service) = server.json("POST", SERVICES, service).await;
