@@ -8,6 +8,7 @@ use crate::resources::checks::Findings;
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use types::json::{entries, items, object_at, set_default, text};
 use types::names;
 
@@ -224,7 +225,7 @@ fn is_ipv6(subnet: &Value) -> bool {
 }
 
 fn validate_taints(taints: &Value, found: &mut Findings) {
-    let mut seen: Vec<(&str, &str)> = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, taint) in items(taints).iter().enumerate() {
         let path = format!("spec.taints[{index}]");
         let (key, effect) = (text(&taint["key"]), text(&taint["effect"]));
@@ -251,7 +252,7 @@ fn validate_taints(taints: &Value, found: &mut Findings) {
                 detail: "taints must be unique by key and effect pair".to_owned(),
             });
         }
-        seen.push((key, effect));
+        seen.insert((key, effect));
     }
 }
 

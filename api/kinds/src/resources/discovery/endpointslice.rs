@@ -8,6 +8,7 @@ use crate::resources::strategy::count_generation;
 use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use types::json::{entries, items, set_default, text};
 use types::names;
 
@@ -203,7 +204,7 @@ fn validate_ports(ports: &Value, found: &mut Findings) {
     if ports.len() > PORTS_MAX {
         return found.too_many("ports", ports.len(), PORTS_MAX);
     }
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, port) in ports.iter().enumerate() {
         let path = format!("ports[{index}]");
         let name = text(&port["name"]);
@@ -213,7 +214,7 @@ fn validate_ports(ports: &Value, found: &mut Findings) {
         if seen.contains(&name) {
             found.duplicate(format!("{path}.name"), name);
         }
-        seen.push(name);
+        seen.insert(name);
         found.one_of(
             format!("{path}.protocol"),
             &port["protocol"],

@@ -5,6 +5,7 @@ use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
 use crate::resources::strategy::count_generation;
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use types::json::{items, object_at, text};
 use types::names;
 
@@ -78,7 +79,7 @@ fn validate_tolerations(before: &Value, after: &Value, found: &mut Findings) {
         }
         toleration
     };
-    let kept: Vec<Value> = items(&after["tolerations"])
+    let kept: HashSet<Value> = items(&after["tolerations"])
         .iter()
         .map(without_time)
         .collect();
@@ -108,7 +109,7 @@ fn copy_what_may_change(before: &Value, spec: &mut Value) {
         }
     }
     // A gate is taken away when what it waited for is there; none is put up later.
-    let gates = names_of(&before["schedulingGates"]);
+    let gates = BTreeSet::from_iter(names_of(&before["schedulingGates"]));
     let gates_only_removed = names_of(&spec["schedulingGates"])
         .iter()
         .all(|gate| gates.contains(gate));
@@ -215,14 +216,14 @@ pub fn validate_status(old: &Value, new: &Value) -> Vec<FieldError> {
             &mut found,
         );
     }
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, ip) in items(&status["podIPs"]).iter().enumerate() {
         let (path, value) = (format!("status.podIPs[{index}]"), text(&ip["ip"]));
         found.all(&path, value, names::ip(value));
         if seen.contains(&value) {
             found.duplicate(path, ip.clone());
         }
-        seen.push(value);
+        seen.insert(value);
     }
     found.0
 }
@@ -238,22 +239,23 @@ fn validate_transitions(
     if policy == "Always" {
         return;
     }
+    let old = items(old).iter().rev();
+    let old = BTreeMap::from_iter(old.map(|status| (text(&status["name"]), status)));
+    let restarting: BTreeSet<&str> = ["containers", "initContainers"]
+        .iter()
+        .flat_map(|key| items(&spec[*key]))
+        .filter(|container| !container["restartPolicy"].is_null())
+        .map(|container| text(&container["name"]))
+        .collect();
     for (index, status) in items(new).iter().enumerate() {
-        let before = items(old)
-            .iter()
-            .find(|before| before["name"] == status["name"]);
+        let before = old.get(text(&status["name"]));
         let Some(ended) = before
             .map(|before| &before["state"]["terminated"])
             .filter(|ended| !ended.is_null())
         else {
             continue;
         };
-        let restarts_itself = ["containers", "initContainers"]
-            .iter()
-            .flat_map(|key| items(&spec[*key]))
-            .any(|container| {
-                container["name"] == status["name"] && !container["restartPolicy"].is_null()
-            });
+        let restarts_itself = restarting.contains(text(&status["name"]));
         // A container that failed is tried again, unless nothing ever is.
         let tried_again = policy == "OnFailure" && ended["exitCode"] != 0;
         if status["state"]["terminated"].is_null() && !tried_again && !restarts_itself {

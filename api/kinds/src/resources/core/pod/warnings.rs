@@ -3,6 +3,7 @@
 mod unsupported;
 
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 use types::json::{entries, items, text};
 use types::quantity::Quantity;
 
@@ -59,7 +60,7 @@ fn of_spec(spec: &Value, path: &str) -> Vec<String> {
     {
         warnings.push(format!("{path}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1"));
     }
-    let mut secrets: Vec<&str> = Vec::new();
+    let mut secrets = BTreeSet::new();
     for (index, secret) in items(&spec["imagePullSecrets"]).iter().enumerate() {
         let name = text(&secret["name"]);
         if name.is_empty() {
@@ -71,7 +72,7 @@ fn of_spec(spec: &Value, path: &str) -> Vec<String> {
                 "{path}.imagePullSecrets[{index}].name: duplicate name {name:?}"
             ));
         }
-        secrets.push(name);
+        secrets.insert(name);
     }
     for (index, volume) in items(&spec["volumes"]).iter().enumerate() {
         if !volume["gitRepo"].is_null() {
@@ -98,22 +99,20 @@ fn of_container(container: &Value, path: &str, warnings: &mut Vec<String>) {
             }
         }
     }
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, variable) in items(&container["env"]).iter().enumerate() {
         let name = text(&variable["name"]);
         if seen.contains(&name) {
             warnings.push(format!("{path}.env[{index}]: hides previous definition of {name:?}, which may be dropped when using apply"));
         }
-        seen.push(name);
+        seen.insert(name);
     }
-    let ports = items(&container["ports"]);
-    let same = |a: &Value, b: &Value| {
-        ["containerPort", "protocol", "hostIP", "hostPort"]
-            .iter()
-            .all(|key| a[*key] == b[*key])
-    };
-    for (index, port) in ports.iter().enumerate() {
-        if let Some(first) = ports[..index].iter().position(|before| same(before, port)) {
+    let mut firsts = BTreeMap::new();
+    for (index, port) in items(&container["ports"]).iter().enumerate() {
+        let numbers = ["containerPort", "hostPort"].map(|key| port[key].as_i64());
+        let texts = ["protocol", "hostIP"].map(|key| text(&port[key]));
+        let first = *firsts.entry((numbers, texts)).or_insert(index);
+        if first < index {
             warnings.push(format!(
                 "{path}.ports[{index}]: duplicate port definition with {path}.ports[{first}]"
             ));

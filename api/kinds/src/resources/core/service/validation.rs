@@ -5,6 +5,7 @@ use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
 use crate::resources::metadata;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::net::IpAddr;
 use types::json::{items, text};
 use types::names;
@@ -79,9 +80,9 @@ fn validate_type(spec: &Value, headless: bool, found: &mut Findings) {
 
 fn validate_ports(spec: &Value, found: &mut Findings) {
     let ports = items(&spec["ports"]);
-    let mut names_seen: Vec<&str> = Vec::new();
-    let mut seen: Vec<(&str, &Value)> = Vec::new();
-    let mut node_ports: Vec<(&str, &Value)> = Vec::new();
+    let mut names_seen = HashSet::new();
+    let mut seen = HashSet::new();
+    let mut node_ports = HashSet::new();
     for (index, port) in ports.iter().enumerate() {
         let path = format!("spec.ports[{index}]");
         validate_port(port, &path, ports.len() > 1, &mut names_seen, found);
@@ -92,7 +93,7 @@ fn validate_ports(spec: &Value, found: &mut Findings) {
             let shown = json!({"Name": "", "Protocol": protocol, "AppProtocol": null, "Port": port["port"], "TargetPort": 0, "NodePort": 0});
             found.duplicate(&*path, shown);
         }
-        seen.push(key);
+        seen.insert(key);
         let node_port = &port["nodePort"];
         if node_port.as_i64().unwrap_or_default() == 0 {
             continue;
@@ -106,7 +107,7 @@ fn validate_ports(spec: &Value, found: &mut Findings) {
         if node_ports.contains(&(protocol, node_port)) {
             found.duplicate(format!("{path}.nodePort"), node_port.clone());
         }
-        node_ports.push((protocol, node_port));
+        node_ports.insert((protocol, node_port));
     }
 }
 
@@ -114,7 +115,7 @@ fn validate_port<'a>(
     port: &'a Value,
     path: &str,
     must_be_named: bool,
-    names_seen: &mut Vec<&'a str>,
+    names_seen: &mut HashSet<&'a str>,
     found: &mut Findings,
 ) {
     match text(&port["name"]) {
@@ -125,7 +126,7 @@ fn validate_port<'a>(
             if names_seen.contains(&name) {
                 found.duplicate(format!("{path}.name"), name);
             }
-            names_seen.push(name);
+            names_seen.insert(name);
         }
     }
     validate_port_number(&port["port"], format!("{path}.port"), found);

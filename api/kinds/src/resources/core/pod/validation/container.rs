@@ -3,6 +3,7 @@
 use super::{handler, security};
 use crate::resources::checks::{Findings, NOT_NEGATIVE, range};
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 use types::json::{entries, items, text};
 use types::names;
 use types::quantity::Quantity;
@@ -52,8 +53,8 @@ pub fn containers(
     if items(&spec["containers"]).is_empty() {
         found.required(format!("{path}.containers"), "");
     }
-    let mut names_seen: Vec<&str> = Vec::new();
-    let mut host_ports: Vec<String> = Vec::new();
+    let mut names_seen = BTreeSet::new();
+    let mut host_ports = BTreeSet::new();
     for key in ["containers", "initContainers"] {
         for (index, container) in items(&spec[key]).iter().enumerate() {
             let place = Place {
@@ -67,7 +68,7 @@ pub fn containers(
             if names_seen.contains(&name) && !name.is_empty() {
                 found.duplicate(format!("{}.name", place.path), name);
             }
-            names_seen.push(name);
+            names_seen.insert(name);
             if !place.is_init {
                 place.check_host_ports(spec["hostNetwork"] == true, is_pod, &mut host_ports, found);
             }
@@ -177,7 +178,7 @@ impl Place<'_> {
     }
 
     fn check_ports(&self, found: &mut Findings) {
-        let mut seen: Vec<&str> = Vec::new();
+        let mut seen = BTreeSet::new();
         for (index, port) in items(&self.container["ports"]).iter().enumerate() {
             let path = format!("{}.ports[{index}]", self.path);
             let name = text(&port["name"]);
@@ -188,7 +189,7 @@ impl Place<'_> {
                 } else if seen.contains(&name) {
                     found.duplicate(format!("{path}.name"), name);
                 }
-                seen.push(name);
+                seen.insert(name);
             }
             match port["containerPort"].as_i64().unwrap_or_default() {
                 0 => found.required(format!("{path}.containerPort"), ""),
@@ -208,7 +209,7 @@ impl Place<'_> {
         &self,
         host_network: bool,
         is_pod: bool,
-        seen: &mut Vec<String>,
+        seen: &mut BTreeSet<String>,
         found: &mut Findings,
     ) {
         for (index, port) in items(&self.container["ports"]).iter().enumerate() {
@@ -232,7 +233,7 @@ impl Place<'_> {
             if seen.contains(&key) {
                 found.duplicate(format!("{path}.hostPort"), key.as_str());
             }
-            seen.push(key);
+            seen.insert(key);
         }
     }
 
@@ -283,7 +284,7 @@ impl Place<'_> {
     }
 
     fn check_mounts(&self, found: &mut Findings) {
-        let mut seen: Vec<&str> = Vec::new();
+        let mut seen = BTreeSet::new();
         for (index, mount) in items(&self.container["volumeMounts"]).iter().enumerate() {
             let path = format!("{}.volumeMounts[{index}]", self.path);
             match text(&mount["name"]) {
@@ -299,7 +300,7 @@ impl Place<'_> {
             } else if seen.contains(&at) {
                 found.invalid(format!("{path}.mountPath"), at, "must be unique");
             }
-            seen.push(at);
+            seen.insert(at);
             for key in ["subPath", "subPathExpr"] {
                 super::volume::descending(text(&mount[key]), &format!("{path}.{key}"), found);
             }

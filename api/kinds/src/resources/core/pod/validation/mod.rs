@@ -14,6 +14,7 @@ use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
 use crate::resources::metadata;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use types::json::{items, text};
 use types::names;
 
@@ -125,14 +126,14 @@ fn identity(spec: &Value, path: &str, found: &mut Findings) {
         ("readinessGates", "conditionType"),
         ("schedulingGates", "name"),
     ] {
-        let mut seen: Vec<&str> = Vec::new();
+        let mut seen = BTreeSet::new();
         for (index, gate) in items(&spec[key]).iter().enumerate() {
             let (at, name) = (format!("{path}.{key}[{index}].{field}"), text(&gate[field]));
             found.all(&at, name, names::qualified_name(name));
             if key == "schedulingGates" && seen.contains(&name) {
                 found.duplicate(format!("{path}.{key}[{index}]"), name);
             }
-            seen.push(name);
+            seen.insert(name);
         }
     }
 }

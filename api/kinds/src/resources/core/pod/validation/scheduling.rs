@@ -3,6 +3,7 @@
 use crate::resources::checks::Findings;
 use crate::resources::selector::label_selector;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use types::json::{items, text};
 use types::names;
 
@@ -235,7 +236,7 @@ pub fn toleration(toleration: &Value, path: &str, found: &mut Findings) {
 }
 
 fn topology_spread(constraints: &Value, path: &str, found: &mut Findings) {
-    let mut seen: Vec<(&str, &str)> = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, constraint) in items(constraints).iter().enumerate() {
         let at = format!("{path}[{index}]");
         let when = text(&constraint["whenUnsatisfiable"]);
@@ -261,7 +262,7 @@ fn topology_spread(constraints: &Value, path: &str, found: &mut Findings) {
                 format!("{{{}, {}}}", pair.0, pair.1),
             );
         }
-        seen.push(pair);
+        seen.insert(pair);
         if let Some(domains) = constraint["minDomains"].as_i64() {
             if domains <= 0 {
                 found.invalid(format!("{at}.minDomains"), domains, POSITIVE);

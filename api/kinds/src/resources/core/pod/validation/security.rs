@@ -2,6 +2,7 @@
 
 use crate::resources::checks::{Findings, range};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use types::json::{items, text};
 
 const ID_MAX: i64 = i32::MAX as i64;
@@ -30,7 +31,7 @@ pub fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
             &["Always", "OnRootMismatch"],
         );
     }
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, sysctl) in items(&context["sysctls"]).iter().enumerate() {
         let (name_path, name) = (format!("{at}.sysctls[{index}].name"), text(&sysctl["name"]));
         if name.is_empty() {
@@ -38,7 +39,7 @@ pub fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
         } else if seen.contains(&name) {
             found.duplicate(name_path, name);
         }
-        seen.push(name);
+        seen.insert(name);
     }
 }
 
