@@ -5,6 +5,7 @@ use crate::admission::{Attributes, Effects, Origin, Overlay, Verb};
 use crate::error::StatusError;
 use crate::kind::{Checked, Kind};
 use crate::patch::managed;
+use crate::patch::typed::quantities;
 use crate::schema::defaults;
 use eventstore::{Key, Object};
 use serde_json::Value;
@@ -198,5 +199,8 @@ impl Pending {
     fn apply_defaults(&mut self) {
         defaults::default(self.kind.schema(), &mut self.object);
         self.kind.strategy.default(&mut self.object);
+        if let Some(stored) = &self.stored {
+            quantities::keep_spelling(self.kind.schema(), &stored.value, &mut self.object);
+        }
     }
 }

@@ -9,6 +9,7 @@ mod depth;
 mod encodings;
 mod flow_control;
 mod objects;
+mod quantities;
 mod serving;
 mod slow_watchers;
 mod workloads;
