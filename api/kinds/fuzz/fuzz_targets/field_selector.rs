@@ -1,0 +1,5 @@
+//! Fuzzes `checks::field_selector`.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| checks::field_selector(input));
