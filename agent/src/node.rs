@@ -112,7 +112,7 @@ impl Machine {
                 "kernelVersion": line("/proc/sys/kernel/osrelease"),
                 "osImage": os_image(),
                 "containerRuntimeVersion": self.runtime_version,
-                "kubeletVersion": concat!("v1.37.0-reckon-", env!("CARGO_PKG_VERSION")),
+                "kubeletVersion": kubelet_version(),
                 "kubeProxyVersion": "",
                 "operatingSystem": "linux",
                 "architecture": architecture(),
@@ -260,6 +260,15 @@ pub(crate) fn own_address() -> IpAddr {
             socket.local_addr()
         })
         .map_or(loopback, |address| address.ip())
+}
+
+/// The release of Kubernetes that the API reports, and this program's. A restore knows Reckon's nodes by `-reckon-`.
+pub(crate) fn kubelet_version() -> String {
+    format!(
+        "v{}-reckon-{}",
+        types::KUBERNETES_VERSION,
+        env!("CARGO_PKG_VERSION")
+    )
 }
 
 #[cfg(test)]

@@ -20,5 +20,8 @@ pub mod write;
 
 pub use k8s_openapi;
 
+/// The Kubernetes release whose API is served. Servers and nodes both report it.
+pub const KUBERNETES_VERSION: &str = "1.36.2";
+
 /// An immutable string that is cheap to clone, and needs no allocation up to 23 bytes.
 pub type Text = smol_str::SmolStr;

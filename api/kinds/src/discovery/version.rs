@@ -1,11 +1,11 @@
 //! `/version`: which Kubernetes this is like. kubectl compares its own number with it and warns past one minor version.
 
 use serde_json::{Value, json};
+use types::KUBERNETES_VERSION;
 
 /// The release whose API is served.
 const MAJOR: &str = "1";
 const MINOR: &str = "36";
-const PATCH: &str = "2";
 
 /// The document; `build` is this program's own version, `platform` as `linux/amd64`.
 pub fn document(build: &str, platform: &str) -> Value {
@@ -28,7 +28,7 @@ pub fn document(build: &str, platform: &str) -> Value {
 
 /// `v1.36.2+reckon.0.1.0`: a semantic version, whose build part says who serves it.
 pub fn git_version(build: &str) -> String {
-    format!("v{MAJOR}.{MINOR}.{PATCH}+reckon.{build}")
+    format!("v{KUBERNETES_VERSION}+reckon.{build}")
 }
 
 #[cfg(test)]
@@ -39,6 +39,7 @@ mod tests {
     fn it_has_the_fields_of_the_reference() {
         let document = document("0.1.0", "linux/amd64");
         assert_eq!(document["gitVersion"], "v1.36.2+reckon.0.1.0");
+        assert!(KUBERNETES_VERSION.starts_with(&format!("{MAJOR}.{MINOR}.")));
         let Some(reference) = crate::resources::recorded::reference("version.json") else {
             return;
         };
