@@ -195,6 +195,7 @@ impl Current {
             .extend(gone.into_iter().map(|kind| (kind, revision)));
         self.retired
             .drain(..self.retired.len().saturating_sub(MAX_RETIRED));
+        new.reuse_openapi(&self.catalog);
         self.catalog = new;
     }
 }

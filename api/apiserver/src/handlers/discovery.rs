@@ -1,20 +1,18 @@
 //! The non-resource paths: discovery and OpenAPI, from the request's catalog, and version, health and metrics.
 
+use super::openapi;
 use crate::request::RequestContext;
 use crate::request::negotiate::{Accept, Encoding};
 use crate::request::request_info::ResourcePath;
 use crate::response::Reply;
-use bytes::Bytes;
 use kinds::discovery::{self, Aggregated, version};
 use kinds::error::StatusError;
-use kinds::openapi::protobuf;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Less than those who probe wait for an answer.
 const READY_WAIT: Duration = Duration::from_secs(2);
-const TEXT: &str = "text/plain; charset=utf-8";
 
 pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let path = call.info.path.trim_end_matches('/');
@@ -32,18 +30,24 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let catalog = &call.catalog;
     match parts.as_slice() {
         ["api"] => Ok(match Accept::aggregated(&call.accept_header()) {
-            Some((encoding, form)) => {
-                aggregated(catalog.discovery().aggregated_core(form), encoding, form)
-            }
+            Some((encoding, form)) => aggregated(
+                call,
+                catalog.discovery().aggregated_core(form),
+                encoding,
+                form,
+            ),
             None => document(
                 call,
                 &discovery::core_versions(&call.api.settings().advertise),
             )?,
         }),
         ["apis"] => Ok(match Accept::aggregated(&call.accept_header()) {
-            Some((encoding, form)) => {
-                aggregated(catalog.discovery().aggregated_groups(form), encoding, form)
-            }
+            Some((encoding, form)) => aggregated(
+                call,
+                catalog.discovery().aggregated_groups(form),
+                encoding,
+                form,
+            ),
             None => document(call, catalog.discovery().groups())?,
         }),
         ["api", version] => found(call, catalog.discovery().resources("", version)),
@@ -54,19 +58,9 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         ["apis", group, version] if catalog.discovery().group(group).is_some() => {
             found(call, catalog.discovery().resources(group, version))
         }
-        ["openapi", "v3"] => Ok(Reply::new(200, TEXT, catalog.openapi().v3_index())),
-        ["openapi", "v3", rest @ ..] => openapi_v3(
-            call,
-            catalog
-                .openapi()
-                .v3(&rest.join("/"))
-                .ok_or_else(StatusError::no_such_path)?,
-        ),
-        ["openapi", "v2"] if protobuf::is_preferred(&call.accept_header()) => {
-            let document = catalog.openapi().v2_protobuf();
-            Ok(Reply::new(200, protobuf::CONTENT_TYPE, document))
+        ["openapi", path @ ..] => {
+            openapi::serve(call, path).unwrap_or_else(|| Ok(not_found_page()))
         }
-        ["openapi", "v2"] => Ok(Reply::new(200, "application/json", catalog.openapi().v2())),
         ["version"] => document(
             call,
             &version::document(env!("CARGO_PKG_VERSION"), &platform()),
@@ -106,20 +100,13 @@ fn document(call: &RequestContext, value: &Value) -> Result<Reply, StatusError> 
     Ok(Reply::value(accept, 200, value))
 }
 
-/// The cached JSON, unless the client asks for YAML.
-fn openapi_v3(call: &RequestContext, json: Bytes) -> Result<Reply, StatusError> {
-    if call.accept().unwrap_or(Accept::JSON).encoding != Encoding::Yaml {
-        return Ok(Reply::new(200, Encoding::Json.content_type(), json));
-    }
-    let value =
-        serde_json::from_slice(&json).map_err(|error| StatusError::internal(&error.to_string()))?;
-    document(call, &value)
-}
-
-fn aggregated(value: &Value, encoding: Encoding, form: Aggregated) -> Reply {
-    let mut reply = Reply::encoded(encoding, 200, value);
-    reply.content_type += &form.parameters();
-    reply
+fn aggregated(call: &RequestContext, value: &Value, encoding: Encoding, form: Aggregated) -> Reply {
+    let hash = discovery::hash(value);
+    openapi::unless_cached(call, &format!("{hash}-{encoding:?}"), &|| {
+        let mut reply = Reply::encoded(encoding, 200, value);
+        reply.content_type += &form.parameters();
+        reply
+    })
 }
 
 fn platform() -> String {

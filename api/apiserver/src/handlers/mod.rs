@@ -13,6 +13,7 @@ mod delete_options;
 pub(crate) mod discovery;
 mod eviction;
 pub(crate) mod log;
+mod openapi;
 pub(crate) mod patch;
 pub(crate) mod read;
 pub(crate) mod subresources;

@@ -226,7 +226,16 @@ impl Catalog {
     }
 
     pub fn openapi(&self) -> &OpenApi {
-        self.openapi.get_or_init(|| OpenApi::new(&self.served))
+        self.openapi
+            .get_or_init(|| OpenApi::new(&self.served, self.virtual_kinds, None))
+    }
+
+    /// Takes over the OpenAPI documents that `earlier` has rendered, for the group versions that are unchanged.
+    pub fn reuse_openapi(&self, earlier: &Self) {
+        if let Some(earlier) = earlier.openapi.get() {
+            self.openapi
+                .get_or_init(|| OpenApi::new(&self.served, self.virtual_kinds, Some(earlier)));
+        }
     }
 
     fn position(&self, (group, plural): (&str, &str)) -> Option<&Position> {

@@ -9,6 +9,7 @@ pub mod version;
 
 use crate::kind::{Kind, VirtualKind, in_group};
 use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 /// Which revision of the aggregated document a client can read.
@@ -42,6 +43,11 @@ pub fn core_versions(server_address: &str) -> Value {
         "versions": ["v1"],
         "serverAddressByClientCIDRs": [{"clientCIDR": "0.0.0.0/0", "serverAddress": server_address}],
     })
+}
+
+/// A digest of a document, for its ETag.
+pub fn hash(document: &Value) -> String {
+    format!("{:X}", Sha256::digest(document.to_string()))
 }
 
 /// The rendered documents.

@@ -1,108 +1,139 @@
 //! The OpenAPI documents of a list of kinds: v3, with one document for each group version, and v2.
 //!
-//! kubectl reads in them whether a kind takes `fieldValidation`, and by which keys lists merge. Each document is rendered on first use and
-//! kept as bytes.
+//! Documents are rendered on first use, in sections. When the kinds change, the sections of unchanged group versions are kept.
 
 mod custom;
+mod descriptions;
 mod format;
 mod paths;
 pub mod protobuf;
 mod schemas;
+mod section;
+#[cfg(test)]
+mod tests;
 
-use crate::kind::Kind;
+use crate::kind::{Kind, VirtualKind};
 use bytes::Bytes;
-use format::Format::{V2, V3};
-use serde_json::{Map, Value, json};
+use paths::{Listing, document_name};
+use section::Section;
+use serde_json::{Map, json};
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct OpenApi {
-    kinds: Vec<Kind>,
-    /// By the document's name: `api/v1`, `apis/apps/v1`.
-    v3: BTreeMap<String, GroupVersion>,
-    v3_index: OnceLock<Bytes>,
-    v2: OnceLock<Bytes>,
-    v2_protobuf: OnceLock<Bytes>,
-}
-
-#[derive(Debug, Default)]
-struct GroupVersion {
-    kinds: Vec<Kind>,
-    document: OnceLock<Bytes>,
+    /// By the v3 document's name: `api/v1`, `apis/apps/v1`.
+    documents: BTreeMap<String, Arc<Section>>,
+    /// All built-in kinds together, because in v2 they share their definitions.
+    builtin: Arc<Section>,
 }
 
 impl OpenApi {
-    pub fn new(kinds: &[Kind]) -> Self {
-        let mut v3: BTreeMap<String, GroupVersion> = BTreeMap::new();
+    /// Takes over what `earlier` has rendered, where the kinds are the same.
+    pub fn new(
+        kinds: &[Kind],
+        virtual_kinds: &'static [VirtualKind],
+        earlier: Option<&Self>,
+    ) -> Self {
+        let mut documents: BTreeMap<String, Section> = BTreeMap::new();
+        let mut builtin = Section::default();
         for kind in kinds {
-            let name = paths::document_name(&kind.group, kind.version());
-            v3.entry(name).or_default().kinds.push(kind.clone());
+            let name = document_name(&kind.group, kind.version());
+            documents.entry(name).or_default().kinds.push(kind.clone());
+            builtin
+                .kinds
+                .extend((!kind.is_custom()).then(|| kind.clone()));
         }
+        for kind in virtual_kinds {
+            let name = document_name(kind.group, kind.version);
+            documents.entry(name).or_default().virtual_kinds.push(kind);
+            builtin.virtual_kinds.push(kind);
+        }
+        let groups = builtin.kinds.iter().map(|kind| kind.group.as_str());
+        let groups: BTreeSet<&str> = groups
+            .chain(virtual_kinds.iter().map(|kind| kind.group))
+            .collect();
+        builtin.listings = Listing::all(groups);
+        for listing in &builtin.listings {
+            documents
+                .entry(listing.name.clone())
+                .or_default()
+                .listings
+                .push(listing.clone());
+        }
+        let kept = |new: Section, old: Option<&Arc<Section>>| match old {
+            Some(old) if old.is_same(&new) => old.clone(),
+            _ => Arc::new(new),
+        };
+        let document = |(name, new): (String, Section)| {
+            let section = kept(
+                new,
+                earlier.and_then(|earlier| earlier.documents.get(&name)),
+            );
+            (name, section)
+        };
         Self {
-            kinds: kinds.to_vec(),
-            v3,
-            v3_index: OnceLock::new(),
-            v2: OnceLock::new(),
-            v2_protobuf: OnceLock::new(),
+            documents: documents.into_iter().map(document).collect(),
+            builtin: kept(builtin, earlier.map(|earlier| &earlier.builtin)),
         }
     }
 
-    /// `/openapi/v3`: the URL of each group version's document.
+    /// `/openapi/v3`: the URL of each document. Renders none of them.
     pub fn v3_index(&self) -> Bytes {
-        cached(&self.v3_index, || {
-            let entry = |(name, group_version): (&String, &GroupVersion)| {
-                let digest = Sha256::digest(group_version.document());
-                let hash: String = digest.iter().map(|byte| format!("{byte:02X}")).collect();
-                let url = format!("/openapi/v3/{name}?hash={hash}");
-                (name.clone(), json!({"serverRelativeURL": url}))
-            };
-            json!({"paths": Map::from_iter(self.v3.iter().map(entry))}).to_string()
-        })
+        let entry = |(name, section): (&String, &Arc<Section>)| {
+            let url = format!("/openapi/v3/{name}?hash={}", section.hash());
+            (name.clone(), json!({"serverRelativeURL": url}))
+        };
+        let paths = Map::from_iter(self.documents.iter().map(entry));
+        json!({"paths": paths}).to_string().into()
+    }
+
+    /// The hash in the URL of `/openapi/v3/<name>`.
+    pub fn v3_hash(&self, name: &str) -> Option<&str> {
+        Some(self.documents.get(name.trim_matches('/'))?.hash())
     }
 
     /// `/openapi/v3/<name>`, in JSON.
     pub fn v3(&self, name: &str) -> Option<Bytes> {
-        self.v3
-            .get(name.trim_matches('/'))
-            .map(GroupVersion::document)
+        Some(self.documents.get(name.trim_matches('/'))?.v3())
+    }
+
+    /// Changes whenever `/openapi/v2` does.
+    pub fn v2_hash(&self) -> String {
+        let mut digest = Sha256::new();
+        self.v2_sections()
+            .for_each(|(section, _)| digest.update(section.hash()));
+        format!("{:X}", digest.finalize())
     }
 
     /// `/openapi/v2`, in JSON.
     pub fn v2(&self) -> Bytes {
-        cached(&self.v2, || self.swagger().to_string())
+        let [paths, definitions] = [0, 1].map(|part| {
+            let entries = self
+                .v2_sections()
+                .map(|(section, only_custom)| section.v2(only_custom)[part].as_str());
+            Vec::from_iter(entries.filter(|text| !text.is_empty())).join(",")
+        });
+        let info = section::info();
+        format!(r#"{{"swagger":"2.0","info":{info},"paths":{{{paths}}},"definitions":{{{definitions}}}}}"#).into()
     }
 
     /// `/openapi/v2`, as [`protobuf::CONTENT_TYPE`].
     pub fn v2_protobuf(&self) -> Bytes {
-        cached(&self.v2_protobuf, || protobuf::document(&self.swagger()))
+        let mut document = protobuf::head(&section::info());
+        for (section, only_custom) in self.v2_sections() {
+            document.extend_from_slice(section.v2_protobuf(only_custom));
+        }
+        document.into()
     }
 
-    fn swagger(&self) -> Value {
-        json!({
-            "swagger": "2.0",
-            "info": {"title": "Kubernetes", "version": "1.36"},
-            "paths": paths::paths(&self.kinds, V2),
-            "definitions": schemas::schemas(&self.kinds, V2),
-        })
+    /// Each with whether only its custom kinds count.
+    fn v2_sections(&self) -> impl Iterator<Item = (&Section, bool)> {
+        let custom = self
+            .documents
+            .values()
+            .filter(|section| section.kinds.iter().any(Kind::is_custom));
+        std::iter::once((&*self.builtin, false)).chain(custom.map(|section| (&**section, true)))
     }
-}
-
-impl GroupVersion {
-    fn document(&self) -> Bytes {
-        cached(&self.document, || {
-            json!({
-                "openapi": "3.0.0",
-                "info": {"title": "Kubernetes", "version": "1.36"},
-                "paths": paths::paths(&self.kinds, V3),
-                "components": {"schemas": schemas::schemas(&self.kinds, V3)},
-            })
-            .to_string()
-        })
-    }
-}
-
-fn cached<T: Into<Bytes>>(slot: &OnceLock<Bytes>, render: impl FnOnce() -> T) -> Bytes {
-    slot.get_or_init(|| render().into()).clone()
 }

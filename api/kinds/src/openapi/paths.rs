@@ -2,18 +2,23 @@
 
 use super::format::Format::{self, V2, V3};
 use super::format::{META, reference};
-use crate::kind::{Kind, Subresource};
+use crate::kind::{Kind, Subresource, VirtualKind};
 use crate::schema::{Schema, SchemaSet};
 use serde_json::{Map, Value, json};
 
-const MEDIA_TYPES: [&str; 2] = ["application/json", "application/yaml"];
+/// Custom kinds lack the last of each.
+const MEDIA_TYPES: [&str; 3] = [
+    "application/json",
+    "application/yaml",
+    "application/vnd.kubernetes.protobuf",
+];
 const PATCH_TYPES: [&str; 4] = [
     "application/apply-patch+yaml",
     "application/json-patch+json",
     "application/merge-patch+json",
     "application/strategic-merge-patch+json",
 ];
-const LIST_PARAMETERS: [(&str, &str); 9] = [
+const LIST_PARAMETERS: [(&str, &str); 10] = [
     ("allowWatchBookmarks", "boolean"),
     ("continue", "string"),
     ("fieldSelector", "string"),
@@ -23,6 +28,7 @@ const LIST_PARAMETERS: [(&str, &str); 9] = [
     ("resourceVersionMatch", "string"),
     ("sendInitialEvents", "boolean"),
     ("timeoutSeconds", "integer"),
+    ("watch", "boolean"),
 ];
 const WRITE_PARAMETERS: [(&str, &str); 3] = [
     ("dryRun", "string"),
@@ -45,275 +51,335 @@ pub(super) fn document_name(group: &str, version: &str) -> String {
     }
 }
 
-/// The schema of a subresource's body, if it has one, and its methods.
-pub(super) fn body_of(
-    kind: &Kind,
-    subresource: Subresource,
-) -> (Option<&Schema>, &'static [&'static str]) {
-    let builtin = |name| SchemaSet::builtin().get(name);
-    match subresource {
-        Subresource::Status
-        | Subresource::Finalize
-        | Subresource::Approval
-        | Subresource::EphemeralContainers
-        | Subresource::Resize => (Some(kind.schema()), &["get", "put", "patch"]),
-        Subresource::Scale => (
-            builtin("io.k8s.api.autoscaling.v1.Scale"),
-            &["get", "put", "patch"],
-        ),
-        Subresource::Binding => (builtin("io.k8s.api.core.v1.Binding"), &["post"]),
-        Subresource::Eviction => (builtin("io.k8s.api.policy.v1.Eviction"), &["post"]),
-        Subresource::Token => (
-            builtin("io.k8s.api.authentication.v1.TokenRequest"),
-            &["post"],
-        ),
-        _ => (None, &["get"]),
-    }
+/// A path that tells what the server has, such as `/apis/apps`.
+#[derive(Clone, Debug)]
+pub(super) struct Listing {
+    /// The path without its slashes.
+    pub name: String,
+    operation: String,
+    schema: String,
 }
 
-pub(super) fn paths(kinds: &[Kind], format: Format) -> Value {
-    let mut paths = Map::new();
-    for kind in kinds {
-        let root = format!("/{}", document_name(&kind.group, kind.version()));
-        let (all, one) = (
-            format!("{root}/{}", kind.plural),
-            format!("{root}/namespaces/{{namespace}}/{}", kind.plural),
-        );
-        let collection = if kind.namespaced { one } else { all.clone() };
-        let has = |verb: &str| kind.allows(verb);
-        let name = kind.schema().name.as_str();
-        let list = kind.list_schema().map_or(name, |list| &list.name);
-        let own = Target {
-            kind,
-            schema: Some(kind.schema()),
-            subresource: "",
+impl Listing {
+    pub fn all<'a>(groups: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
+        let listing = |name: &str, operation: &str, schema: String| Self {
+            name: name.to_owned(),
+            operation: operation.to_owned(),
+            schema,
         };
-        let mut operations = Map::new();
-        for (verb, method, action, schema, parameters) in [
-            ("list", "get", "list", list, &LIST_PARAMETERS[..]),
-            ("create", "post", "post", name, &WRITE_PARAMETERS[..]),
-            (
-                "deletecollection",
-                "delete",
-                "deletecollection",
-                "",
-                &LIST_PARAMETERS[..],
+        let of_group = |group: &str| match group {
+            "" => listing("api", "getCoreAPIVersions", format!("{META}.APIVersions")),
+            _ => listing(
+                &format!("apis/{group}"),
+                &format!("get{}APIGroup", group_word(group)),
+                format!("{META}.APIGroup"),
             ),
-        ] {
-            if has(verb) {
-                operations.insert(
-                    method.into(),
-                    own.operation(action, schema, parameters, format),
-                );
-            }
-        }
-        insert(
-            &mut paths,
-            format,
-            collection.clone(),
-            operations,
-            kind.namespaced,
-            false,
-        );
-        if kind.namespaced && has("list") {
-            let list = own.operation("list", list, &LIST_PARAMETERS, format);
-            insert(
-                &mut paths,
-                format,
-                all,
-                Map::from_iter([("get".to_owned(), list)]),
-                false,
-                false,
-            );
-        }
-        let mut operations = Map::new();
-        for (verb, method, action, parameters) in [
-            ("get", "get", "get", &[][..]),
-            ("update", "put", "put", &WRITE_PARAMETERS[..]),
-            ("patch", "patch", "patch", &WRITE_PARAMETERS[..]),
-            ("delete", "delete", "delete", &DELETE_PARAMETERS[..]),
-        ] {
-            if has(verb) {
-                operations.insert(
-                    method.into(),
-                    own.operation(action, name, parameters, format),
-                );
-            }
-        }
-        let item = format!("{collection}/{{name}}");
-        insert(
-            &mut paths,
-            format,
-            item.clone(),
-            operations,
-            kind.namespaced,
-            true,
-        );
-        for subresource in kind.subresources() {
-            let (schema, methods) = body_of(kind, *subresource);
-            let target = Target {
-                kind,
-                schema,
-                subresource: subresource.name(),
-            };
-            let body = schema.map_or("", |schema| &schema.name);
-            let operation = |method: &&str| {
-                let parameters = if *method == "get" {
-                    &[][..]
-                } else {
-                    &WRITE_PARAMETERS[..]
-                };
-                (
-                    (*method).to_owned(),
-                    target.operation(method, body, parameters, format),
-                )
-            };
-            let operations = methods.iter().map(operation).collect();
-            insert(
-                &mut paths,
-                format,
-                format!("{item}/{}", subresource.name()),
-                operations,
-                kind.namespaced,
-                true,
-            );
-        }
+        };
+        let roots = [
+            listing("apis", "getAPIVersions", format!("{META}.APIGroupList")),
+            listing(
+                "version",
+                "getCodeVersion",
+                "io.k8s.apimachinery.pkg.version.Info".to_owned(),
+            ),
+        ];
+        groups.into_iter().map(of_group).chain(roots).collect()
     }
-    Value::Object(paths)
 }
 
-fn insert(
-    paths: &mut Map<String, Value>,
+/// Collects paths, and the schemas that they refer to.
+pub(super) struct Paths<'a> {
     format: Format,
-    path: String,
-    mut operations: Map<String, Value>,
-    namespaced: bool,
-    named: bool,
-) {
-    if operations.is_empty() {
-        return;
-    }
-    let in_path = [("name", named), ("namespace", namespaced)]
-        .into_iter()
-        .filter(|(_, there)| *there);
-    let in_path = in_path.map(|(name, _)| match format {
-        V2 => json!({"name": name, "in": "path", "required": true, "type": "string"}),
-        V3 => json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}),
-    });
-    operations.insert("parameters".into(), in_path.collect());
-    paths.insert(path, Value::Object(operations));
+    pub paths: Map<String, Value>,
+    pub schemas: Vec<&'a Schema>,
 }
 
-struct Target<'a> {
-    kind: &'a Kind,
-    schema: Option<&'a Schema>,
-    subresource: &'a str,
+/// What the operations of one path have in common.
+#[derive(Clone, Copy)]
+struct Target<'a, 'b> {
+    group: &'b str,
+    version: &'b str,
+    /// The end of an operation's id: `NamespacedDeploymentStatus`.
+    noun: &'b str,
+    schema: &'a Schema,
+    list: Option<&'a Schema>,
+    is_custom: bool,
 }
 
-impl Target<'_> {
-    /// `body` is the schema of what goes in and comes out; empty for a Status.
-    fn operation(
-        &self,
-        action: &str,
-        body: &str,
-        parameters: &[(&str, &str)],
-        format: Format,
-    ) -> Value {
-        let gvk = self.schema.and_then(|schema| schema.gvk.clone());
-        let (group, version, kind) = gvk.unwrap_or_else(|| {
-            (
-                self.kind.group.clone(),
-                self.kind.version().to_owned(),
-                self.kind.kind.clone(),
-            )
-        });
-        let query = |(name, typ): &(&str, &str)| match format {
-            V2 => json!({"name": name, "in": "query", "type": typ, "uniqueItems": true}),
-            V3 => {
-                json!({"name": name, "in": "query", "schema": {"type": typ, "uniqueItems": true}})
-            }
-        };
-        let mut parameters: Vec<Value> = parameters.iter().map(query).collect();
-        if action == "patch" {
-            parameters.push(query(&("force", "boolean")));
+impl<'a> Paths<'a> {
+    pub fn new(format: Format) -> Self {
+        Self {
+            format,
+            paths: Map::new(),
+            schemas: Vec::new(),
         }
-        let answer = if body.is_empty() || action == "delete" {
-            format!("{META}.Status")
-        } else {
-            body.to_owned()
+    }
+
+    pub fn add_kind(&mut self, kind: &'a Kind) {
+        let (collection, noun) = collection(
+            &kind.group,
+            kind.version(),
+            &kind.plural,
+            &kind.kind,
+            kind.namespaced,
+        );
+        let item = format!("{collection}/{{name}}");
+        let target = Target {
+            group: &kind.group,
+            version: kind.version(),
+            noun: &noun,
+            schema: kind.schema(),
+            list: kind.list_schema(),
+            is_custom: kind.is_custom(),
         };
-        let sent = match action {
-            "post" | "put" => Some(body.to_owned()),
-            "patch" => Some(format!("{META}.Patch")),
-            "delete" | "deletecollection" => Some(format!("{META}.DeleteOptions")),
-            _ => None,
-        };
-        let mut operation = json!({"tags": [self.tag()], "operationId": self.id(action)});
-        match format {
-            V2 => {
-                let body = |schema: &String| json!({"name": "body", "in": "body", "schema": reference(schema, V2)});
-                parameters.extend(sent.as_ref().map(body));
-                operation["consumes"] = if action == "patch" {
-                    json!(PATCH_TYPES)
-                } else {
-                    json!(["*/*"])
-                };
-                operation["produces"] = json!(MEDIA_TYPES);
-                operation["responses"] =
-                    json!({"200": {"description": "OK", "schema": reference(&answer, V2)}});
+        for verb in &kind.verbs {
+            match verb.as_str() {
+                "list" | "create" | "deletecollection" => self.add(&collection, verb, target),
+                _ => self.add(&item, verb, target),
             }
-            V3 => {
-                if let Some(sent) = &sent {
-                    let types: &[&str] = if action == "patch" {
-                        &PATCH_TYPES
-                    } else {
-                        &["*/*"]
-                    };
-                    operation["requestBody"] = json!({"content": contents(types, sent), "required": !action.starts_with("delete")});
+        }
+        if kind.namespaced && kind.allows("list") {
+            let path = format!(
+                "/{}/{}",
+                document_name(&kind.group, kind.version()),
+                kind.plural
+            );
+            let noun = &format!("{}ForAllNamespaces", kind.kind);
+            self.add(&path, "list", Target { noun, ..target });
+        }
+        for subresource in kind.subresources() {
+            let path = format!("{item}/{}", subresource.name());
+            let noun = &format!("{noun}{}", capital(subresource.name()));
+            let schema = match subresource.other_kind(&kind.kind) {
+                None => Some(kind.schema()),
+                Some((group, version, name)) => SchemaSet::builtin().of_kind(group, version, name),
+            };
+            for verb in subresource.verbs() {
+                match schema.filter(|_| *subresource != Subresource::Log) {
+                    Some(schema) => self.add(
+                        &path,
+                        verb,
+                        Target {
+                            noun,
+                            schema,
+                            ..target
+                        },
+                    ),
+                    None => self.add_stream(&path, verb, Target { noun, ..target }),
                 }
-                operation["responses"] = json!({"200": {"description": "OK", "content": contents(&MEDIA_TYPES, &answer)}});
             }
         }
-        operation["parameters"] = Value::Array(parameters);
-        operation["x-kubernetes-action"] = json!(action);
-        operation["x-kubernetes-group-version-kind"] =
-            json!({"group": group, "version": version, "kind": kind});
-        operation
     }
 
-    /// `apps_v1`
-    fn tag(&self) -> String {
-        let group = self
-            .kind
-            .group
-            .split('.')
-            .next()
-            .filter(|group| !group.is_empty())
-            .unwrap_or("core");
-        format!("{group}_{}", self.kind.version())
+    pub fn add_virtual(&mut self, kind: &VirtualKind) {
+        let Some(schema) = SchemaSet::builtin().of_kind(kind.group, kind.version, kind.kind) else {
+            return;
+        };
+        let (path, noun) = collection(
+            kind.group,
+            kind.version,
+            kind.plural,
+            kind.kind,
+            kind.namespaced,
+        );
+        let target = Target {
+            group: kind.group,
+            version: kind.version,
+            noun: &noun,
+            schema,
+            list: None,
+            is_custom: false,
+        };
+        self.add(&path, "create", target);
     }
 
-    /// `patchAppsV1NamespacedDeploymentStatus`
-    fn id(&self, action: &str) -> String {
-        let verb = match action {
-            "get" => "read",
-            "post" => "create",
-            "put" => "replace",
-            "deletecollection" => "deleteCollection",
+    pub fn add_listing(&mut self, listing: &Listing) {
+        let mut operation = json!({"operationId": listing.operation});
+        self.answers(
+            &mut operation,
+            SchemaSet::builtin().get(&listing.schema),
+            &MEDIA_TYPES[..1],
+        );
+        self.insert(&format!("/{}/", listing.name), "get", operation);
+    }
+
+    fn add(&mut self, path: &str, verb: &str, target: Target<'a, '_>) {
+        let meta = |name: &str| SchemaSet::builtin().get(&format!("{META}.{name}"));
+        let own = Some(target.schema);
+        let (method, action, word, parameters, sent, answer) = match verb {
+            "get" => ("get", "get", "read", Vec::new(), None, own),
+            "list" => (
+                "get",
+                "list",
+                "list",
+                LIST_PARAMETERS.to_vec(),
+                None,
+                target.list.or(own),
+            ),
+            "create" => (
+                "post",
+                "post",
+                "create",
+                WRITE_PARAMETERS.to_vec(),
+                own,
+                own,
+            ),
+            "update" => ("put", "put", "replace", WRITE_PARAMETERS.to_vec(), own, own),
+            "patch" => (
+                "patch",
+                "patch",
+                "patch",
+                [&WRITE_PARAMETERS[..], &[("force", "boolean")]].concat(),
+                meta("Patch"),
+                own,
+            ),
+            "delete" => (
+                "delete",
+                "delete",
+                "delete",
+                DELETE_PARAMETERS.to_vec(),
+                meta("DeleteOptions"),
+                meta("Status"),
+            ),
+            "deletecollection" => {
+                let parameters = [&LIST_PARAMETERS[..], &DELETE_PARAMETERS].concat();
+                (
+                    "delete",
+                    verb,
+                    "deleteCollection",
+                    parameters,
+                    meta("DeleteOptions"),
+                    meta("Status"),
+                )
+            }
+            _ => return,
+        };
+        let served =
+            |types: &'static [&'static str]| &types[..types.len() - usize::from(target.is_custom)];
+        let mut operation = target.operation(action, word);
+        let mut parameters = Vec::from_iter(
+            parameters
+                .into_iter()
+                .map(|(name, ty)| self.parameter(name, "query", ty)),
+        );
+        if let Some(sent) = sent {
+            self.schemas.push(sent);
+            let types = if verb == "patch" {
+                served(&PATCH_TYPES)
+            } else {
+                &["*/*"]
+            };
+            match self.format {
+                V2 => {
+                    operation["consumes"] = json!(types);
+                    parameters.push(
+                        json!({"name": "body", "in": "body", "schema": reference(&sent.name, V2)}),
+                    );
+                }
+                V3 => {
+                    operation["requestBody"] =
+                        json!({"content": contents(types, sent), "required": method != "delete"})
+                }
+            }
+        }
+        operation["parameters"] = parameters.into();
+        self.answers(&mut operation, answer, served(&MEDIA_TYPES));
+        self.insert(path, method, operation);
+    }
+
+    /// A log or a connection, whose content has no schema.
+    fn add_stream(&mut self, path: &str, verb: &str, target: Target<'a, '_>) {
+        let method = match verb {
+            "create" => "post",
+            "update" => "put",
             other => other,
         };
-        let namespaced = if self.kind.namespaced {
-            "Namespaced"
-        } else {
-            ""
+        let mut operation = target.operation("connect", &format!("connect{}", capital(method)));
+        self.answers(&mut operation, None, &[]);
+        self.insert(path, method, operation);
+    }
+
+    fn answers(&mut self, operation: &mut Value, schema: Option<&'a Schema>, types: &[&str]) {
+        let mut response = json!({"description": "OK"});
+        match (schema, self.format) {
+            (None, _) => {}
+            (Some(schema), V2) => {
+                operation["produces"] = json!(types);
+                response["schema"] = reference(&schema.name, V2);
+            }
+            (Some(schema), V3) => response["content"] = contents(types, schema),
+        }
+        operation["responses"]["200"] = response;
+        self.schemas.extend(schema);
+    }
+
+    fn insert(&mut self, path: &str, method: &str, operation: Value) {
+        let names = ["name", "namespace"]
+            .into_iter()
+            .filter(|name| path.contains(&format!("{{{name}}}")));
+        let parameters: Value = names
+            .map(|name| self.parameter(name, "path", "string"))
+            .collect();
+        let item = self.paths.entry(path).or_insert(Value::Null);
+        item[method] = operation;
+        item["parameters"] = parameters;
+    }
+
+    fn parameter(&self, name: &str, place: &str, ty: &str) -> Value {
+        let mut parameter = match self.format {
+            V2 => json!({"name": name, "in": place, "type": ty}),
+            V3 => json!({"name": name, "in": place, "schema": {"type": ty}}),
         };
-        let camel = |text: &str| text.split('_').map(capital).collect::<String>();
-        format!(
-            "{verb}{}{namespaced}{}{}",
-            camel(&self.tag()),
-            self.kind.kind,
-            capital(self.subresource)
-        )
+        if place == "path" {
+            parameter["required"] = true.into();
+        }
+        parameter
+    }
+}
+
+impl Target<'_, '_> {
+    /// The id is like `patchAppsV1NamespacedDeploymentStatus`.
+    fn operation(&self, action: &str, word: &str) -> Value {
+        let (group, version, kind) = self.schema.gvk.clone().unwrap_or_default();
+        let own_group = group_word(self.group);
+        json!({
+            "tags": [format!("{}{}_{}", own_group[..1].to_lowercase(), &own_group[1..], self.version)],
+            "operationId": format!("{word}{own_group}{}{}", capital(self.version), self.noun),
+            "x-kubernetes-action": action,
+            "x-kubernetes-group-version-kind": {"group": group, "version": version, "kind": kind},
+        })
+    }
+}
+
+/// The path of a kind's collection, and the kind's part of an operation's id.
+fn collection(
+    group: &str,
+    version: &str,
+    plural: &str,
+    kind: &str,
+    namespaced: bool,
+) -> (String, String) {
+    let root = document_name(group, version);
+    match namespaced {
+        true => (
+            format!("/{root}/namespaces/{{namespace}}/{plural}"),
+            format!("Namespaced{kind}"),
+        ),
+        false => (format!("/{root}/{plural}"), kind.to_owned()),
+    }
+}
+
+/// `RbacAuthorization` for `rbac.authorization.k8s.io`. Never empty.
+fn group_word(group: &str) -> String {
+    let word: String = group
+        .trim_end_matches(".k8s.io")
+        .split(['.', '-'])
+        .map(capital)
+        .collect();
+    if word.is_empty() {
+        "Core".to_owned()
+    } else {
+        word
     }
 }
 
@@ -324,15 +390,9 @@ fn capital(text: &str) -> String {
     })
 }
 
-fn contents(types: &[&str], schema: &str) -> Value {
+fn contents(types: &[&str], schema: &Schema) -> Value {
     types
         .iter()
-        .map(|media| {
-            (
-                (*media).to_owned(),
-                json!({"schema": reference(schema, V3)}),
-            )
-        })
-        .collect::<Map<_, _>>()
-        .into()
+        .map(|media| (*media, json!({"schema": reference(&schema.name, V3)})))
+        .collect()
 }

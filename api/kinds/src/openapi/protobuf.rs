@@ -29,18 +29,22 @@ pub fn is_preferred(accept: &str) -> bool {
     best.1
 }
 
-pub(super) fn document(swagger: &Value) -> Vec<u8> {
+/// The start of the document.
+pub(super) fn head(info: &Value) -> Vec<u8> {
     let info = Message::default()
-        .string(1, &swagger["info"]["title"])
-        .string(2, &swagger["info"]["version"]);
-    let paths = Message::default().named(2, entries(&swagger["paths"]), path_item);
-    let definitions = Message::default().named(1, entries(&swagger["definitions"]), schema);
-    let document = Message::default()
-        .string(1, &swagger["swagger"])
-        .message(2, info)
+        .string(1, &info["title"])
+        .string(2, &info["version"]);
+    Message::default().bytes(1, b"2.0").message(2, info).0
+}
+
+/// Paths and definitions, to append to the document. Decoders merge several of these.
+pub(super) fn entries_of(paths: &Value, definitions: &Value) -> Vec<u8> {
+    let paths = Message::default().named(2, entries(paths), path_item);
+    let definitions = Message::default().named(1, entries(definitions), schema);
+    Message::default()
         .message(8, paths)
-        .message(9, definitions);
-    document.0
+        .message(9, definitions)
+        .0
 }
 
 fn path_item(item: &Value) -> Message {
@@ -80,11 +84,7 @@ fn parameters_item(parameter: &Value) -> Message {
             .message(5, schema(&parameter["schema"]))
             .within(1),
         Some("path") => non_body().string(5, &parameter["type"]).within(4).within(2),
-        _ => non_body()
-            .string(6, &parameter["type"])
-            .flag(20, &parameter["uniqueItems"])
-            .within(3)
-            .within(2),
+        _ => non_body().string(6, &parameter["type"]).within(3).within(2),
     };
     parameter.within(1)
 }
@@ -101,9 +101,27 @@ fn schema(value: &Value) -> Message {
     Message::default()
         .string(1, &value["$ref"])
         .string(2, &value["format"])
+        .string(3, &value["title"])
+        .string(4, &value["description"])
+        .double(6, &value["multipleOf"])
+        .double(7, &value["maximum"])
+        .flag(8, &value["exclusiveMaximum"])
+        .double(9, &value["minimum"])
+        .flag(10, &value["exclusiveMinimum"])
+        .integer(11, &value["maxLength"])
+        .integer(12, &value["minLength"])
+        .string(13, &value["pattern"])
+        .integer(14, &value["maxItems"])
+        .integer(15, &value["minItems"])
+        .flag(16, &value["uniqueItems"])
+        .integer(17, &value["maxProperties"])
+        .integer(18, &value["minProperties"])
         .strings(19, &value["required"])
         .repeated(20, items(&value["enum"]).iter(), any)
-        .repeated(21, value.get("additionalProperties"), wrapped)
+        .repeated(21, value.get("additionalProperties"), |inner| match inner {
+            Value::Bool(allowed) => Message::default().integer(2, &i64::from(*allowed).into()),
+            inner => wrapped(inner),
+        })
         .repeated(22, value.get("type"), |name| {
             Message::default().string(1, name)
         })
@@ -111,6 +129,12 @@ fn schema(value: &Value) -> Message {
         .repeated(25, value.get("properties"), |properties| {
             Message::default().named(1, entries(properties), schema)
         })
+        .repeated(29, value.get("externalDocs"), |docs| {
+            Message::default()
+                .string(1, &docs["description"])
+                .string(2, &docs["url"])
+        })
+        .repeated(30, value.get("example"), any)
         .extensions(31, value)
 }
 
@@ -132,6 +156,20 @@ impl Message {
     fn flag(mut self, number: u32, value: &Value) -> Self {
         if value == true {
             prost::encoding::bool::encode(number, &true, &mut self.0);
+        }
+        self
+    }
+
+    fn integer(mut self, number: u32, value: &Value) -> Self {
+        if let Some(integer) = value.as_i64() {
+            prost::encoding::int64::encode(number, &integer, &mut self.0);
+        }
+        self
+    }
+
+    fn double(mut self, number: u32, value: &Value) -> Self {
+        if let Some(double) = value.as_f64() {
+            prost::encoding::double::encode(number, &double, &mut self.0);
         }
         self
     }
@@ -207,6 +245,20 @@ mod tests {
         ] {
             assert_eq!(is_preferred(&accept), expected, "{accept}");
         }
+    }
+
+    #[test]
+    fn a_schema_keeps_the_keywords_of_custom_kinds() {
+        let encoded = schema(
+            &json!({"description": "d", "maximum": 2, "minLength": 1, "additionalProperties": false}),
+        );
+        let expected: [&[u8]; 4] = [
+            b"\x22\x01d",
+            b"\x39\0\0\0\0\0\0\0\x40",
+            b"\x60\x01",
+            b"\xaa\x01\x02\x10\0",
+        ];
+        assert_eq!(encoded.0, expected.concat());
     }
 
     #[test]

@@ -1,29 +1,19 @@
 //! The schemas of an OpenAPI document: `definitions` in v2, `components.schemas` in v3.
 
 use super::custom;
+use super::descriptions::Descriptions;
 use super::format::Format::{self, V2, V3};
-use super::format::{META, reference};
-use super::paths::body_of;
-use crate::kind::Kind;
+use super::format::reference;
 use crate::schema::{Schema, SchemaSet, Shape};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Every schema that the kinds' paths refer to, directly or not, sorted by name.
-pub(super) fn schemas(kinds: &[Kind], format: Format) -> Map<String, Value> {
-    let mut open: Vec<&Schema> = ["Status", "Patch", "DeleteOptions"]
-        .iter()
-        .filter_map(|name| SchemaSet::builtin().get(&format!("{META}.{name}")))
-        .collect();
-    for kind in kinds {
-        open.push(kind.schema());
-        open.extend(kind.list_schema());
-        open.extend(
-            kind.subresources()
-                .iter()
-                .filter_map(|subresource| body_of(kind, *subresource).0),
-        );
-    }
+/// The schemas in `open` and all that they refer to, sorted by name. `only_custom` leaves out the built-in ones.
+pub(super) fn schemas(
+    mut open: Vec<&Schema>,
+    format: Format,
+    only_custom: bool,
+) -> Map<String, Value> {
     let mut found = BTreeMap::new();
     while let Some(schema) = open.pop() {
         if schema.is_anonymous() || found.insert(&schema.name, schema).is_some() {
@@ -37,10 +27,16 @@ pub(super) fn schemas(kinds: &[Kind], format: Format) -> Map<String, Value> {
             open.extend(ty.schema());
         }
     }
-    found
-        .into_iter()
-        .map(|(name, schema)| (name.clone(), render(schema, format)))
-        .collect()
+    found.retain(|name, _| !only_custom || SchemaSet::builtin().get(name).is_none());
+    let mut descriptions = (!only_custom).then(Descriptions::unpack);
+    let described = |(name, schema): (&String, &Schema)| {
+        let mut rendered = render(schema, format);
+        if let Some(descriptions) = &mut descriptions {
+            descriptions.add(name, &mut rendered, format);
+        }
+        (name.clone(), rendered)
+    };
+    found.into_iter().map(described).collect()
 }
 
 fn render(schema: &Schema, format: Format) -> Value {

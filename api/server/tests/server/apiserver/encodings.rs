@@ -1,4 +1,4 @@
-//! Protobuf and YAML through the whole API: each answer must hold what the JSON answer holds.
+//! Protobuf, YAML and OpenAPI through the whole API.
 
 use crate::harness::{MAPS, Server, caller, map, server};
 use apiserver::response::Body;
@@ -188,4 +188,46 @@ async fn watches_send_protobuf_frames() {
             second["metadata"]["resourceVersion"]
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn openapi_and_discovery_can_be_cached() {
+    let server = server().await;
+    let index = server.get("/openapi/v3").await.1;
+    let url = index["paths"]["apis/apps/v1"]["serverRelativeURL"]
+        .as_str()
+        .unwrap();
+    let (path, query) = url.split_once('?').unwrap();
+    let aggregated = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+    for (url, accept, is_immutable) in [
+        (url, "*/*", true),
+        (path, "*/*", false),
+        ("/openapi/v2", "*/*", false),
+        ("/apis", aggregated, false),
+    ] {
+        let request = |etag: &str| {
+            Request::get(url)
+                .header("accept", accept)
+                .header("if-none-match", etag)
+        };
+        let first = open(&server, request("\"other\""), Vec::new()).await;
+        let header = |name: &str| first.headers()[name].to_str().unwrap().to_owned();
+        assert_eq!(
+            (
+                first.status().as_u16(),
+                header("cache-control").contains("immutable")
+            ),
+            (200, is_immutable),
+            "{url}"
+        );
+        let etag = header("etag");
+        assert_eq!(
+            open(&server, request(&etag), Vec::new()).await.status(),
+            304,
+            "{url}"
+        );
+    }
+    let stale = open(&server, Request::get(format!("{path}?hash=AB")), Vec::new()).await;
+    assert_eq!(stale.status(), 301);
+    assert_eq!(stale.headers()["location"], format!("?{query}"));
 }

@@ -1,0 +1,103 @@
+//! The documents as a whole.
+
+use crate::catalog::Catalog;
+use crate::kind::example::widgets;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io::Read;
+use types::json::{entries, text};
+
+fn parse(bytes: &[u8]) -> Value {
+    serde_json::from_slice(bytes).unwrap()
+}
+
+fn find<'a>(value: &'a Value, name: &str, found: &mut Vec<&'a str>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| find(item, name, found)),
+        Value::Object(map) => {
+            found.extend(map.get(name).and_then(Value::as_str));
+            map.values().for_each(|inner| find(inner, name, found));
+        }
+        _ => {}
+    }
+}
+
+fn assert_consistent(document: &Value) {
+    let (mut references, mut ids) = (Vec::new(), Vec::new());
+    find(document, "$ref", &mut references);
+    for reference in references {
+        assert!(document.pointer(&reference[1..]).is_some(), "{reference}");
+    }
+    find(&document["paths"], "operationId", &mut ids);
+    let mut seen = BTreeSet::new();
+    assert_eq!(ids.into_iter().find(|id| !seen.insert(*id)), None);
+}
+
+#[test]
+fn every_served_kind_is_described_in_both_versions() {
+    let catalog = Catalog::builtin();
+    let v2 = parse(&catalog.openapi().v2());
+    assert_consistent(&v2);
+    let mut described = BTreeSet::new();
+    for (name, _) in entries(&parse(&catalog.openapi().v3_index())["paths"]) {
+        let v3 = parse(&catalog.openapi().v3(name).unwrap());
+        assert_consistent(&v3);
+        for (name, schema) in entries(&v3["components"]["schemas"]) {
+            assert_eq!(
+                schema["description"], v2["definitions"][name]["description"],
+                "{name}"
+            );
+            described.extend((!text(&schema["description"]).is_empty()).then(|| name.clone()));
+        }
+    }
+    let served = catalog
+        .served()
+        .iter()
+        .map(|kind| kind.schema().name.as_str());
+    for name in served.chain(["io.k8s.api.authorization.v1.SelfSubjectAccessReview"]) {
+        assert!(described.contains(name), "{name}");
+    }
+}
+
+#[test]
+fn descriptions_are_those_of_kubernetes() {
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../shared/kube-reference/openapi-v2.json.gz"
+    );
+    let Ok(file) = std::fs::File::open(path) else {
+        return println!("skipped: no {path}");
+    };
+    let mut bytes = Vec::new();
+    flate2::read::GzDecoder::new(file)
+        .read_to_end(&mut bytes)
+        .unwrap();
+    let (expected, found) = (parse(&bytes), parse(&Catalog::builtin().openapi().v2()));
+    for (name, schema) in entries(&found["definitions"]) {
+        let expected = &expected["definitions"][name];
+        assert_eq!(schema["description"], expected["description"], "{name}");
+        for (field, property) in entries(&schema["properties"]) {
+            assert_eq!(
+                property["description"], expected["properties"][field]["description"],
+                "{name} {field}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_change_renders_only_its_own_group_versions() {
+    let (own, other) = ("apis/example.com/v1", "apis/coordination.k8s.io/v1");
+    let first = Catalog::builtin().with_resource(widgets()).unwrap();
+    let mut changed = widgets();
+    changed.namespaced = false;
+    let second = Catalog::builtin().with_resource(changed).unwrap();
+    let rendered = [own, other].map(|name| first.openapi().v3(name).unwrap());
+    second.reuse_openapi(&first);
+    let (first, second) = (first.openapi(), second.openapi());
+    assert_eq!(second.v3(other).unwrap().as_ptr(), rendered[1].as_ptr());
+    assert_eq!(second.v3_hash(other), first.v3_hash(other));
+    assert_ne!(second.v3(own).unwrap(), rendered[0]);
+    assert_ne!(second.v3_hash(own), first.v3_hash(own));
+    assert_ne!(second.v2_hash(), first.v2_hash());
+}
