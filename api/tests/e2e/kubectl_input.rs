@@ -55,7 +55,27 @@ fn lists_are_applied_and_validated_and_an_unknown_kind_is_named() {
     let dry_run = "apply --dry-run=client -f -";
     check(&cluster, dry_run, &exported, true, "deployment.apps/web");
     let explain = "explain --output=plaintext-openapiv2 deployment.spec.template.spec.containers";
-    check(&cluster, explain, "", true, "livenessProbe");
+    check(
+        &cluster,
+        explain,
+        "",
+        true,
+        "Periodic probe of container liveness",
+    );
+    check(
+        &cluster,
+        "explain pod.spec.nodeName",
+        "",
+        true,
+        "indicates in which node this pod is",
+    );
+    check(
+        &cluster,
+        "explain selfsubjectaccessreview",
+        "",
+        true,
+        "checks whether",
+    );
     cluster.stop();
 }
 
