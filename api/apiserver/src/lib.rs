@@ -19,6 +19,7 @@ mod router;
 mod routes;
 pub mod service_endpoints;
 mod state;
+mod watch_cache;
 
 pub use router::{Api, Extensions, LongRunning};
 pub use routes::Routes;

@@ -4,7 +4,7 @@ use crate::catalogs::Catalogs;
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
 use crate::registry::Registry;
-use crate::response::watch_cache::WatchCache;
+use crate::watch_cache::WatchCache;
 use replica::Replica;
 use std::sync::Arc;
 

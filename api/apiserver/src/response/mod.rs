@@ -8,7 +8,6 @@ pub(crate) use crate::errors;
 mod json_list;
 pub(crate) mod pretty;
 mod protobuf_list;
-pub(crate) mod watch_cache;
 
 pub use errors::{past as past_error, propose as propose_error, unavailable};
 pub(crate) use json_list::list_value;

@@ -2,7 +2,7 @@
 
 use crate::request::Target;
 use crate::request::negotiate::{Accept, Encoding, Form, PROTOBUF_WATCH};
-use crate::response::watch_cache::WatchCache;
+use crate::watch_cache::WatchCache;
 use bytes::{Bytes, BytesMut};
 use eventstore::Object;
 use kinds::error::StatusError;
@@ -38,7 +38,9 @@ impl Printer {
         if let Some(encoder) = self.encoder {
             let encoded = self
                 .cache
-                .get(object, self.accept.form, &|| encoder.object(&object.bytes));
+                .get(object, self.accept.form == Form::Partial, &|| {
+                    encoder.object(&object.bytes)
+                });
             return protobuf::watch_frame(into, what, &encoded);
         }
         let kind = &self.target.kind;

@@ -1,6 +1,5 @@
 //! The protobuf encodings of the newest objects, so that a watch event is encoded once and not for each watcher.
 
-use crate::request::negotiate::Form;
 use bytes::Bytes;
 use eventstore::{Digest, Object};
 use std::collections::BTreeMap;
@@ -26,9 +25,9 @@ struct Entries {
 
 impl WatchCache {
     /// Encodes outside the lock, so threads that miss at the same moment each encode.
-    pub fn get(&self, object: &Object, form: Form, encode: &dyn Fn() -> Vec<u8>) -> Bytes {
+    pub fn get(&self, object: &Object, only_metadata: bool, encode: &dyn Fn() -> Vec<u8>) -> Bytes {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (object.stamps.revision, object.hash, form == Form::Partial);
+        let key = (object.stamps.revision, object.hash, only_metadata);
         if let Some(encoded) = lock().by_key.get(&key) {
             return encoded.clone();
         }
@@ -68,21 +67,21 @@ mod tests {
     #[test]
     fn an_object_is_encoded_once_until_newer_ones_displace_it() {
         let cache = WatchCache::default();
-        // revision, label, form, whether it is encoded
+        // revision, label, only metadata, whether it is encoded
         let rows = [
-            (1, "a", Form::Whole, true),
-            (1, "a", Form::Whole, false),
-            (1, "a", Form::Partial, true),
-            (2, "a", Form::Whole, true),
-            (2, "b", Form::Whole, true),
-            (3, "b", Form::Whole, true),
-            (2, "a", Form::Whole, false),
-            (1, "a", Form::Whole, true),
-            (3, "b", Form::Whole, false),
+            (1, "a", false, true),
+            (1, "a", false, false),
+            (1, "a", true, true),
+            (2, "a", false, true),
+            (2, "b", false, true),
+            (3, "b", false, true),
+            (2, "a", false, false),
+            (1, "a", false, true),
+            (3, "b", false, false),
         ];
-        for (row, (revision, label, form, expected)) in rows.into_iter().enumerate() {
+        for (row, (revision, label, only_metadata, expected)) in rows.into_iter().enumerate() {
             let was_encoded = Cell::new(false);
-            cache.get(&object(revision, label), form, &|| {
+            cache.get(&object(revision, label), only_metadata, &|| {
                 was_encoded.set(true);
                 vec![0; MAX_BYTES / 4]
             });
