@@ -137,8 +137,16 @@ fn item_element(element: &Type, list: &ListType, item: &Value) -> Result<Element
             Err("associative list with keys may not have a null element".into())
         }
         (ListType::Map(names), Value::Object(map)) => {
+            // Where a field is no pointer, an empty string is not stored, and so means the default.
+            let keeps_zero = |name: &str| {
+                element
+                    .schema()
+                    .and_then(|schema| schema.field(name))
+                    .is_none_or(|field| field.pointer || field.default.is_none())
+            };
             let value = |name: &String| {
                 map.get(name)
+                    .filter(|value| *value != "" || keeps_zero(name))
                     .cloned()
                     .or_else(|| key_default(element, name))
             };
