@@ -191,7 +191,7 @@ fn node_object(config: &SimulatedConfig, index: u32, name: &str) -> Value {
             "nodeInfo": {
                 "machineID": "", "systemUUID": "", "bootID": "", "kernelVersion": "simulated",
                 "osImage": "simulated", "containerRuntimeVersion": "simulated://1",
-                "kubeletVersion": concat!("v1.37.0-reckon-", env!("CARGO_PKG_VERSION")),
+                "kubeletVersion": crate::node::kubelet_version(),
                 "kubeProxyVersion": "", "operatingSystem": "linux", "architecture": "amd64",
             },
             "daemonEndpoints": {"kubeletEndpoint": {"Port": 0}},
