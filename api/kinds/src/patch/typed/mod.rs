@@ -130,6 +130,15 @@ fn key_default(element: &Type, name: &str) -> Option<Value> {
         })
 }
 
+/// False for a key that the stored item will lack: a null, or an empty string that means the field's default.
+fn is_stored(element: &Type, name: &str, value: &Value) -> bool {
+    let has_default = || {
+        let field = element.schema().and_then(|schema| schema.field(name));
+        field.is_some_and(|field| !field.pointer && field.default.is_some())
+    };
+    !(value.is_null() || (value == "" && has_default()))
+}
+
 /// How an item of a set or of a keyed list is known.
 fn item_element(element: &Type, list: &ListType, item: &Value) -> Result<Element, String> {
     match (list, item) {
@@ -137,18 +146,9 @@ fn item_element(element: &Type, list: &ListType, item: &Value) -> Result<Element
             Err("associative list with keys may not have a null element".into())
         }
         (ListType::Map(names), Value::Object(map)) => {
-            // Where a field is no pointer, an empty string is not stored, and so means the default.
-            let keeps_zero = |name: &str| {
-                element
-                    .schema()
-                    .and_then(|schema| schema.field(name))
-                    .is_none_or(|field| field.pointer || field.default.is_none())
-            };
-            let value = |name: &String| {
-                map.get(name)
-                    .filter(|value| *value != "" || keeps_zero(name))
-                    .cloned()
-                    .or_else(|| key_default(element, name))
+            let value = |name: &String| match map.get(name) {
+                Some(value) if is_stored(element, name, value) => Some(value.clone()),
+                _ => key_default(element, name),
             };
             let mut keys: Vec<(String, Scalar)> = names
                 .iter()
