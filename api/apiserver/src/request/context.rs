@@ -110,6 +110,7 @@ impl RequestContext {
         let endpoint = Endpoint {
             verb: self.info.verb,
             is_custom: kind.is_some_and(Kind::is_custom),
+            is_virtual: path.is_some() && kind.is_none(),
         };
         Accept::read(&header.join(","), endpoint)
     }

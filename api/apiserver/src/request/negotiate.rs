@@ -26,6 +26,8 @@ pub enum Encoding {
 pub struct Endpoint<'a> {
     pub verb: &'a str,
     pub is_custom: bool,
+    /// A kind that is never stored, such as a review, has no table.
+    pub is_virtual: bool,
 }
 
 /// What an object becomes on its way out.
@@ -80,6 +82,7 @@ impl Accept {
             names_a_type = true;
             match (encoding, clause.form()) {
                 (_, None) | (Encoding::Protobuf, Some(Form::Table)) => {}
+                (_, Some(Form::Table)) if endpoint.is_virtual => {}
                 (Encoding::Protobuf, Some(Form::Whole)) if endpoint.is_custom => {}
                 (Encoding::Yaml, _) if endpoint.verb == "watch" => {
                     return Err(StatusError::not_acceptable_transformation(WATCH_TYPES));
@@ -265,7 +268,14 @@ mod tests {
                 .replace("PROTO", PROTOBUF)
         };
         for (header, verb, is_custom, expected) in rows {
-            let read = Accept::read(&expand(header), Endpoint { verb, is_custom });
+            let read = Accept::read(
+                &expand(header),
+                Endpoint {
+                    verb,
+                    is_custom,
+                    is_virtual: false,
+                },
+            );
             let read = read.map(|accept| (accept.encoding, accept.form));
             let expected = expected.map_err(|text| (406, expand(text)));
             assert_eq!(
@@ -274,6 +284,23 @@ mod tests {
                 "{header}"
             );
         }
+    }
+
+    #[test]
+    fn a_review_has_no_table() {
+        let review = Endpoint {
+            is_virtual: true,
+            ..Endpoint::default()
+        };
+        let table = "application/json;as=Table;v=v1;g=meta.k8s.io";
+        assert_eq!(
+            Accept::read(table, review).map_err(|error| error.code),
+            Err(406)
+        );
+        assert_eq!(
+            Accept::read(&format!("{table},{JSON}"), review),
+            Ok(Accept::JSON)
+        );
     }
 
     #[test]
