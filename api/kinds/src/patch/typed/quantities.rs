@@ -62,6 +62,22 @@ mod tests {
     use crate::schema::SchemaSet;
     use serde_json::json;
 
+    /// Kubernetes keeps the exponent of a bare JSON number, and stores `500e-3`.
+    #[test]
+    fn a_bare_number_with_an_exponent_keeps_its_value() {
+        let schema = SchemaSet::builtin()
+            .get("io.k8s.api.core.v1.ResourceRequirements")
+            .unwrap();
+        let sent = crate::schema::json::parse(br#"{"limits": {"cpu": 5E-01}}"#)
+            .unwrap()
+            .value;
+        let stored = crate::schema::decode::convert(schema, sent).unwrap().value;
+        assert_eq!(
+            Quantity::from_json(&stored["limits"]["cpu"]),
+            Some(Quantity::parse("500e-3").unwrap())
+        );
+    }
+
     #[test]
     fn only_equal_quantities_take_the_old_spelling() {
         let schema = SchemaSet::builtin()
