@@ -364,7 +364,8 @@ async fn who_began_to_read_before_reads_on() {
         .await
         .unwrap();
     let there = names(&scene.archive, cluster).await;
-    assert_eq!(there.len(), 2, "{there:?}");
+    // The bootstrap, the default objects (too large to be merged yet), the merged file and the newest.
+    assert_eq!(there.len(), 4, "{there:?}");
     let directory = FileDirectory::open(scene.folder.path().join("loaded")).unwrap();
     let loaded = load(&scene.archive, &before, &directory, "state", |_| {});
     let loaded = loaded.await.unwrap();

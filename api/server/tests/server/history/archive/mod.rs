@@ -341,9 +341,9 @@ async fn a_follower_tells_the_leader_what_is_read() {
     let leads = |server: &&Server| server.replica().node().status().leads();
     let leader = servers.iter().find(leads).unwrap();
     let follower = servers.iter().find(|server| !leads(server)).unwrap();
-    let read = pins::segment_after(follower.replica(), 3, SEGMENT_BYTES).await;
+    let read = pins::segment_after(follower.replica(), 1, SEGMENT_BYTES).await;
     assert!(read.unwrap().is_some());
     let floor = async |server: &Server| pins::floor(&*server.replica().pins().lock().await);
-    assert_eq!(floor(leader).await, Some(3));
+    assert_eq!(floor(leader).await, Some(1));
     assert_eq!(floor(follower).await, None);
 }
