@@ -56,7 +56,7 @@ fn the_source_and_the_affinity_are_immutable() {
         .updated("{spec: {volumeAttributesClassName: gold}}");
     pinned.check_updates(&[
         ("{spec: {capacity: {storage: 2Gi}, csi: {controllerExpandSecretRef: {name: a, namespace: b}}}}", &[]),
-        ("{spec: {csi: {volumeHandle: other}}}", &["spec.persistentvolumesource: immutable after creation\n- csi"]),
+        ("{spec: {csi: {volumeHandle: other}}}", &["spec.persistentvolumesource: immutable after creation\n@@ -1,1 +1,1 @@"]),
         ("{spec: {volumeMode: Block}}", &["volumeMode: immutable"]),
         ("{spec: {volumeAttributesClassName: null}}", &["spec.volumeAttributesClassName: to nil"]),
         (&affinity("kubernetes.io/os", "linux"), &[]),

@@ -4,9 +4,10 @@ use super::source::{self, SOURCES};
 use crate::error::FieldError;
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::core::node_labels;
+use crate::resources::core::pod::update::difference;
 use crate::resources::formats::{ABOVE_ZERO, amount, items_mut};
 use serde_json::{Value, json};
-use types::json::{entries, go_json, items, take_from, text};
+use types::json::{entries, items, take_from, text};
 use types::names;
 
 pub const VOLUME_MODES: &[&str] = &["Block", "Filesystem"];
@@ -156,8 +157,10 @@ pub(super) fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     {
         take_from(&new["csi"], csi, "controllerExpandSecretRef");
     }
-    let changes = changed_fields(&allowed, new, SOURCES.iter().map(|(key, _)| *key));
-    if !changes.is_empty() {
+    let [before, after] = [&allowed, new]
+        .map(|spec| Value::from_iter(SOURCES.iter().map(|(key, _)| (*key, spec[*key].clone()))));
+    if before != after {
+        let changes = difference(&before, &after);
         found.forbidden(
             "spec.persistentvolumesource",
             format!("spec.persistentvolumesource is immutable after creation\n{changes}"),
@@ -200,18 +203,4 @@ fn adopt_renamed_labels(old: &mut Value, new: &Value) {
             }
         }
     }
-}
-
-/// Two lines, as in a diff, for each of these fields that differs. Empty if none does.
-pub fn changed_fields<'a>(old: &Value, new: &Value, keys: impl Iterator<Item = &'a str>) -> String {
-    let lines = |key: &str| {
-        format!(
-            "- {key}: {}\n+ {key}: {}\n",
-            go_json(&old[key]),
-            go_json(&new[key])
-        )
-    };
-    keys.filter(|key| old[*key] != new[*key])
-        .map(lines)
-        .collect()
 }

@@ -109,10 +109,7 @@ fn only_a_bound_claim_is_resized() {
             "{spec: {resources: {requests: {storage: 1Gi}}}}",
             &["spec.resources.requests.storage: less than status.capacity"],
         ),
-        (
-            "{spec: {volumeName: other}}",
-            &["spec: - volumeName: \"pv\"\n+ volumeName: \"other\""],
-        ),
+        ("{spec: {volumeName: other}}", &["spec: spec.volumeName"]),
     ]);
     let modified = bound()
         .updated("{spec: {volumeAttributesClassName: gold}}")

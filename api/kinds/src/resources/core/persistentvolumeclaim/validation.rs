@@ -4,12 +4,12 @@ use crate::error::FieldError;
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::core::persistentvolume::CLASS_ANNOTATION;
 use crate::resources::core::persistentvolume::validation::{
-    VOLUME_MODES, changed_fields, validate_access_modes, validate_amounts,
+    VOLUME_MODES, validate_access_modes, validate_amounts,
 };
+use crate::resources::core::pod::update::difference;
 use crate::resources::formats::{ABOVE_ZERO, amount};
 use crate::resources::selector::label_selector;
 use serde_json::Value;
-use std::collections::BTreeSet;
 use types::json::{entries, take_from, text};
 use types::names;
 
@@ -83,12 +83,8 @@ pub(super) fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     let spec = &new["spec"];
     let allowed = allowed_spec(old, new, &mut found);
-    let keys: BTreeSet<&str> = entries(&allowed)
-        .chain(entries(spec))
-        .map(|(key, _)| key.as_str())
-        .collect();
-    let changes = changed_fields(&allowed, spec, keys.into_iter());
-    if !changes.is_empty() {
+    if allowed != *spec {
+        let changes = difference(&allowed, spec);
         found.forbidden(
             "spec",
             format!("spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims\n{changes}"),

@@ -6,7 +6,7 @@ pub mod defaults;
 mod ephemeral;
 mod resize;
 mod restore;
-mod update;
+pub(super) mod update;
 pub mod validation;
 pub mod warnings;
 pub mod workload;

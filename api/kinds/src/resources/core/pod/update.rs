@@ -150,7 +150,7 @@ pub(super) fn is_static(pod: &Value) -> bool {
 }
 
 /// The fields that differ, in the shape of a diff.
-pub(super) fn difference(before: &Value, after: &Value) -> String {
+pub fn difference(before: &Value, after: &Value) -> String {
     let mut lines = Vec::new();
     compare("spec", before, after, &mut lines);
     let (removed, added) = (
