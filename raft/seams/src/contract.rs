@@ -180,6 +180,22 @@ fn scans_both_ways(disk: &dyn Disk) {
         &["t", "s0"],
     );
     check(Range::new("u", "v"), Order::Ascending, 9, &[]);
+
+    let rows = [
+        (Range::prefix("s/"), Some("s/c")),
+        (Range::new("s/a", "s/c"), Some("s/b")),
+        (Range::new("s/c", "s/d"), Some("s/c")),
+        (Range::new("s/d", "s0"), None),
+        (Range::new("s/", "s/a"), None),
+        (Range::new("u", "v"), None),
+    ];
+    let (ranges, expected): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
+    let found = disk.last_of_each(&ranges).unwrap();
+    let found = found
+        .iter()
+        .map(|pair| pair.as_ref().map(|(key, _)| &key[..]));
+    let expected = expected.iter().map(|key| key.map(str::as_bytes));
+    assert_eq!(Vec::from_iter(found), Vec::from_iter(expected));
 }
 
 fn a_view_stands_still(disk: &dyn Disk) {

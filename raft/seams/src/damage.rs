@@ -82,6 +82,10 @@ impl<D: std::ops::Deref<Target: Reader> + Send + Sync> Reader for Noting<D> {
         let pairs = self.damages.see(self.of.iterate(range, order))?;
         Ok(Box::new(pairs.map(|pair| self.damages.see(pair))))
     }
+
+    fn last_of_each(&self, ranges: &[Range]) -> Result<Vec<Option<crate::Pair>>, DiskError> {
+        self.damages.see(self.of.last_of_each(ranges))
+    }
 }
 
 impl Disk for Noting<Arc<dyn Disk>> {

@@ -168,6 +168,12 @@ pub trait Reader: Send + Sync {
     fn scan(&self, range: &Range, order: Order, limit: usize) -> Result<Vec<Pair>, DiskError> {
         self.iterate(range, order)?.take(limit).collect()
     }
+
+    /// The last pair of each range, in the order asked. Fastest when the ranges ascend.
+    fn last_of_each(&self, ranges: &[Range]) -> Result<Vec<Option<Pair>>, DiskError> {
+        let last = |range| self.iterate(range, Order::Descending)?.next().transpose();
+        ranges.iter().map(last).collect()
+    }
 }
 
 /// An open database.

@@ -130,10 +130,7 @@ impl History {
     ///
     /// Which versions these are has to be looked for, one by one; so readers share the keys, as the disk's do where versions are named.
     pub fn objects_at(&self, keys: &[Key], revision: u64) -> Result<Vec<Arc<Object>>, StoreError> {
-        let read = |keys: &[Key]| {
-            let objects = keys.iter().map(|key| self.object_at(key, revision));
-            objects.collect::<Result<Vec<_>, _>>()
-        };
+        let read = |keys: &[Key]| self.seek_objects(keys, revision);
         let each = keys.len().div_ceil(READERS).max(KEYS_OF_A_READER);
         if keys.len() <= each || !has_threads() {
             return read(keys);
@@ -153,6 +150,21 @@ impl History {
             parts.collect::<Result<Vec<_>, _>>()
         })?;
         Ok(parts.into_iter().flatten().collect())
+    }
+
+    fn seek_objects(&self, keys: &[Key], revision: u64) -> Result<Vec<Arc<Object>>, StoreError> {
+        let ranges = Vec::from_iter(keys.iter().map(|key| layout::versions_to(key, revision)));
+        let mut pairs = self.disk.last_of_each(&ranges).into_iter().flatten();
+        let objects = keys.iter().map(|key| {
+            if let Some((disk_key, value)) = pairs.next().flatten()
+                && let (_, Versioned::Object(object)) = self.read_version(key, &disk_key, &value)?
+            {
+                return Ok(object);
+            }
+            // After a failure, reading the objects one by one gives an error that names the object.
+            self.object_at(key, revision)
+        });
+        objects.collect()
     }
 
     fn object_at(&self, key: &Key, revision: u64) -> Result<Arc<Object>, StoreError> {

@@ -60,6 +60,10 @@ impl Reader for RocksDb {
     fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
         Ok(self.now().iterate(range, order))
     }
+
+    fn last_of_each(&self, ranges: &[Range]) -> Result<Vec<Option<Pair>>, DiskError> {
+        self.now().last_of_each(ranges)
+    }
 }
 
 /// Reads of a database as it is now, or at one moment.
@@ -105,6 +109,38 @@ impl<'a> Reading<'a> {
             .into_iter()
             .map(|family| self.pairs(family, range, order, moment));
         column_families::merged(lists.collect(), order, now)
+    }
+
+    /// Reuses one iterator, because a new one must open every sorted run again.
+    fn last_of_each(&self, ranges: &[Range]) -> Result<Vec<Option<Pair>>, DiskError> {
+        let from = ranges.iter().map(|range| &range.from).min();
+        let ends: Option<Vec<_>> = ranges.iter().map(|range| range.to.as_ref()).collect();
+        let to = ends.iter().flatten().max();
+        let all = from
+            .zip(to)
+            .map(|(from, to)| Range::new(from.clone(), to.to_vec()));
+        let families = all.iter().flat_map(|all| self.families.span(all));
+        let (Some(all), Some(ends), [family]) = (&all, &ends, &Vec::from_iter(families)[..]) else {
+            let last = |range| self.iterate(range, Order::Descending).next().transpose();
+            return ranges.iter().map(last).collect();
+        };
+        let mut cursor = self
+            .db
+            .raw_iterator_cf_opt(*family, bounded(all, self.moment));
+        let mut found = Vec::with_capacity(ranges.len());
+        for (range, end) in ranges.iter().zip(ends) {
+            cursor.seek_for_prev(end);
+            if cursor.key() == Some(end.as_slice()) {
+                cursor.prev();
+            }
+            cursor
+                .status()
+                .map_err(|error| self.unread(&range.from, error))?;
+            let pair = cursor.item().filter(|(key, _)| **key >= *range.from);
+            let copy = Bytes::copy_from_slice;
+            found.push(pair.map(|(key, value)| (copy(key), copy(value))));
+        }
+        Ok(found)
     }
 
     /// Of one family.

@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// Objects that are read from the store at once.
 const CHUNK: usize = 1_024;
+/// The same for a whole list of the past, where each chunk must first work out which names existed.
+const PAST_CHUNK: usize = 16_384;
 /// Objects of the past counted at most for `remainingItemCount`, which is left out beyond: each costs a read of the disk.
 const COUNT_PAST_MAX: usize = 50;
 
@@ -115,6 +117,7 @@ fn page_of(
     };
     let at_once = match limit {
         1.. if moment.is_past() => limit.saturating_add(COUNT_PAST_MAX + 1).min(CHUNK),
+        0 if moment.is_past() => PAST_CHUNK,
         _ => CHUNK,
     };
     let (mut after, mut more) = (after, 0);
