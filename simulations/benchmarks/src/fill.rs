@@ -126,7 +126,7 @@ pub async fn come_and_go(api: &Api, names: u64, text: &Text) -> Result<Vec<Lived
 }
 
 /// Does something so many times, by all workers at once.
-async fn each<F>(times: u64, what: &str, act: impl Fn(u64, StdRng) -> F) -> Result<()>
+pub async fn each<F>(times: u64, what: &str, act: impl Fn(u64, StdRng) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {

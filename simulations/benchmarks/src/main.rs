@@ -7,8 +7,10 @@
 mod api;
 mod cluster;
 mod compare;
+mod fairness;
 mod fill;
 mod goals;
+mod history;
 mod load;
 mod past;
 mod pki;
@@ -74,8 +76,12 @@ enum What {
     Watchers(watchers::Args),
     /// A server that is sent the database, and the leader that sends it
     Snapshot(snapshot::Args),
-    /// All of these, one after another
+    /// All of the above, one after another
     All(Box<All>),
+    /// Searches, a list of the past, replay and export over a long history
+    History(history::Args),
+    /// A write's latency beside many greedy lists
+    Fairness(fairness::Args),
     /// Writes of other builds of Reckon against this one, in short turns: what a change gains
     Compare(compare::Args),
 }
@@ -147,6 +153,8 @@ async fn run(cli: Cli) -> Result<()> {
         What::Past(args) => keep("past", to_value(past::run(args, &place, None).await?))?,
         What::Watchers(args) => keep("watchers", to_value(watchers::run(args, &place).await?))?,
         What::Snapshot(args) => keep("snapshot", to_value(snapshot::run(args, &place).await?))?,
+        What::History(args) => keep("history", to_value(history::run(args, &place).await?))?,
+        What::Fairness(args) => keep("fairness", to_value(fairness::run(args, &place).await?))?,
         What::Compare(args) => keep("compare", to_value(compare::run(args, &place).await?))?,
         What::All(args) => {
             check_etcd(&args.writes, &place.etcd).await?;

@@ -82,7 +82,8 @@ pub async fn run(args: &Args, place: &Place, updated: Option<Cluster>) -> Result
     Ok(rows)
 }
 
-async fn started(place: &Place) -> Result<Cluster> {
+/// A new cluster with the benchmarks' namespace.
+pub async fn started(place: &Place) -> Result<Cluster> {
     let mut cluster = Cluster::lay_out(System::Reckon, place)?;
     cluster.start().await?;
     Api::new(&cluster, 1)?.make_namespace().await?;

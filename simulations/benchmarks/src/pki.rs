@@ -60,6 +60,18 @@ impl Pki {
         self.directory.join(format!("{name}.key"))
     }
 
+    /// Writes the administrator's kubeconfig for the server at `host:port`.
+    pub fn kubeconfig(&self, address: &str) -> Result<PathBuf> {
+        let config = serde_json::json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "bench",
+            "clusters": [{"name": "bench", "cluster": {"server": format!("https://{address}"), "certificate-authority": self.ca_file()}}],
+            "users": [{"name": "admin", "user": {"client-certificate": self.certificate_file("admin"), "client-key": self.key_file("admin")}}],
+            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "admin"}}],
+        });
+        self.write("admin.kubeconfig", &config.to_string())?;
+        Ok(self.directory.join("admin.kubeconfig"))
+    }
+
     fn pair(
         &self,
         issuer: &Issuer<'_, KeyPair>,
