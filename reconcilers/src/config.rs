@@ -4,6 +4,7 @@ use crate::controllers::definition::CustomDefinitions;
 use crate::controllers::deployment::Deployments;
 use crate::controllers::endpoint_slice::EndpointSlices;
 use crate::controllers::event_retention::EventRetention;
+use crate::controllers::flow_schema::FlowSchemas;
 use crate::controllers::garbage_collector::GarbageCollector;
 use crate::controllers::load_balancer::LoadBalancers;
 use crate::controllers::namespace::Namespaces;
@@ -109,6 +110,7 @@ pub fn all(config: &Config) -> Reconcilers {
         }),
         Box::new(GarbageCollector { kinds: kinds() }),
         Box::new(CustomDefinitions { kinds: kinds() }),
+        Box::new(FlowSchemas),
         Box::new(PodGc),
         Box::new(EventRetention {
             ttl_ms: config.event_ttl_ms,

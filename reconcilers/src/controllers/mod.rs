@@ -6,6 +6,7 @@ pub mod definition;
 pub mod deployment;
 pub mod endpoint_slice;
 pub mod event_retention;
+pub mod flow_schema;
 pub mod garbage_collector;
 mod generated_name;
 pub mod load_balancer;
