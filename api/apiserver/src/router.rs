@@ -5,6 +5,7 @@ use crate::filters::actor::actor;
 use crate::filters::authentication;
 use crate::filters::authorization::{self, Attributes};
 use crate::flow_control::FlowControl;
+use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
     component_status, connect, create, delete, delete_collection, discovery, patch, read,
     subresources, update, virtual_kinds, watch,
@@ -70,7 +71,8 @@ impl Api {
             metrics: Metrics::new(extensions.collectors),
             watch_cache: Arc::default(),
         });
-        let routes = extensions.routes;
+        let mut routes = extensions.routes;
+        routes.push(Box::new(AtomicApply));
         let flow_control = FlowControl::new(&state.replica().view());
         Self(Arc::new(Inner {
             state,

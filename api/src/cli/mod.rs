@@ -3,6 +3,7 @@
 //! Commands print their result to standard output, and progress and warnings to standard error.
 
 mod agent;
+mod apply;
 mod backup;
 mod blame;
 mod certificate;
@@ -88,6 +89,8 @@ enum Command {
     Token(token::Args),
     /// Print a kubeconfig with a new client certificate for a user
     Kubeconfig(kubeconfig::Args),
+    /// Apply a set of manifests as one event, or not at all
+    Apply(apply::Args),
     /// List who changed an object, a kind, a namespace or the cluster, and when
     History(history::Args),
     /// Write history as JSON Lines, a Kubernetes audit log or Parquet
@@ -137,6 +140,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Member(args) => block_on(member::run(args)),
         Command::Token(args) => block_on(token::run(args)),
         Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
+        Command::Apply(args) => block_on(apply::run(args)),
         Command::History(args) => block_on(history::run(args)),
         Command::Export(args) => block_on(export::run(args)),
         Command::Why(args) => block_on(why::run(args)),

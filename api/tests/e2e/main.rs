@@ -8,6 +8,7 @@ mod agent_alone;
 mod agent_memory;
 mod api;
 mod api_endpoints;
+mod atomic_apply;
 mod audit;
 mod backup;
 mod bad_input;

@@ -2,6 +2,7 @@
 
 mod apply;
 mod apply_scale;
+pub(crate) mod atomic_apply;
 mod body;
 mod commit;
 pub(crate) mod component_status;

@@ -1,0 +1,113 @@
+//! Reads the files of an atomic apply into objects, in the order in which they must be admitted.
+
+use kinds::error::StatusError;
+use kinds::schema::decode::FieldValidation;
+use kinds::schema::yaml;
+use serde::Deserialize;
+use serde_json::Value;
+use types::json::text;
+
+pub(super) const MAX_OBJECTS: usize = 2_000;
+/// Admission of other objects looks these up, so they go first, in this order.
+const FIRST: [&str; 5] = [
+    "Namespace",
+    "CustomResourceDefinition",
+    "ServiceAccount",
+    "PriorityClass",
+    "RuntimeClass",
+];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Body {
+    files: Vec<File>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    name: String,
+    text: String,
+}
+
+pub(super) struct Document {
+    /// `FILE:LINE`
+    pub source: String,
+    pub object: Result<Value, String>,
+}
+
+pub(super) fn read(body: &[u8], validation: FieldValidation) -> Result<Vec<Document>, StatusError> {
+    let body: Body = serde_json::from_slice(body).map_err(|error| {
+        StatusError::bad_request(format!(
+            r#"the body must be {{"files": [{{"name": …, "text": …}}]}}: {error}"#
+        ))
+    })?;
+    let mut documents = Vec::new();
+    for file in &body.files {
+        for (line, text) in split(file.text.trim_start_matches('\u{feff}')) {
+            let objects = match yaml::parse(text.as_bytes()) {
+                Ok((_, repeated))
+                    if !repeated.is_empty() && validation == FieldValidation::Strict =>
+                {
+                    vec![Err(repeated.join(", "))]
+                }
+                Ok((value, _)) => flatten(value).into_iter().map(Ok).collect(),
+                Err(error) => vec![Err(error)],
+            };
+            let source = format!("{}:{line}", file.name);
+            documents.extend(objects.into_iter().map(|object| Document {
+                source: source.clone(),
+                object,
+            }));
+            if documents.len() > MAX_OBJECTS {
+                return Err(StatusError::too_large(&format!(
+                    "an atomic apply takes at most {MAX_OBJECTS} objects"
+                )));
+            }
+        }
+    }
+    if documents.is_empty() {
+        return Err(StatusError::bad_request("the files contain no objects"));
+    }
+    documents.sort_by_key(|document| {
+        let kind = document
+            .object
+            .as_ref()
+            .map_or("", |object| text(&object["kind"]));
+        FIRST
+            .iter()
+            .position(|first| *first == kind)
+            .unwrap_or(FIRST.len())
+    });
+    Ok(documents)
+}
+
+/// The documents of a YAML stream, each with the number of its first line.
+fn split(text: &str) -> Vec<(usize, &str)> {
+    let (mut documents, mut first_line, mut start, mut end) = (Vec::new(), 1, 0, 0);
+    for (index, line) in text.split_inclusive('\n').enumerate() {
+        let rest = line.strip_prefix("---").map(str::trim);
+        if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('#')) {
+            documents.push((first_line, &text[start..end]));
+            (first_line, start) = (index + 2, end + line.len());
+        }
+        end += line.len();
+    }
+    documents.push((first_line, &text[start..]));
+    documents
+}
+
+/// Nothing for an empty document, and the items of a `List`.
+fn flatten(mut value: Value) -> Vec<Value> {
+    if value.is_null() {
+        return Vec::new();
+    }
+    let is_list = text(&value["kind"]).ends_with("List");
+    match value.get_mut("items") {
+        Some(Value::Array(items)) if is_list => std::mem::take(items)
+            .into_iter()
+            .flat_map(flatten)
+            .collect(),
+        _ => vec![value],
+    }
+}

@@ -1,0 +1,74 @@
+//! `POST /reckon/v1/apply`: server-side apply of a set of manifests as one event. If any object is refused, nothing is written, and the
+//! response lists every refusal.
+
+mod documents;
+mod plan;
+
+use crate::errors;
+use crate::request::RequestContext;
+use crate::request::options::WriteOptions;
+use crate::response::Reply;
+use crate::routes::Routes;
+use eventstore::{Intent, Rejection};
+use futures::future::BoxFuture;
+use kinds::error::StatusError;
+use plan::{Failure, Plan};
+use replica::{ATTEMPTS_MAX, Draft, ProposeError};
+use serde_json::json;
+
+pub(crate) struct AtomicApply;
+
+impl Routes for AtomicApply {
+    fn paths(&self) -> &'static [&'static str] {
+        &["/reckon/v1/apply"]
+    }
+
+    fn serve<'a>(&'a self, call: &'a RequestContext) -> BoxFuture<'a, Result<Reply, StatusError>> {
+        Box::pin(serve(call))
+    }
+}
+
+async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+    if call.info.verb != "create" {
+        return Err(StatusError::method_not_allowed());
+    }
+    let options = WriteOptions::read(call, "PatchOptions")?;
+    let documents = documents::read(&call.body, options.validation)?;
+    let intent = Intent::Apply {
+        manager: options.manager.as_str().into(),
+        force: call.query.flag("force"),
+    };
+    let (replica, mut request) = (call.replica(), call.request());
+    for _ in 0..ATTEMPTS_MAX {
+        let view = replica.linearizable(call.deadline).await;
+        let view = view.map_err(|error| errors::unavailable(&error))?;
+        let plan = plan::plan(call, &options, view, &documents).await;
+        let Plan { prepared, objects } = plan.map_err(|failures| refused(&failures))?;
+        let mut revision = None;
+        if !options.dry_run && !prepared.changes.is_empty() {
+            let draft = Draft::objects(intent.clone(), prepared.expectations, prepared.changes);
+            match replica.propose(&mut request, draft, call.deadline).await {
+                Ok(event) => revision = Some(event.envelope.last),
+                Err(ProposeError::Rejected(Rejection::Expectation { .. })) => continue,
+                Err(error) => return Err(errors::propose(error)),
+            }
+        }
+        let report = json!({"revision": revision, "dryRun": options.dry_run, "objects": objects});
+        return Ok(Reply::json(200, &report));
+    }
+    let message = "the objects change faster than they could be applied, please try again";
+    Err(StatusError::too_many_requests(message, 1))
+}
+
+fn refused(failures: &[Failure]) -> StatusError {
+    let mut message = "nothing was applied:".to_owned();
+    let mut causes = Vec::new();
+    for Failure { source, error } in failures {
+        message.push_str(&format!(
+            "\n  {source}: {}",
+            error.message.replace('\n', "\n    ")
+        ));
+        causes.push(json!({"field": source, "reason": error.reason, "message": error.message}));
+    }
+    StatusError::new(422, "Invalid", message, json!({"causes": causes}))
+}

@@ -1,0 +1,231 @@
+//! Merges and admits the objects of an atomic apply into one transaction, so that each sees those before it.
+
+use super::documents::Document;
+use crate::conversion;
+use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
+use crate::handlers::body;
+use crate::registry::Webhooks;
+use crate::request::options::WriteOptions;
+use crate::request::{RequestContext, Target};
+use eventstore::{Key, View};
+use kinds::catalog::{Catalog, Definitions};
+use kinds::error::StatusError;
+use kinds::kind::Kind;
+use kinds::patch::apply::{Apply, apply};
+use kinds::write::{Effect, Origin, Overlay, Prepared, Transaction, Write, Written};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use types::definition::DEFINITIONS;
+use types::json::text;
+use types::write::Operation;
+
+pub(super) struct Plan {
+    pub prepared: Prepared,
+    /// The response's entry for each object.
+    pub objects: Vec<Value>,
+}
+
+pub(super) struct Failure {
+    pub source: String,
+    pub error: StatusError,
+}
+
+struct Planner<'a> {
+    call: &'a RequestContext,
+    options: &'a WriteOptions,
+    transaction: Transaction<'a>,
+    /// With the custom resources that the set itself defines.
+    catalog: Arc<Catalog>,
+    /// The document that named each object.
+    sources: BTreeMap<Key, &'a str>,
+}
+
+pub(super) async fn plan(
+    call: &RequestContext,
+    options: &WriteOptions,
+    view: View,
+    documents: &[Document],
+) -> Result<Plan, Vec<Failure>> {
+    let mut env = call
+        .registry()
+        .environment(Origin::Client, &call.request().actor);
+    env.dry_run = options.dry_run;
+    let mut planner = Planner {
+        call,
+        options,
+        transaction: Transaction::new(&env, Overlay::new(view)),
+        catalog: call.registry().catalogs().refreshed(),
+        sources: BTreeMap::new(),
+    };
+    let (mut objects, mut failures) = (Vec::new(), Vec::new());
+    for document in documents {
+        match planner.add(document).await {
+            Ok(object) => objects.push(object),
+            Err(error) => failures.push(Failure {
+                source: document.source.clone(),
+                error,
+            }),
+        }
+    }
+    let prepared = planner.transaction.finish();
+    match failures.is_empty() {
+        true => Ok(Plan { prepared, objects }),
+        false => Err(failures),
+    }
+}
+
+impl<'a> Planner<'a> {
+    async fn add(&mut self, document: &'a Document) -> Result<Value, StatusError> {
+        let object = document.object.as_ref().map_err(StatusError::bad_request)?;
+        let target = self.target(object)?;
+        let key = target.key();
+        if let Some(first) = self.sources.insert(key.clone(), &document.source) {
+            let (kind, name) = (&target.kind.kind, &target.name);
+            return Err(StatusError::bad_request(format!(
+                "{kind} {name:?} is already defined at {first}"
+            )));
+        }
+        let old = match self.transaction.cluster().get(&key).cloned() {
+            Some(stored) => Some(
+                conversion::one_to_served(&target.kind, stored)
+                    .await?
+                    .to_value(),
+            ),
+            None => None,
+        };
+        let how = Apply {
+            manager: &self.options.manager,
+            force: self.call.query.flag("force"),
+            subresource: "",
+            now: &self.call.replica().now().to_string(),
+            validation: self.options.validation,
+        };
+        let (mut new, mut warnings) = merge(&target.kind, old.as_ref(), object, how).await?;
+        body::put_in_namespace(&target, &mut new)?;
+        let operation = match old {
+            Some(_) => Operation::Update(new),
+            None => Operation::Create(new),
+        };
+        if &*key.resource == "pods" {
+            self.create_default_account(&target.namespace).await?;
+        }
+        let write = Write {
+            is_patch: old.is_some(),
+            old,
+            ..Write::new(&target.kind, key.clone(), operation)
+        };
+        let written = self.admit(write).await?;
+        if &*key.resource == DEFINITIONS && written.effect != Effect::Unchanged {
+            self.define(&key)?;
+        }
+        let result = match (written.effect, written.previous) {
+            (Effect::Unchanged, _) => "unchanged",
+            (_, None) => "created",
+            (_, Some(_)) => "configured",
+        };
+        warnings.extend(written.warnings);
+        Ok(json!({
+            "source": document.source, "group": target.kind.group, "kind": target.kind.kind, "namespace": target.namespace,
+            "name": target.name, "result": result, "warnings": warnings,
+        }))
+    }
+
+    fn target(&self, object: &Value) -> Result<Target, StatusError> {
+        let required = |path: &str| match object.pointer(path).map_or("", text) {
+            "" => Err(StatusError::bad_request(format!(
+                "{} is not set",
+                path[1..].replace('/', ".")
+            ))),
+            value => Ok(value),
+        };
+        let (api_version, kind) = (required("/apiVersion")?, required("/kind")?);
+        let found = self.catalog.by_kind(api_version, kind);
+        let found = found.filter(|found| found.allows("patch")).ok_or_else(|| {
+            StatusError::bad_request(format!(
+                "no matches for kind {kind:?} in version {api_version:?} that can be applied"
+            ))
+        })?;
+        let namespaces = [
+            text(&object["metadata"]["namespace"]),
+            self.call.query.text("namespace"),
+            "default",
+        ];
+        let namespace = namespaces
+            .into_iter()
+            .find(|namespace| found.namespaced && !namespace.is_empty());
+        Ok(Target {
+            kind: self
+                .call
+                .registry()
+                .converting(found, Some(self.call.deadline), false),
+            namespace: namespace.unwrap_or_default().to_owned(),
+            name: required("/metadata/name")?.to_owned(),
+        })
+    }
+
+    async fn admit(&mut self, write: Write) -> Result<Written, StatusError> {
+        let webhooks = Webhooks::Call {
+            deadline: self.call.deadline,
+        };
+        let written = self
+            .call
+            .registry()
+            .admit(&mut self.transaction, write, webhooks)
+            .await;
+        let written = written.map_err(|refusal| *refusal.status)?;
+        Ok(written.expect("a write is deferred only when webhooks are not called"))
+    }
+
+    /// A pod needs its namespace's default ServiceAccount, which the controller cannot have created in a namespace of this set.
+    async fn create_default_account(&mut self, namespace: &str) -> Result<(), StatusError> {
+        let key = Key::new("serviceaccounts", namespace, "default");
+        if self.transaction.cluster().get(&key).is_none() {
+            let account = json!({"kind": "ServiceAccount", "apiVersion": "v1", "metadata": {"name": "default", "namespace": namespace}});
+            self.admit(
+                self.call
+                    .registry()
+                    .resolve(key, Operation::Create(account))?,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the kind of a definition that was just admitted available to the objects after it.
+    fn define(&mut self, key: &Key) -> Result<(), StatusError> {
+        let object = Vec::from_iter(self.transaction.cluster().get(key).cloned());
+        let definitions = Definitions::fold(&object, &[]);
+        for kind in definitions.all() {
+            self.catalog = Arc::new(replacing(&self.catalog, kind)?);
+        }
+        Ok(())
+    }
+}
+
+/// Merges again while the conversion webhook has to be asked for the versions that other managers used.
+async fn merge(
+    kind: &Kind,
+    old: Option<&Value>,
+    object: &Value,
+    how: Apply<'_>,
+) -> Result<(Value, Vec<String>), StatusError> {
+    let body = object.to_string();
+    for _ in 0..MAX_ROUNDS {
+        let merged = apply(kind, old, body.as_bytes(), how);
+        if !answer_questions(kind).await {
+            return merged;
+        }
+    }
+    Err(too_many_rounds())
+}
+
+/// Fails on a name conflict, because the definition would never be established and its objects could not be read.
+fn replacing(catalog: &Catalog, kind: &Kind) -> Result<Catalog, StatusError> {
+    let without = catalog.without_resource(&kind.resource());
+    let with = without
+        .as_ref()
+        .unwrap_or(catalog)
+        .with_resource((**kind).clone());
+    with.map_err(|error| StatusError::bad_request(error.to_string()))
+}
