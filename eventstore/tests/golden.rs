@@ -108,6 +108,16 @@ fn acts() -> Vec<(&'static str, Command)> {
             "digested-round",
             Command::DigestedRound(round(), round_digest()),
         ),
+        (
+            "create-with-uid",
+            Command::Objects(vec![Change {
+                key: a.clone(),
+                what: Mutation::Create {
+                    body: body(&a, "1"),
+                    uid: Uuid::from_u128(7),
+                },
+            }]),
+        ),
     ]
 }
 
