@@ -71,7 +71,7 @@ pub(crate) fn coerce_embedded(
     value: &mut Value,
     path: &str,
     strict: &mut Vec<String>,
-) -> Result<(), FieldError> {
+) -> Result<(), Box<FieldError>> {
     if !node.contains_embedded {
         return Ok(());
     }
@@ -80,17 +80,16 @@ pub(crate) fn coerce_embedded(
             for (key, value) in fields {
                 match key.as_str() {
                     "apiVersion" | "kind" if node.is_embedded && !value.is_string() => {
-                        return Err(FieldError::invalid(
-                            join(path, key),
-                            value.clone(),
-                            "must be a string",
-                        ));
+                        let error =
+                            FieldError::invalid(join(path, key), value.clone(), "must be a string");
+                        return Err(Box::new(error));
                     }
                     "metadata" if node.is_embedded => {
                         let at = join(path, key);
                         let converted = object_meta(value.clone(), &at, strict);
-                        *value = converted
-                            .map_err(|error| FieldError::invalid(at, value.clone(), error))?;
+                        *value = converted.map_err(|error| {
+                            Box::new(FieldError::invalid(at, value.clone(), error))
+                        })?;
                         value.sort_all_objects();
                     }
                     _ => {

@@ -10,10 +10,11 @@ use types::quantity::Quantity;
 /// Gives each quantity in `new` the spelling that it has in `old`, if the values are equal.
 pub fn keep_spelling(schema: &Schema, old: &Value, new: &mut Value) {
     match (&schema.shape, new) {
-        (Shape::Quantity, new) => {
-            if Quantity::from_json(old).is_some_and(|old| Quantity::from_json(new) == Some(old)) {
-                *new = old.clone();
-            }
+        (Shape::Quantity, new)
+            if Quantity::from_json(old)
+                .is_some_and(|old| Quantity::from_json(new) == Some(old)) =>
+        {
+            *new = old.clone();
         }
         (Shape::Struct(_), Value::Object(new)) => {
             for (name, new) in new {

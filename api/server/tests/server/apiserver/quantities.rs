@@ -18,7 +18,8 @@ async fn respelled_quantities_are_no_change() {
         "application/strategic-merge-patch+json",
     );
     // A pod's resources are immutable, and a change of a Deployment's starts a rollout.
-    let kinds: [(&str, &(dyn Fn(Value) -> Value + Sync), u16); 2] = [
+    type Build<'a> = &'a (dyn Fn(Value) -> Value + Sync);
+    let kinds: [(&str, Build, u16); 2] = [
         ("/api/v1/namespaces/default/pods/q", &pod, 422),
         (
             "/apis/apps/v1/namespaces/default/deployments/q",

@@ -124,6 +124,6 @@ fn check_in_metadata(trail: &Trail, default: &Value, path: &str) -> Vec<FieldErr
 fn resource_errors(node: &Node, mut value: Value, path: &str) -> Vec<FieldError> {
     match coerce_embedded(node, &mut value, path, &mut Vec::new()) {
         Ok(()) => embedded::validate(node, &value, path),
-        Err(error) => vec![error],
+        Err(error) => vec![*error],
     }
 }
