@@ -130,6 +130,11 @@ fn a_definition_is_served_deleted_and_restored() {
     let folder = tempfile::tempdir().unwrap();
     let backup = format!("file://{}", folder.path().display());
     reckon(&cluster, &format!("backup create --to {backup}"), true);
+    for source in [String::new(), format!("--backup {backup}")] {
+        let line = format!("replay {source} --break-on wg/held -n shop");
+        let stop = "Stopped at the breakpoint example.com/widgets/shop/held";
+        assert_contains(&reckon(&cluster, &line, true), stop);
+    }
     cluster.stop();
     std::fs::remove_dir_all(cluster.path("")).unwrap();
     let directory = cluster.path("server-1");

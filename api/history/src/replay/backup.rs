@@ -2,6 +2,7 @@
 
 use super::{Replay, Request};
 use crate::archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, select_cluster};
+use apiserver::catalogs::Catalogs;
 use eventstore_disk::{Store, StoreConfig};
 use kinds::catalog::Catalog;
 use raft_storage::FileDirectory;
@@ -26,9 +27,10 @@ pub async fn of_backup(
     on_progress: impl Fn(Progress),
 ) -> Result<Replay, ArchiveError> {
     let refused = |error: kinds::error::StatusError| ArchiveError::Refused(error.message.clone());
-    let catalog = Catalog::builtin();
-    // Loading can take long, so mistakes in the request are reported first.
-    request.selection(&catalog).map_err(refused)?;
+    // Loading can take long, so mistakes in the request are reported first. Only the backup knows a breakpoint's custom kind.
+    if request.break_on.is_none() {
+        request.selection(&Catalog::builtin()).map_err(refused)?;
+    }
     let moments = [
         Moment::parse(request.from.as_deref())?,
         Moment::parse(request.to.as_deref())?,
@@ -56,5 +58,7 @@ pub async fn of_backup(
     let (_, loaded) = loading.await?;
     let store =
         Store::open(directory, DATABASE, StoreConfig::default()).map_err(|error| failed(&error))?;
+    let catalog = Catalogs::new(store.clone()).with_deleted();
+    let catalog = catalog.map_err(|error| failed(&error))?;
     Replay::new(store, catalog, loaded.begins.is_none(), request).map_err(refused)
 }
