@@ -242,11 +242,14 @@ impl Reply {
     /// The response, with the headers that every answer has.
     pub fn into_response(self, audit_id: &str, gzip: bool) -> Response<Body> {
         let mut headers = HeaderMap::new();
-        insert(
-            &mut headers,
-            header::CONTENT_TYPE.as_str(),
-            &self.content_type,
-        );
+        // A client copies the headers of a 304 over those of its cached answer.
+        if self.code != 304 {
+            insert(
+                &mut headers,
+                header::CONTENT_TYPE.as_str(),
+                &self.content_type,
+            );
+        }
         insert(
             &mut headers,
             header::CACHE_CONTROL.as_str(),
