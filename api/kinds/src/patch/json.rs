@@ -6,7 +6,7 @@ use crate::error::{StatusError, go_quote};
 use crate::schema::decode::{FieldValidation, decode_patched};
 use crate::schema::walk::name_of;
 use crate::schema::{Schema, json};
-use json_patch::PatchOperation;
+use json_patch::{AddOperation, PatchOperation, ReplaceOperation};
 use serde_json::Value;
 
 pub const MAX_OPERATIONS: usize = 10_000;
@@ -51,7 +51,9 @@ pub fn patch(
         };
         copied += taken.map_or(0, |value| value.to_string().len());
         if copied > MAX_COPIED_BYTES {
-            return Err(StatusError::unprocessable());
+            let mut error = StatusError::unprocessable();
+            error.message = format!("a JSON patch may copy at most {MAX_COPIED_BYTES} bytes");
+            return Err(error);
         }
         let placed = match &operation {
             PatchOperation::Add(add) => Some(&add.value),
@@ -66,10 +68,30 @@ pub fn patch(
             );
             return Err(error);
         }
+        let Some(operation) = for_absent_key(operation, &patched) else {
+            continue;
+        };
         json_patch::patch_unsafe(&mut patched, &[operation])
             .map_err(|_| StatusError::unprocessable())?;
     }
     decode_patched(schema, patched, complaints, validation)
+}
+
+/// Unlike RFC 6902, kube-apiserver takes a key that a map lacks for null: `test` for null passes, and `replace` adds the key.
+/// kube-rs adds its first finalizer after such a test. Returns the operation that is left to run.
+fn for_absent_key(operation: PatchOperation, object: &Value) -> Option<PatchOperation> {
+    let path = operation.path();
+    let parent = path
+        .parent()
+        .and_then(|parent| object.pointer(parent.as_str()));
+    let is_absent = parent.is_some_and(Value::is_object) && object.pointer(path.as_str()).is_none();
+    match operation {
+        PatchOperation::Test(test) if is_absent && test.value.is_null() => None,
+        PatchOperation::Replace(ReplaceOperation { path, value }) if is_absent => {
+            Some(PatchOperation::Add(AddOperation { path, value }))
+        }
+        operation => Some(operation),
+    }
 }
 
 /// The operand is moved into place, not deserialized: serde_json would parse the string under its raw-value key.
@@ -153,7 +175,27 @@ mod tests {
                 .collect();
         let doubling = Value::Array(doubling).to_string();
         let unprocessable = "the server rejected our request due to an error in our request";
-        let rows: [Row<'_>; 11] = [
+        let rows: [Row<'_>; 16] = [
+            (
+                r#"[{"op":"test","path":"/data/c","value":null},{"op":"replace","path":"/data/c","value":"3"}]"#,
+                Ok(json!({"a": "1", "b": "2", "c": "3"})),
+            ),
+            (
+                r#"[{"op":"test","path":"/data/a","value":null}]"#,
+                Err((422, unprocessable)),
+            ),
+            (
+                r#"[{"op":"test","path":"/data/c","value":"3"}]"#,
+                Err((422, unprocessable)),
+            ),
+            (
+                r#"[{"op":"test","path":"/absent/c","value":null}]"#,
+                Err((422, unprocessable)),
+            ),
+            (
+                r#"[{"op":"replace","path":"/absent/c","value":"3"}]"#,
+                Err((422, unprocessable)),
+            ),
             (
                 r#"[{"op":"add","path":"/data/c","value":"3"},{"op":"remove","path":"/data/a"}]"#,
                 Ok(json!({"b": "2", "c": "3"})),
@@ -203,7 +245,10 @@ mod tests {
                     "Request entity too large: The allowed maximum operations in a JSON patch is 10000, got 10001",
                 )),
             ),
-            (&doubling, Err((422, unprocessable))),
+            (
+                &doubling,
+                Err((422, "a JSON patch may copy at most 3145728 bytes")),
+            ),
         ];
         for (body, expected) in rows {
             let found = patch(schema, &current, body.as_bytes(), FieldValidation::Warn)

@@ -126,7 +126,7 @@ impl<'a> Reader<'a> {
 
     fn nested(&mut self, read: fn(&mut Self) -> Result<Value, String>) -> Result<Value, String> {
         if self.depth == MAX_DEPTH {
-            return Err(self.wrong("exceeded max depth"));
+            return Err(self.wrong(&format!("exceeded max depth of {MAX_DEPTH}")));
         }
         self.depth += 1;
         self.at += 1;
@@ -446,7 +446,10 @@ mod tests {
                 "\"\\u00g0\"",
                 "invalid character 'g' in \\u hexadecimal character escape",
             ),
-            (deep.as_str(), "invalid character '[' exceeded max depth"),
+            (
+                deep.as_str(),
+                "invalid character '[' exceeded max depth of 500",
+            ),
         ];
         for (text, message) in rows {
             assert_eq!(parse(text.as_bytes()), Err(message.to_owned()), "{text}");
