@@ -24,7 +24,8 @@ unexport RUSTFLAGS CC CXX
 WITH_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb-prebuilt) && export ROCKSDB_LIB_DIR &&
 WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb) && export ROCKSDB_LIB_DIR &&
 WITH_TEST_TOOLS := RECKON_KUBECTL=$$(.ci/kubectl) && RECKON_MOTO=$$(.ci/moto) && RECKON_DUCKDB=$$(.ci/duckdb) && \
-	export RECKON_KUBECTL RECKON_MOTO RECKON_DUCKDB && $(WITH_ROCKSDB)
+	RECKON_HELM=$$(.ci/helm) && RECKON_PYTHON_CLIENT=$$(.ci/python-client) && \
+	export RECKON_KUBECTL RECKON_MOTO RECKON_DUCKDB RECKON_HELM RECKON_PYTHON_CLIENT && $(WITH_ROCKSDB)
 # The log's benchmarks need etcd's client and other features of common dependencies, so only `test-full` builds them.
 PACKAGES := --workspace --exclude reckon-benchmarks
 
@@ -36,8 +37,8 @@ ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-full quick test-release test-release-pgo build build-tests lint exchanges compatibility release release-pgo package \
-	bench-log bench-network clean target packages-build packages-run packages-test packages-release sudo
+.PHONY: help up test test-full quick test-release test-release-pgo build build-tests lint exchanges compatibility conformance release release-pgo \
+	package bench-log bench-network clean target packages-build packages-run packages-test packages-release sudo
 
 help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
@@ -47,6 +48,7 @@ help:
 	@echo "make build             build the program, target/debug/reckon"
 	@echo "make lint              formatting, clippy, and the linters of the scripts"
 	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
+	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test (see docs/compatibility.md)"
 	@echo "make release           build the program for production, target/release/reckon"
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
 	@echo "make package           build a .deb and a tarball of the release build, in target/packages"
@@ -79,9 +81,10 @@ build: packages-build target
 build-tests: packages-build target
 	@$(WITH_ROCKSDB) cargo test $(PACKAGES) --locked --no-run
 
-# With kube-apiserver's recorded answers, and with the data and flags of earlier releases.
+# With kube-apiserver's recorded answers, with real projects' manifests, and with the data and flags of earlier releases.
 compatibility: build-tests packages-test sudo
 	@.ci/isolated .ci/exchanges $(RECKON)
+	@.ci/manifests $(RECKON)
 	@.ci/compatibility $(RECKON)
 
 lint: packages-build packages-test target
@@ -99,6 +102,10 @@ clean:
 
 exchanges: build packages-test
 	@.ci/exchanges $(RECKON)
+
+# Variables on make's command line reach the script through its environment.
+conformance: build packages-test sudo
+	@.ci/conformance $(RECKON)
 
 release: packages-build target
 	@$(WITH_RELEASE_ROCKSDB) cargo build --release --locked
