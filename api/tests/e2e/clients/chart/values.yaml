@@ -1,0 +1,3 @@
+replicas: 1
+length: 10
+banner: true
