@@ -158,7 +158,7 @@ where
         format!("/{}", get.path)
     };
     let mut request = Request::get(path)
-        .header("user-agent", "kube-probe/1.37")
+        .header("user-agent", "kube-probe/1.36")
         .header("accept", "*/*");
     if !get
         .http_headers
