@@ -364,8 +364,11 @@ async fn who_began_to_read_before_reads_on() {
         .await
         .unwrap();
     let there = names(&scene.archive, cluster).await;
-    // The bootstrap, the default objects (too large to be merged yet), the merged file and the newest.
-    assert_eq!(there.len(), 4, "{there:?}");
+    // The 20 small files are one, apart from the newest. The large files of the default objects come before.
+    let merged: Vec<&str> = there[there.len() - 2].split('-').collect();
+    let [first, last] = [merged[0], merged[1]].map(|part| part.parse::<u64>().unwrap());
+    assert!(first + 9 <= before.last(), "{there:?}");
+    assert_eq!(last, before.last() + 9, "{there:?}");
     let directory = FileDirectory::open(scene.folder.path().join("loaded")).unwrap();
     let loaded = load(&scene.archive, &before, &directory, "state", |_| {});
     let loaded = loaded.await.unwrap();
