@@ -1,4 +1,4 @@
-//! Runs the restore scenarios of `../shared/findings/scenarios`, shell scripts that were written from public bug reports.
+//! Runs the scenarios about restores and quantities in `../shared/findings/scenarios`, shell scripts that were written from public bug reports.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,11 +6,12 @@ use std::process::Command;
 use crate::cluster::{Cluster, Options, reckon, run, said_by};
 use crate::hosts::shared;
 
-const SCENARIOS: [&str; 4] = [
+const SCENARIOS: [&str; 5] = [
     "15-restore-service-ports.sh",
     "17-restore-owned.sh",
     "18-restore-deleted-namespace.sh",
     "19-restore-time-zones.sh",
+    "03-quantities.sh",
 ];
 
 /// Each script has its own namespace. They run at the same time, because one of them spends 30 s waiting for a terminating namespace.

@@ -4,6 +4,7 @@ use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Key, Text};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
+use types::quantity::Quantity;
 use uuid::Uuid;
 
 /// The label that keeps the ReplicaSets of one Deployment apart.
@@ -14,15 +15,15 @@ pub const BY_TEMPLATE: Index = Index {
     resource: resource::REPLICA_SETS,
     name: "template",
     keys: |set| {
-        let key =
-            |owner| Fingerprint::of(&set.object.to_value()["spec"]["template"]).index_key(owner);
+        let key = |owner| Fingerprint::of(&template_of(&set.object.to_value())).index_key(owner);
         Vec::from_iter(set.meta.controller_uid().map(key))
     },
 };
 
 /// A Deployment's current pod template.
 pub struct Template<'a> {
-    json: &'a Value,
+    /// From `template_of`.
+    json: Value,
     /// The value of the hash label for a ReplicaSet that is created from it.
     pub hash: String,
     /// The Deployment's ReplicaSets that have exactly this template.
@@ -31,12 +32,12 @@ pub struct Template<'a> {
 
 impl<'a> Template<'a> {
     /// `object` is the JSON of `deployment`.
-    pub fn of(world: &'a World, deployment: &CachedObject, object: &'a Value) -> Self {
-        let json = &object["spec"]["template"];
-        let fingerprint = Fingerprint::of(json);
+    pub fn of(world: &'a World, deployment: &CachedObject, object: &Value) -> Self {
+        let json = template_of(object);
+        let fingerprint = Fingerprint::of(&object["spec"]["template"]);
         let equal = world.lookup(
             &BY_TEMPLATE,
-            &fingerprint.index_key(deployment.object.uid()),
+            &Fingerprint::of(&json).index_key(deployment.object.uid()),
         );
         Self {
             json,
@@ -55,7 +56,35 @@ impl<'a> Template<'a> {
                 .is_some_and(|hash| *hash == self.hash)
         };
         self.equal.contains(&&set.object.key)
-            || (has_hash() && contains(&set.object.to_value()["spec"]["template"], self.json, None))
+            || (has_hash() && contains(&template_of(&set.object.to_value()), &self.json, None))
+    }
+}
+
+/// An object's pod template for comparing: its requests and limits are in thousandths, whatever their spelling.
+fn template_of(object: &Value) -> Value {
+    let mut template = object["spec"]["template"].clone();
+    let Some(spec) = template.get_mut("spec") else {
+        return template;
+    };
+    in_thousandths(spec);
+    for list in ["containers", "initContainers"] {
+        let containers = spec.get_mut(list).and_then(Value::as_array_mut);
+        containers.into_iter().flatten().for_each(in_thousandths);
+    }
+    template
+}
+
+/// `owner` is a container or a pod's spec.
+fn in_thousandths(owner: &mut Value) {
+    for path in ["/resources/limits", "/resources/requests", "/overhead"] {
+        let list = owner.pointer_mut(path).and_then(Value::as_object_mut);
+        for amount in list.into_iter().flat_map(|list| list.values_mut()) {
+            let value = Quantity::from_json(amount).map(|quantity| quantity.milli_value());
+            // The largest value stands for all that are too large.
+            if let Some(value) = value.filter(|value| *value < i64::MAX) {
+                *amount = format!("{value}m").into();
+            }
+        }
     }
 }
 

@@ -35,8 +35,12 @@ fn inside(ty: &Type, list: &ListType, old: &Value, new: &mut Value) {
     match (ty, old, new) {
         (Type::Named(named), old, new) => keep_spelling(named.schema(), old, new),
         (Type::Map(ty), old, Value::Object(new)) => {
-            new.iter_mut()
-                .for_each(|(key, new)| inner(ty, &old[key], new));
+            for (key, new) in new {
+                match is_rounded(ty, &old[key], new) {
+                    true => *new = old[key].clone(),
+                    false => inner(ty, &old[key], new),
+                }
+            }
         }
         (Type::List(ty), Value::Array(old), Value::Array(new)) if *list == ListType::Atomic => {
             old.iter()
@@ -55,6 +59,18 @@ fn inside(ty: &Type, list: &ListType, old: &Value, new: &mut Value) {
         }
         _ => {}
     }
+}
+
+/// Defaults round a resource list up to thousandths. The first release did not, and rounding what it stored is no change.
+fn is_rounded(ty: &Type, old: &Value, new: &Value) -> bool {
+    let is_quantity = ty
+        .schema()
+        .is_some_and(|schema| matches!(schema.shape, Shape::Quantity));
+    is_quantity
+        && Quantity::from_json(old).is_some_and(|old| {
+            Quantity::from_json(new)
+                .is_some_and(|new| new > old && new == Quantity::milli(old.milli_value()))
+        })
 }
 
 #[cfg(test)]
@@ -85,7 +101,7 @@ mod tests {
             .get("io.k8s.api.core.v1.PodSpec")
             .unwrap();
         let container = |name: &str, memory: Value, value: &str| json!({"name": name, "env": [{"name": "E", "value": value}], "resources": {"limits": {"memory": memory}}});
-        let old = json!({"containers": [container("a", json!("1Ki"), "1Ki"), container("b", json!("1500m"), "")]});
+        let old = json!({"containers": [container("a", json!("1Ki"), "1Ki"), container("b", json!("1500m"), ""), container("d", json!("100u"), "")]});
         // name, sent, stored
         let rows = [
             ("a", json!("1024"), json!("1Ki")),
@@ -93,6 +109,8 @@ mod tests {
             ("a", json!("nonsense"), json!("nonsense")),
             ("b", json!(1.5), json!("1500m")),
             ("c", json!("1024"), json!("1024")),
+            ("d", json!("1m"), json!("100u")),
+            ("d", json!("2m"), json!("2m")),
         ];
         for (name, sent, stored) in rows {
             let mut new = json!({"containers": [container(name, sent, "1024")]});

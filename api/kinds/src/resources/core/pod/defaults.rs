@@ -1,6 +1,7 @@
 //! What a pod means by what it leaves out (Kubernetes: `SetDefaults_PodSpec` and its kin). A pod template means the same,
 //! but for what is settled only when a pod is made of it.
 
+use crate::resources::core::resource_names::round_up;
 use serde_json::{Map, Value, json};
 use types::json::{entries, items, map_at, object_at, set_default, set_default_zero, text};
 
@@ -60,6 +61,16 @@ fn pod_spec(spec: &mut Map<String, Value>) {
         each(spec, key).for_each(container);
     }
     each(spec, "volumes").for_each(volume);
+    round_resources(spec);
+    round_up(spec.get_mut("overhead"));
+}
+
+/// `owner` is a container or a pod's spec.
+fn round_resources(owner: &mut Map<String, Value>) {
+    if let Some(resources) = owner.get_mut("resources") {
+        round_up(resources.get_mut("limits"));
+        round_up(resources.get_mut("requests"));
+    }
 }
 
 fn container(container: &mut Map<String, Value>) {
@@ -68,6 +79,7 @@ fn container(container: &mut Map<String, Value>) {
     set_default_zero(container, "terminationMessagePath", "/dev/termination-log");
     set_default_zero(container, "terminationMessagePolicy", "File");
     map_at(container, "resources");
+    round_resources(container);
     for port in each(container, "ports") {
         set_default_zero(port, "protocol", "TCP");
     }
