@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use types::json::{items, text};
 
 const ID_MAX: i64 = i32::MAX as i64;
+const SYSCTL_NAME_MAX: usize = 253;
 const PROFILES: &[&str] = &["Localhost", "RuntimeDefault", "Unconfined"];
 
 pub fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
@@ -36,11 +37,27 @@ pub fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
         let (name_path, name) = (format!("{at}.sysctls[{index}].name"), text(&sysctl["name"]));
         if name.is_empty() {
             found.required(name_path, "");
+        } else if !is_sysctl_name(name) {
+            let segment = "[a-z0-9]([-_a-z0-9]*[a-z0-9])?";
+            let detail = format!(
+                r"must have at most {SYSCTL_NAME_MAX} characters and match regex ^({segment}[\./])*{segment}$"
+            );
+            found.invalid(name_path, name, detail);
         } else if seen.contains(&name) {
             found.duplicate(name_path, name);
         }
         seen.insert(name);
     }
+}
+
+fn is_sysctl_name(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    let is_segment = |segment: &str| {
+        segment.starts_with(is_plain)
+            && segment.ends_with(is_plain)
+            && segment.chars().all(|c| is_plain(c) || c == '-' || c == '_')
+    };
+    name.len() <= SYSCTL_NAME_MAX && name.split(['.', '/']).all(is_segment)
 }
 
 pub fn of_container(context: &Value, path: &str, found: &mut Findings) {
@@ -128,6 +145,36 @@ fn profiles(context: &Value, path: &str, found: &mut Findings) {
                 }
             }
             kind => found.not_supported(format!("{at}.type"), kind, PROFILES),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resources::recorded::messages;
+    use serde_json::json;
+
+    #[test]
+    fn sysctl_names_are_validated() {
+        let long = "a".repeat(SYSCTL_NAME_MAX + 1);
+        let refused: &[&str] =
+            &["spec.securityContext.sysctls[0].name must have at most 253 characters"];
+        let rows = [
+            ("kernel.shmmax", &[][..]),
+            ("net/ipv4/ip_forward", &[]),
+            ("foo-", refused),
+            ("bar..", refused),
+            ("Net.a", refused),
+            (&long, refused),
+        ];
+        for (name, expected) in rows {
+            let (spec, mut found) = (
+                json!({"securityContext": {"sysctls": [{"name": name}]}}),
+                Findings::new(),
+            );
+            of_pod(&spec, "spec", &mut found);
+            messages(name, found.0, expected);
         }
     }
 }
