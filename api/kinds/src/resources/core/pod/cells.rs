@@ -3,6 +3,7 @@
 use crate::age::{human, millis};
 use crate::table::{age, name, or_none};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use types::json::{items, text};
 
 pub fn cells(object: &Value, now_ms: i64) -> Vec<Value> {
@@ -33,14 +34,16 @@ struct Counted {
     last_restart_ms: Option<i64>,
 }
 
+fn sidecars(spec: &Value) -> BTreeSet<&str> {
+    let init = items(&spec["initContainers"]).iter();
+    let sidecars = init.filter(|container| container["restartPolicy"] == "Always");
+    sidecars.map(|container| text(&container["name"])).collect()
+}
+
 impl Counted {
     fn of(spec: &Value, status: &Value) -> Self {
-        let sidecars: Vec<&str> = items(&spec["initContainers"])
-            .iter()
-            .filter(|c| c["restartPolicy"] == "Always")
-            .map(|c| text(&c["name"]))
-            .collect();
-        let is_sidecar = |container: &&Value| sidecars.contains(&text(&container["name"]));
+        let sidecars = sidecars(spec);
+        let is_sidecar = |container: &&Value| sidecars.contains(text(&container["name"]));
         let mut counted = Self {
             total: items(&spec["containers"]).len() + sidecars.len(),
             ..Self::default()
@@ -124,16 +127,14 @@ fn reason(object: &Value) -> String {
 
 /// `Init:1/2`, `Init:CrashLoopBackOff` … while an init container is not done; None when all are.
 fn initializing(spec: &Value, status: &Value) -> Option<String> {
-    let declared = items(&spec["initContainers"]);
+    let (declared, sidecars) = (items(&spec["initContainers"]), sidecars(spec));
     for (index, container) in items(&status["initContainerStatuses"]).iter().enumerate() {
         let state = &container["state"];
         let (waiting, terminated) = (&state["waiting"], &state["terminated"]);
         if terminated["exitCode"] == 0 {
             continue;
         }
-        let sidecar = declared
-            .iter()
-            .any(|c| c["name"] == container["name"] && c["restartPolicy"] == "Always");
+        let sidecar = sidecars.contains(text(&container["name"]));
         if sidecar && is_started(container) {
             continue;
         }
@@ -187,13 +188,13 @@ fn gates(spec: &Value, status: &Value) -> String {
     if gates.is_empty() {
         return "<none>".to_owned();
     }
+    let holding = items(&status["conditions"])
+        .iter()
+        .filter(|one| one["status"] == "True");
+    let holding = BTreeSet::from_iter(holding.map(|one| text(&one["type"])));
     let open = gates
         .iter()
-        .filter(|gate| {
-            items(&status["conditions"])
-                .iter()
-                .any(|c| c["type"] == gate["conditionType"] && c["status"] == "True")
-        })
+        .filter(|gate| holding.contains(text(&gate["conditionType"])))
         .count();
     format!("{open}/{}", gates.len())
 }

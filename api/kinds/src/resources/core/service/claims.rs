@@ -5,6 +5,7 @@ use super::{HEADLESS, needs_health_check_port, needs_node_port};
 use crate::error::FieldError;
 use crate::kind::{Claim, Want};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use types::json::{items, object_at, set_default, text};
 
@@ -105,26 +106,20 @@ pub fn grant(object: &mut Value, grants: &[Claim]) {
 /// (path of the first, the number if one is named, indexes of the ports that share it). Ports that differ in protocol alone
 /// share a node port: DNS over TCP and UDP is one thing to those outside.
 fn node_ports(spec: &Value) -> Vec<(String, Option<u16>, Vec<usize>)> {
-    let mut shared: Vec<(i64, String, Option<u16>, Vec<usize>)> = Vec::new();
+    let mut shared: Vec<(String, Option<u16>, Vec<usize>)> = Vec::new();
+    // The first entry of `shared` for a port number with this node port, and under None with any.
+    let mut first = BTreeMap::new();
     for (index, port) in items(&spec["ports"]).iter().enumerate() {
         let number = port["port"].as_i64().unwrap_or_default();
         let fixed = port_number(&port["nodePort"]);
-        match shared.iter_mut().find(|(other, _, other_fixed, _)| {
-            *other == number && (fixed.is_none() || *other_fixed == fixed)
-        }) {
-            Some((.., indexes)) => indexes.push(index),
-            None => shared.push((
-                number,
-                format!("spec.ports[{index}].nodePort"),
-                fixed,
-                vec![index],
-            )),
+        let at = *first.entry((number, fixed)).or_insert(shared.len());
+        first.entry((number, None)).or_insert(at);
+        if at == shared.len() {
+            shared.push((format!("spec.ports[{index}].nodePort"), fixed, Vec::new()));
         }
+        shared[at].2.push(index);
     }
     shared
-        .into_iter()
-        .map(|(_, path, fixed, indexes)| (path, fixed, indexes))
-        .collect()
 }
 
 fn port_number(port: &Value) -> Option<u16> {

@@ -8,6 +8,7 @@ use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, labels, name, or_none};
 use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use types::json::{items, map_at, object_at, set_default, set_default_zero, text};
 
 pub use claims::{address_refused, address_taken, port_out_of_range, port_taken};
@@ -304,13 +305,26 @@ fn keep_allotted(old: &Value, new: &mut Value) {
         }
     }
     if keep_ports {
-        let mut taken: Vec<i64> = spec
+        let mut taken: BTreeSet<i64> = spec
             .get("ports")
             .map(items)
             .unwrap_or_default()
             .iter()
             .filter_map(|port| port["nodePort"].as_i64())
             .collect();
+        let identity = |number: Option<&Value>, protocol: Option<&Value>| {
+            (
+                number.and_then(Value::as_i64),
+                protocol.map(|one| text(one).to_owned()),
+            )
+        };
+        let earlier = items(&old["ports"]).iter().rev();
+        let earlier = BTreeMap::from_iter(earlier.map(|port| {
+            (
+                identity(port.get("port"), port.get("protocol")),
+                port["nodePort"].as_i64(),
+            )
+        }));
         for port in spec
             .get_mut("ports")
             .and_then(Value::as_array_mut)
@@ -318,18 +332,11 @@ fn keep_allotted(old: &Value, new: &mut Value) {
             .flatten()
             .filter_map(Value::as_object_mut)
         {
-            let before = items(&old["ports"])
-                .iter()
-                .find(|before| {
-                    Some(&before["port"]) == port.get("port")
-                        && Some(&before["protocol"]) == port.get("protocol")
-                })
-                .and_then(|before| before["nodePort"].as_i64());
-            if let Some(before) = before
-                && !taken.contains(&before)
+            let before = earlier.get(&identity(port.get("port"), port.get("protocol")));
+            if let Some(&Some(before)) = before
                 && port.get("nodePort").is_none()
+                && taken.insert(before)
             {
-                taken.push(before);
                 port.insert("nodePort".to_owned(), json!(before));
             }
         }
