@@ -7,7 +7,7 @@ mod continue_token;
 mod page;
 
 use crate::conversion;
-use crate::registry::read_at::{Moment, Place};
+use crate::registry::read_at::Moment;
 use crate::request::negotiate::{Accept, Form};
 use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
@@ -91,7 +91,9 @@ pub(crate) async fn list(
         )]));
     }
     let now_ms = now_ms(call, &accept, moment.as_ref())?;
-    let (moment, after) = starting_point(call, moment, limit).await?;
+    let (moment, token) = starting_point(call, moment, limit).await?;
+    let start = token.as_ref().map(|token| &token.start);
+    let after = start.map(|(namespace, name)| (namespace.as_str().into(), name.as_str().into()));
     let page = page(
         &moment,
         target,
@@ -102,15 +104,18 @@ pub(crate) async fn list(
     .await?;
     let mut metadata = json!({"resourceVersion": moment.revision().to_string()});
     if let Some(last) = page.more_after {
+        let carried = token.and_then(|token| token.remaining?.checked_sub(page.objects.len()));
+        let remaining = page.remaining.or(carried.filter(|_| selection.is_empty()));
         metadata["continue"] = json!(
             ContinueToken {
                 v: ContinueToken::VERSION.into(),
                 rv: moment.revision(),
-                start: last
+                start: last,
+                remaining,
             }
             .print()
         );
-        if let Some(remaining) = page.remaining {
+        if let Some(remaining) = remaining {
             metadata["remainingItemCount"] = json!(remaining);
         }
     }
@@ -134,19 +139,18 @@ pub(crate) async fn select(
     Ok(page(moment, target, selection, None, 0).await?.objects)
 }
 
-/// The moment that a list reads, and what was the last object of the page before.
+/// The moment that a list reads, and the token of the page before.
 async fn starting_point(
     call: &RequestContext,
     moment: Option<Moment>,
     limit: i64,
-) -> Result<(Moment, Option<Place>), StatusError> {
+) -> Result<(Moment, Option<ContinueToken>), StatusError> {
     let token = call.query.text("continue");
     let version = call.query.text("resourceVersion");
     let matching = call.query.text("resourceVersionMatch");
     check_match(version, matching, token)?;
     if !token.is_empty() {
         let token = ContinueToken::read(token)?;
-        let after = Some((token.start.0.as_str().into(), token.start.1.as_str().into()));
         let moment = match moment {
             Some(named) if named.revision() != token.rv => {
                 return Err(StatusError::bad_request(
@@ -156,7 +160,7 @@ async fn starting_point(
             Some(named) => named,
             None => exactly(call, token.rv).await.map_err(expired_token)?,
         };
-        return Ok((moment, after));
+        return Ok((moment, Some(token)));
     }
     let moment = match (moment, revision(call)?) {
         (Some(moment), _) => moment,

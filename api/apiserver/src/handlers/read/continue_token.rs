@@ -14,6 +14,9 @@ pub(super) struct ContinueToken {
     pub rv: u64,
     /// (namespace, name) of the last object shown.
     pub start: (String, String),
+    /// How many objects follow it, if that is known. Counting them again in the past would read each from disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining: Option<usize>,
 }
 
 impl ContinueToken {
@@ -56,6 +59,7 @@ mod tests {
             v: ContinueToken::VERSION.into(),
             rv: 42,
             start: ("a".into(), "b\"/c".into()),
+            remaining: Some(7),
         };
         assert_eq!(ContinueToken::read(&token.print()), Ok(token));
         let other = URL_SAFE_NO_PAD.encode(r#"{"v":"meta.k8s.io/v1","rv":1,"start":["a","b"]}"#);

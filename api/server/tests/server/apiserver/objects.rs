@@ -350,3 +350,25 @@ async fn a_grace_of_any_length_ends_at_a_time_that_clients_can_read() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_page_counts_the_remaining_items_after_the_cluster_has_changed() {
+    let server = server().await;
+    for number in 0..80 {
+        assert_eq!(
+            server
+                .json("POST", MAPS, map(&format!("m{number}"), "v"))
+                .await
+                .0,
+            201
+        );
+    }
+    let (_, first) = server.get(&format!("{MAPS}?limit=5")).await;
+    let remaining = first["metadata"]["remainingItemCount"].as_u64().unwrap();
+    assert_eq!(server.json("POST", MAPS, map("new", "v")).await.0, 201);
+    let token = first["metadata"]["continue"].as_str().unwrap();
+    let (_, second) = server
+        .get(&format!("{MAPS}?limit=5&continue={token}"))
+        .await;
+    assert_eq!(second["metadata"]["remainingItemCount"], remaining - 5);
+}
