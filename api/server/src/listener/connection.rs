@@ -30,9 +30,12 @@ const STREAMS_MAX: u32 = 1_000;
 /// What a client may send before it is read. Fixed, because an adaptive window costs a ping for nearly every message.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// The URL and headers of one HTTP/2 request, as in kube-apiserver. A label selector can be long.
+const HEADER_BYTES_MAX: u32 = 1 << 20;
 /// The same for clients without a certificate, which only probe health and join.
 const ANONYMOUS_STREAMS_MAX: u32 = 32;
 const ANONYMOUS_WINDOW_BYTES: u32 = 64 << 10;
+const ANONYMOUS_HEADER_BYTES_MAX: u32 = 16 << 10;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -152,6 +155,11 @@ pub(super) async fn serve(
 }
 
 fn builder(limits: &Limits, is_anonymous: bool) -> auto::Builder<TokioExecutor> {
+    let header_bytes = if is_anonymous {
+        ANONYMOUS_HEADER_BYTES_MAX
+    } else {
+        HEADER_BYTES_MAX
+    };
     let (streams, stream_window, connection_window) = if is_anonymous {
         let window = ANONYMOUS_WINDOW_BYTES;
         (ANONYMOUS_STREAMS_MAX, window, window)
@@ -167,6 +175,7 @@ fn builder(limits: &Limits, is_anonymous: bool) -> auto::Builder<TokioExecutor> 
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(streams)
+        .max_header_list_size(header_bytes)
         .initial_stream_window_size(stream_window)
         .initial_connection_window_size(connection_window)
         .keep_alive_interval(PING_INTERVAL)

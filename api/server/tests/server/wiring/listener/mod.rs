@@ -247,3 +247,13 @@ async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused(
         assert_eq!(answer.headers()["grpc-status"], "7", "{method}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_known_clients_may_send_a_long_url() {
+    let server = Server::start(limits()).await;
+    let path = format!("/version?padding={}", "a".repeat(17 << 10));
+    for (who, expected) in [(ADMIN, 200), (None, 431)] {
+        let mut client = server.http2(who).await;
+        assert_eq!(client.send(Request::get(&path), "").await.0, expected);
+    }
+}
