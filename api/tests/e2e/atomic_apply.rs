@@ -19,7 +19,7 @@ items:
 {apiVersion: v1, kind: ConfigMap, metadata: {name: m}, data: {k: first}}
 ";
 const BASE: &str = "\
-{apiVersion: v1, kind: Namespace, metadata: {name: shop}}
+{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {team: a}}}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

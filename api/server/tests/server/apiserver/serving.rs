@@ -95,7 +95,7 @@ async fn without_a_majority_a_server_lives_and_is_not_healthy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_queue_tells_callers_to_come_again() {
     let bytes = QueueLimits {
-        bytes: 20 << 10,
+        bytes: 64 << 10,
         ..QueueLimits::default()
     };
     let proposals = QueueLimits {
@@ -127,7 +127,7 @@ async fn check_full(server: &Server, which: &str) {
     const WRITERS: usize = 128;
     let create = |number: usize| async move {
         let name = format!("map-{number}");
-        let body = map(&name, &"x".repeat(8 << 10)).to_string();
+        let body = map(&name, &"x".repeat(26 << 10)).to_string();
         let answer = server.exchange("POST", MAPS, "application/json", body.into());
         (name, answer.await)
     };

@@ -22,7 +22,7 @@ fn noise(number: u64) -> String {
         char::from(b'!' + (random >> 58) as u8)
     })
     .filter(|letter| *letter != '"' && *letter != '\\')
-    .take(200 << 10)
+    .take(50 << 10)
     .collect()
 }
 
@@ -44,7 +44,8 @@ async fn keeping_less_history_makes_room_on_a_full_disk() {
     .await;
     assert_eq!(create(&server, "large").await, 201);
     let path = format!("{MAPS}/large");
-    for number in 0..200 {
+    // Space is reclaimed once a quarter of the records are deletions, so these must outnumber those of a new cluster.
+    for number in 0..800 {
         let map = json!({"metadata": {"name": "large"}, "data": {"text": noise(number)}});
         assert_eq!(server.json("PUT", &path, map).await.0, 200);
     }

@@ -96,7 +96,7 @@ async fn a_base_is_due_when_the_events_outweigh_the_last() {
     let first = base(&mut scene, When::Due(1)).await.unwrap();
     scene.write("one").await;
     assert_eq!(base(&mut scene, When::Due(1)).await, None);
-    for number in 0..60 {
+    for number in 0..300 {
         scene.write(&number.to_string()).await;
     }
     assert!(base(&mut scene, When::Due(1)).await > Some(first));
