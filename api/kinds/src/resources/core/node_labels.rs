@@ -1,40 +1,23 @@
 //! Node labels in the objects that select nodes by them: validation, and warnings about deprecated keys.
 
 use super::pod::validation;
+use super::pod::warnings::RENAMED_LABELS;
 use crate::resources::checks::Findings;
 use crate::resources::formats::indexed;
 use serde_json::Value;
 use types::json::text;
 use types::names;
 
-/// The beta key, the release that deprecated it, and its successor.
-const RENAMED: &[(&str, &str, &str)] = &[
-    ("beta.kubernetes.io/arch", "v1.14", "kubernetes.io/arch"),
-    ("beta.kubernetes.io/os", "v1.14", "kubernetes.io/os"),
-    (
-        "failure-domain.beta.kubernetes.io/region",
-        "v1.17",
-        "topology.kubernetes.io/region",
-    ),
-    (
-        "failure-domain.beta.kubernetes.io/zone",
-        "v1.17",
-        "topology.kubernetes.io/zone",
-    ),
-    (
-        "beta.kubernetes.io/instance-type",
-        "v1.17",
-        "node.kubernetes.io/instance-type",
-    ),
-];
-
 pub fn successor(key: &str) -> Option<&'static str> {
-    RENAMED.iter().find(|row| row.0 == key).map(|row| row.2)
+    RENAMED_LABELS
+        .iter()
+        .find(|row| row.0 == key)
+        .map(|row| row.2)
 }
 
 /// The warning about this key, if it is deprecated.
 pub fn deprecation(key: &str) -> Option<String> {
-    if let Some((_, since, successor)) = RENAMED.iter().find(|row| row.0 == key) {
+    if let Some((_, since, successor)) = RENAMED_LABELS.iter().find(|row| row.0 == key) {
         return Some(format!(
             "deprecated since {since}; use {successor:?} instead"
         ));

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::json::{entries, items, text};
 use types::quantity::Quantity;
 
-/// Labels of nodes that have a newer name.
-const RENAMED_LABELS: &[(&str, &str, &str)] = &[
+/// Node labels that have a newer name: the beta key, the release that deprecated it, and its successor.
+pub(crate) const RENAMED_LABELS: &[(&str, &str, &str)] = &[
     ("beta.kubernetes.io/arch", "v1.14", "kubernetes.io/arch"),
     ("beta.kubernetes.io/os", "v1.14", "kubernetes.io/os"),
     (
