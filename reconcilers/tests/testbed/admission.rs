@@ -49,7 +49,10 @@ impl Admission {
             false => self.plugins.clone(),
         };
         let env = Environment {
-            origin: Origin::Controller,
+            origin: match actor {
+                Actor::User { .. } => Origin::Client,
+                _ => Origin::Controller,
+            },
             actor: actor.clone(),
             dry_run: false,
             now,

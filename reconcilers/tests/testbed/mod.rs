@@ -6,6 +6,7 @@
 #![allow(dead_code)]
 
 mod admission;
+mod client;
 
 use admission::{Admission, NotAdmitted};
 use eventstore::{
@@ -31,6 +32,8 @@ pub struct Bed {
     pub waiting: BTreeMap<(String, Key), String>,
     /// What reconcilers did since it was last taken: `actor key: intent`.
     pub told: Vec<String>,
+    /// The reconcilers whose actions a script prints; all if it is empty.
+    pub printed: BTreeSet<String>,
     /// The reconcilers whose decisions were checked by `assert_level`, and that proposed something.
     pub levelled: BTreeSet<&'static str>,
     /// A chain over the digests of all rounds so far.
@@ -58,28 +61,16 @@ impl Bed {
     }
 
     pub fn at_level(level: u32) -> Self {
-        let kinds = [
-            ("v1", "ConfigMap", true),
-            ("v1", "Namespace", false),
-            ("v1", "Node", false),
-            ("v1", "Service", true),
-            ("apps/v1", "Deployment", true),
-            ("apps/v1", "ReplicaSet", true),
-            ("apiextensions.k8s.io/v1", "CustomResourceDefinition", false),
-            ("discovery.k8s.io/v1", "EndpointSlice", true),
-        ];
-        let kinds = kinds.map(|(api_version, kind, namespaced)| ServedKind {
-            api_version: api_version.to_owned(),
-            kind: kind.to_owned(),
-            namespaced,
-            resource: Catalog::builtin()
-                .by_kind(api_version, kind)
-                .unwrap()
-                .resource(),
+        let catalog = Catalog::builtin();
+        let kinds = catalog.served().iter().map(|kind| ServedKind {
+            api_version: kind.api_version(),
+            kind: kind.kind.clone(),
+            namespaced: kind.namespaced,
+            resource: kind.resource(),
         });
         let config = Config {
             root_ca_pem: "PEM".to_owned(),
-            kinds: kinds.into(),
+            kinds: kinds.collect(),
             server_port: Some(6443),
             ..Config::default()
         };
@@ -93,6 +84,7 @@ impl Bed {
             now: Time::parse("2026-11-21T08:00:00Z").unwrap(),
             waiting: BTreeMap::new(),
             told: Vec::new(),
+            printed: BTreeSet::new(),
             levelled: BTreeSet::new(),
             decisions: Digest::default(),
             check_level: true,

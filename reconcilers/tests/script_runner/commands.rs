@@ -1,4 +1,4 @@
-//! Scripts with golden output: `scripts/*.txt`. A block is commands, `----`, and what they print; UPDATE_GOLDEN=1 writes the output anew.
+//! The commands of scripts. A line that starts with a space continues the command before it.
 //!
 //! | command | does |
 //! |---|---|
@@ -8,160 +8,27 @@
 //! | `deployment NAME replicas image`, `replicaset NAME replicas`, `pod NAME cpu`, `service NAME`, `namespace NAME` | one of these |
 //! | `expect refusals` | from here on, a write that admission refuses is printed instead of failing the test |
 //! | `load-balancer off` | a leader without the built-in load balancer takes over |
-//! | `put KEY JSON`, `patch KEY JSON` | a new object with these fields; a merge patch |
+//! | `create JSON`, `update KEY JSON`, `status KEY JSON`, `remove KEY [Orphan\|Background\|Foreground\|force]` | a user's create, merge patches and delete, through the write path; a refusal is printed |
+//! | `put KEY JSON`, `patch KEY JSON` | a new object with these fields; a merge patch. Both are stored as they are |
 //! | `own KEY OWNER [JSON]` | adds a blocking reference to an existing owner, with these fields replaced |
 //! | `join NAME …`, `lose NAME …` | agents open sessions and report their nodes ready; their sessions are lost |
 //! | `delete KEY [finalizer]` | the API's DELETE; the finalizer is the propagation policy's |
 //! | `ready [N]`, `unready N` | that many bound pods (all) become ready, in the order of names |
 //! | `gone` | agents confirm that deleted pods are gone |
 //! | `advance SECONDS`, `round`, `settle` | time, one round, rounds until rest; these print what was done |
+//! | `only NAME …` | from here on, prints only what these reconcilers did |
 //! | `quietly settle` | the same without printing |
 //! | `show`, `cat KEY [field …]`, `column RESOURCE field …`, `events`, `waiting` | look |
 
-// The scripts are files, and a variable says whether to write them; the reconcilers themselves may do neither.
-#![allow(clippy::disallowed_methods)]
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-
-mod testbed;
-
-use eventstore::{Digest, Key};
-use reconcilers::LOGIC;
+use crate::show::show;
+use crate::testbed::{Bed, deployment, merge, node, pod, pod_spec};
+use eventstore::Key;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use testbed::{Bed, deployment, merge, node, pod, pod_spec};
+use types::deletion::{DeleteOptions, Propagation};
+use types::write::Operation;
 
-#[test]
-fn scripts() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
-    let mut paths: Vec<_> = std::fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
-        .collect();
-    paths.sort();
-    assert!(paths.len() >= 8, "the scripts are gone");
-    let update = std::env::var_os("UPDATE_GOLDEN").is_some();
-    let mut wrong = Vec::new();
-    let mut levelled = BTreeSet::new();
-    let mut decisions = String::new();
-    for path in paths {
-        let written = std::fs::read_to_string(&path).unwrap();
-        let (played, bed) = play(&written);
-        levelled.extend(bed.levelled);
-        let name = path.file_stem().unwrap().to_string_lossy();
-        writeln!(
-            decisions,
-            "{name} {} {}",
-            commands_digest(&written),
-            short(bed.decisions)
-        )
-        .unwrap();
-        if update {
-            std::fs::write(&path, &played).unwrap();
-        } else if played != written {
-            let first = written
-                .lines()
-                .zip(played.lines())
-                .enumerate()
-                .find(|(_, (written, played))| written != played);
-            let (line, (expected, got)) =
-                first.unwrap_or((written.lines().count(), ("(the end)", "(more)")));
-            wrong.push(format!(
-                "{}:{}\n  expected {expected}\n  got      {got}",
-                path.display(),
-                line + 1
-            ));
-        }
-    }
-    let every: BTreeSet<&str> = reconcilers::all(&reconcilers::Config::default())
-        .iter()
-        .map(|reconciler| reconciler.name())
-        .collect();
-    assert_eq!(
-        levelled, every,
-        "every reconciler proposes something in some script, and decides nothing on its own result"
-    );
-    assert!(
-        wrong.is_empty(),
-        "{}\nUPDATE_GOLDEN=1 writes them anew",
-        wrong.join("\n")
-    );
-    check_logic_version(&format!("{folder}/DECISIONS"), &decisions, update);
-}
-
-/// Replay trusts that one logic version always makes the same decisions. The file holds that version, and for each script a digest of its
-/// commands and one of its decisions. Even UPDATE_GOLDEN accepts other decisions for the same commands only under a new version.
-fn check_logic_version(path: &str, decisions: &str, update: bool) {
-    let (pinned, header) = (
-        std::fs::read_to_string(path).unwrap(),
-        format!("LOGIC {LOGIC}\n"),
-    );
-    let same_logic = pinned.strip_prefix(&header).unwrap_or_default();
-    let by_script = same_logic.lines().filter_map(|line| line.rsplit_once(' '));
-    let by_script: BTreeMap<&str, &str> = by_script.collect();
-    for (script, digest) in decisions.lines().filter_map(|line| line.rsplit_once(' ')) {
-        assert!(
-            by_script.get(script).is_none_or(|pinned| *pinned == digest),
-            "the decisions of the script {script} have changed: raise LOGIC in src/runtime/round.rs, then run with UPDATE_GOLDEN=1"
-        );
-    }
-    let current = header + decisions;
-    if update {
-        std::fs::write(path, &current).unwrap();
-    } else {
-        assert_eq!(
-            pinned, current,
-            "{path} is out of date: run with UPDATE_GOLDEN=1"
-        );
-    }
-}
-
-/// Of a script without its output and comments.
-fn commands_digest(script: &str) -> String {
-    let blocks = script.split("\n\n");
-    let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "----"));
-    let commands = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-    short(Digest::of(&Vec::from_iter(commands.map(str::as_bytes))))
-}
-
-fn short(digest: Digest) -> String {
-    digest.to_string()[..16].to_owned()
-}
-
-/// The script with its output as it is now, and the testbed after it.
-fn play(script: &str) -> (String, Bed) {
-    let mut bed = Bed::new();
-    // Scripts keep their objects in `default`, so it stands for an ordinary namespace.
-    bed.admission.default_is_deletable = true;
-    bed.settle();
-    bed.told.clear();
-    let mut out = String::new();
-    let mut printed = String::new();
-    let mut lines = script.lines();
-    while let Some(line) = lines.next() {
-        writeln!(out, "{line}").unwrap();
-        if line == "----" {
-            for old in lines.by_ref() {
-                if old.is_empty() {
-                    break;
-                }
-            }
-            out.push_str(&std::mem::take(&mut printed));
-            out.push('\n');
-        } else if !line.is_empty() && !line.starts_with('#') {
-            run(&mut bed, line, &mut printed);
-        }
-    }
-    out.truncate(out.trim_end().len());
-    out.push('\n');
-    (out, bed)
-}
-
-fn run(bed: &mut Bed, line: &str, out: &mut String) {
+pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words[..] {
         ["namespace", name] => bed.namespace(name),
@@ -224,6 +91,24 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
             merge(&mut object, &json_from(&words[2..]));
             bed.put(&key, &object);
         }
+        ["create", ref object @ ..] => refused(bed.create(json_from(object)).map(drop), out),
+        [verb @ ("update" | "status"), at, ref patch @ ..] => {
+            let key = key(bed, at);
+            let mut object = bed.get(&key).unwrap_or_else(|| panic!("no {key}"));
+            let operation = if verb == "status" {
+                merge(&mut object["status"], &json_from(patch));
+                Operation::Status(object)
+            } else {
+                merge(&mut object, &json_from(patch));
+                Operation::Update(object)
+            };
+            refused(bed.write(&key, operation), out);
+        }
+        ["remove", at, ref how @ ..] => {
+            let options = Operation::Delete(delete_options(how));
+            refused(bed.write(&key(bed, at), options), out);
+        }
+        ["only", ref names @ ..] => bed.printed = names.iter().map(ToString::to_string).collect(),
         ["own", at, owner, ref replaced @ ..] => own(bed, at, owner, &json_from(replaced)),
         ["join", ref names @ ..] => names.iter().for_each(|name| join(bed, name)),
         ["lose", ref names @ ..] => names.iter().for_each(|name| bed.lose_session(name)),
@@ -301,7 +186,27 @@ fn run(bed: &mut Bed, line: &str, out: &mut String) {
     }
 }
 
-fn json_from(words: &[&str]) -> Value {
+pub fn refused(result: Result<(), String>, out: &mut String) {
+    if let Err(message) = result {
+        writeln!(out, "refused: {message}").unwrap();
+    }
+}
+
+fn delete_options(words: &[&str]) -> DeleteOptions {
+    let mut options = DeleteOptions::default();
+    for word in words {
+        match *word {
+            "Orphan" => options.propagation = Some(Propagation::Orphan),
+            "Background" => options.propagation = Some(Propagation::Background),
+            "Foreground" => options.propagation = Some(Propagation::Foreground),
+            "force" => options.grace_s = Some(0),
+            _ => panic!("no such option: {word}"),
+        }
+    }
+    options
+}
+
+pub fn json_from(words: &[&str]) -> Value {
     match words {
         [] => json!({}),
         words => serde_json::from_str(&words.join(" ")).unwrap(),
@@ -341,10 +246,13 @@ fn join(bed: &mut Bed, name: &str) {
     }
 }
 
-/// `resource/name` in the namespace default, `resource//name` without one; an asterisk at a name's end stands for the first that fits.
-fn key(bed: &Bed, at: &str) -> Key {
+/// `resource/name` in the namespace default, `resource//name` without one, `resource//namespace/name` in another; an asterisk at a name's end stands for the first that fits.
+pub fn key(bed: &Bed, at: &str) -> Key {
     let (resource, namespace, name) = match at.split_once("//") {
-        Some((resource, name)) => (resource, "", name),
+        Some((resource, name)) => {
+            let (namespace, name) = name.split_once('/').unwrap_or(("", name));
+            (resource, namespace, name)
+        }
         None => {
             let (resource, name) = at.rsplit_once('/').unwrap();
             (resource, "default", name)
@@ -365,7 +273,7 @@ fn key(bed: &Bed, at: &str) -> Key {
         .clone()
 }
 
-fn is_ready(pod: &Value) -> bool {
+pub fn is_ready(pod: &Value) -> bool {
     let conditions = pod["status"]["conditions"]
         .as_array()
         .cloned()
@@ -397,6 +305,10 @@ fn told(bed: &mut Bed, out: &mut String) {
         None => {}
     };
     for line in std::mem::take(&mut bed.told) {
+        let actor = line.split(' ').next().unwrap();
+        if !bed.printed.is_empty() && !bed.printed.contains(actor) {
+            continue;
+        }
         match &mut last {
             Some((before, times)) if *before == line => *times += 1,
             _ => {
@@ -406,129 +318,4 @@ fn told(bed: &mut Bed, out: &mut String) {
         }
     }
     flush(&last);
-}
-
-fn show(bed: &Bed, out: &mut String) {
-    let number = |value: &Value| value.as_i64().unwrap_or(0);
-    for deployment in bed.list("apps/deployments") {
-        let status = &deployment["status"];
-        let conditions: Vec<String> = status["conditions"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|condition| {
-                format!(
-                    "{}={}({})",
-                    condition["type"].as_str().unwrap(),
-                    condition["status"].as_str().unwrap(),
-                    condition["reason"].as_str().unwrap()
-                )
-            })
-            .collect();
-        writeln!(
-            out,
-            "deployment {} wants={} replicas={} updated={} ready={} available={} unavailable={} revision={} {}",
-            deployment["metadata"]["name"].as_str().unwrap(),
-            deployment["spec"]["replicas"],
-            number(&status["replicas"]),
-            number(&status["updatedReplicas"]),
-            number(&status["readyReplicas"]),
-            number(&status["availableReplicas"]),
-            number(&status["unavailableReplicas"]),
-            deployment["metadata"]["annotations"]["deployment.kubernetes.io/revision"].as_str().unwrap_or("-"),
-            conditions.join(" "),
-        )
-        .unwrap();
-    }
-    for set in bed.list("apps/replicasets") {
-        let status = &set["status"];
-        writeln!(
-            out,
-            "replicaset {} size={} replicas={} ready={} available={} terminating={} revision={}",
-            set["metadata"]["name"].as_str().unwrap(),
-            set["spec"]["replicas"],
-            number(&status["replicas"]),
-            number(&status["readyReplicas"]),
-            number(&status["availableReplicas"]),
-            number(&status["terminatingReplicas"]),
-            set["metadata"]["annotations"]["deployment.kubernetes.io/revision"]
-                .as_str()
-                .unwrap_or("-"),
-        )
-        .unwrap();
-    }
-    let mut pods: BTreeMap<String, usize> = BTreeMap::new();
-    for pod in bed.list("pods") {
-        let owner = pod["metadata"]["ownerReferences"][0]["name"]
-            .as_str()
-            .map_or_else(
-                || pod["metadata"]["name"].as_str().unwrap().to_owned(),
-                |owner| format!("{owner}-*"),
-            );
-        let state = match (
-            pod["metadata"]["deletionTimestamp"].is_string(),
-            is_ready(&pod),
-        ) {
-            (true, _) => "terminating",
-            (false, true) => "ready",
-            (false, false) => "not ready",
-        };
-        let node = pod["spec"]["nodeName"].as_str().unwrap_or("-");
-        *pods
-            .entry(format!("pod {owner} on {node}: {state}"))
-            .or_insert(0) += 1;
-    }
-    for (line, count) in pods {
-        writeln!(out, "{line} x{count}").unwrap();
-    }
-    for node in bed.list("nodes") {
-        let taints: Vec<String> = node["spec"]["taints"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|taint| {
-                format!(
-                    "{}:{}",
-                    taint["key"].as_str().unwrap(),
-                    taint["effect"].as_str().unwrap()
-                )
-            })
-            .collect();
-        let ready = node["status"]["conditions"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .find(|condition| condition["type"] == "Ready")
-            .map_or("-", |ready| ready["status"].as_str().unwrap());
-        writeln!(
-            out,
-            "node {} ready={ready} {}",
-            node["metadata"]["name"].as_str().unwrap(),
-            taints.join(" ")
-        )
-        .unwrap();
-    }
-    for slice in bed.list("discovery.k8s.io/endpointslices") {
-        let endpoints: Vec<String> = slice["endpoints"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|endpoint| {
-                format!(
-                    "{}={}",
-                    endpoint["addresses"][0].as_str().unwrap(),
-                    endpoint["conditions"]["ready"]
-                )
-            })
-            .collect();
-        writeln!(
-            out,
-            "slice of {}: {}",
-            slice["metadata"]["labels"]["kubernetes.io/service-name"]
-                .as_str()
-                .unwrap(),
-            endpoints.join(" ")
-        )
-        .unwrap();
-    }
 }
