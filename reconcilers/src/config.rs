@@ -1,20 +1,7 @@
 //! The reconcilers' configuration, and the list of all reconcilers.
 
-use crate::controllers::definition::CustomDefinitions;
-use crate::controllers::deployment::Deployments;
-use crate::controllers::endpoint_slice::EndpointSlices;
-use crate::controllers::event_retention::EventRetention;
-use crate::controllers::flow_schema::FlowSchemas;
-use crate::controllers::garbage_collector::GarbageCollector;
-use crate::controllers::load_balancer::LoadBalancers;
-use crate::controllers::namespace::Namespaces;
-use crate::controllers::node_health::NodeHealth;
-use crate::controllers::node_ipam::NodeIpam;
-use crate::controllers::pod_gc::PodGc;
-use crate::controllers::replica_set::ReplicaSets;
+use crate::controllers;
 use crate::controllers::served_kinds::{ServedKind, ServedKinds};
-use crate::controllers::service_account::ServiceAccounts;
-use crate::controllers::taint_eviction::TaintEviction;
 use crate::runtime::{Reconciler, Reconcilers};
 use crate::scheduler::Scheduler;
 use crate::world::{Index, World};
@@ -92,32 +79,47 @@ pub fn all_indexes() -> Vec<Index> {
 pub fn all(config: &Config) -> Reconcilers {
     let kinds = || ServedKinds(config.kinds.clone());
     let mut all: Vec<Box<dyn Reconciler>> = vec![
-        Box::new(NodeHealth),
-        Box::new(NodeIpam {
+        // Nodes.
+        Box::new(controllers::node_health::NodeHealth),
+        Box::new(controllers::node_ipam::NodeIpam {
             cluster_cidr: config.cluster_cidr,
             service_cidr: config.service_cidr,
         }),
-        Box::new(TaintEviction {
+        Box::new(controllers::taint_eviction::TaintEviction {
             node_grace_ms: config.node_grace_ms,
         }),
-        Box::new(Deployments),
-        Box::new(ReplicaSets),
+        // Long-running workloads.
+        Box::new(controllers::deployment::Deployments),
+        Box::new(controllers::replica_set::ReplicaSets),
+        // Batch workloads.
+
+        // Autoscaling.
+
+        // Storage.
+
+        // Local volumes.
+
+        // Scheduling.
         Box::new(Scheduler::default()),
-        Box::new(EndpointSlices),
-        Box::new(Namespaces { kinds: kinds() }),
-        Box::new(ServiceAccounts {
+        // Policy.
+
+        // Services.
+        Box::new(controllers::endpoint_slice::EndpointSlices),
+        // Namespaces, definitions and cleanup.
+        Box::new(controllers::namespace::Namespaces { kinds: kinds() }),
+        Box::new(controllers::service_account::ServiceAccounts {
             root_ca_pem: config.root_ca_pem.clone(),
         }),
-        Box::new(GarbageCollector { kinds: kinds() }),
-        Box::new(CustomDefinitions { kinds: kinds() }),
-        Box::new(FlowSchemas),
-        Box::new(PodGc),
-        Box::new(EventRetention {
+        Box::new(controllers::garbage_collector::GarbageCollector { kinds: kinds() }),
+        Box::new(controllers::definition::CustomDefinitions { kinds: kinds() }),
+        Box::new(controllers::flow_schema::FlowSchemas),
+        Box::new(controllers::pod_gc::PodGc),
+        Box::new(controllers::event_retention::EventRetention {
             ttl_ms: config.event_ttl_ms,
         }),
     ];
     if config.load_balancer {
-        all.push(Box::new(LoadBalancers {
+        all.push(Box::new(controllers::load_balancer::LoadBalancers {
             server_port: config.server_port,
         }));
     }

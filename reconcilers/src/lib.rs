@@ -20,6 +20,6 @@ pub use runtime::{
 };
 pub use world::{
     CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Owner, Pod,
-    PodPhase, PodTerm, PortUse, PreferredTerm, Resources, Spread, Taint, Toleration, Topology,
-    TypedView, World, WorldChange, resource,
+    PodPhase, PodTemplate, PodTerm, PortUse, PreferredTerm, Resources, Spread, Taint, Toleration,
+    Topology, TypedView, World, WorldChange, resource,
 };

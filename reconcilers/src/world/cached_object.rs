@@ -2,14 +2,14 @@
 //!
 //! Other kinds are decoded on demand and are not kept decoded. An object that cannot be decoded is reported, and never causes a panic.
 
-use super::{Meta, Node, Pod};
+use super::{Meta, Node, Pod, resource};
 use eventstore::{Object, Text};
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CachedObject {
     pub object: Arc<Object>,
-    pub meta: Meta,
+    pub meta: Arc<Meta>,
     pub view: TypedView,
 }
 
@@ -24,35 +24,31 @@ pub enum TypedView {
     Unreadable(String),
 }
 
-/// The resources that reconcilers know by name.
-pub mod resource {
-    /// In a trigger: every resource.
-    pub const ANY: &str = "*";
-    pub const CONFIG_MAPS: &str = "configmaps";
-    pub const DEPLOYMENTS: &str = "apps/deployments";
-    pub const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
-    pub const EVENTS: &str = "events";
-    pub const NAMESPACES: &str = "namespaces";
-    pub const NODES: &str = "nodes";
-    pub const PODS: &str = "pods";
-    pub const REPLICA_SETS: &str = "apps/replicasets";
-    pub const SERVICES: &str = "services";
-    pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
-}
-
 impl CachedObject {
     pub fn read(object: &Arc<Object>) -> Self {
         match Meta::read(object) {
             Ok(meta) => Self {
                 object: object.clone(),
-                meta,
+                meta: Arc::new(meta),
                 view: TypedView::read(object),
             },
             Err(why) => Self {
                 object: object.clone(),
-                meta: Meta::default(),
+                meta: Arc::default(),
                 view: TypedView::Unreadable(why),
             },
+        }
+    }
+
+    /// Saves memory by using the other object's copy of the metadata and of the pod template, where they are equal.
+    pub(super) fn share_with(&mut self, other: &Self) {
+        if self.meta == other.meta {
+            self.meta = other.meta.clone();
+        }
+        if let (TypedView::Pod(pod), Some(other)) = (&mut self.view, other.pod())
+            && pod.template == other.template
+        {
+            pod.template = other.template.clone();
         }
     }
 

@@ -12,9 +12,10 @@ mod node;
 mod node_readiness;
 mod node_use;
 mod pod;
+pub mod resource;
 mod topology;
 
-pub use cached_object::{CachedObject, TypedView, resource};
+pub use cached_object::{CachedObject, TypedView};
 pub use delta::{Delta, WorldChange};
 pub use index::Index;
 pub use json::rfc3339;
@@ -22,7 +23,7 @@ pub use meta::{Meta, Owner};
 pub use node::{Node, Taint};
 pub use node_readiness::NodeReadiness;
 pub use node_use::{NodeUse, PortUse, weight_of};
-pub use pod::{HostPort, Pod};
+pub use pod::{HostPort, Pod, PodTemplate};
 pub use topology::{PodTerm, Spread, Topology};
 pub use types::pod::{NodeTerm, PodPhase, PreferredTerm};
 pub use types::resources::Resources;
@@ -364,7 +365,15 @@ impl World {
         if let Some(before) = &before {
             self.unindex(before);
         }
-        let after = object.map(|object| Arc::new(CachedObject::read(object)));
+        let after = object.map(|object| {
+            let mut after = CachedObject::read(object);
+            // Generated names put an owner's dependents next to each other.
+            let neighbors = [self.objects.get_prev(key), self.objects.get_next(key)];
+            for (_, neighbor) in neighbors.into_iter().flatten() {
+                after.share_with(neighbor);
+            }
+            Arc::new(after)
+        });
         match &after {
             Some(after) => {
                 self.objects.insert(key.clone(), after.clone());

@@ -3,6 +3,8 @@
 use super::{CachedObject, PodTerm, Topology};
 use eventstore::{Text, Time};
 use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::sync::Arc;
 use types::pod::{ContainerPort, Fields, NodeTerm, PodCondition, PodPhase, PodSpec, PreferredTerm};
 use types::resources::Resources;
 use types::toleration::Toleration;
@@ -20,6 +22,15 @@ pub struct Pod {
     pub ips: Vec<Text>,
     /// The most that its containers were restarted.
     pub restarts: i64,
+    pub hostname: Option<Text>,
+    pub subdomain: Option<Text>,
+    /// Its fields are also reached directly: `pod.requests`.
+    pub template: Arc<PodTemplate>,
+}
+
+/// The part of a pod's spec that is equal for all pods of one workload, which therefore share one copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PodTemplate {
     pub grace_s: i64,
     /// What it asks of a node, `pods` (1) among it.
     pub requests: Resources,
@@ -35,8 +46,14 @@ pub struct Pod {
     pub preferred_terms: Vec<PreferredTerm>,
     pub topology: Option<Box<Topology>>,
     pub tolerations: Vec<Toleration>,
-    pub hostname: Option<Text>,
-    pub subdomain: Option<Text>,
+}
+
+impl Deref for Pod {
+    type Target = PodTemplate;
+
+    fn deref(&self) -> &PodTemplate {
+        &self.template
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,8 +98,6 @@ impl Pod {
     pub(super) fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
         let types::pod::Pod { spec, status, .. } =
             types::pod::Pod::decode(json, Fields::CONTROLLERS)?;
-        let mut requests = spec.requests();
-        requests.0.insert("pods".into(), 1);
         let ready = status
             .condition("Ready")
             .filter(|ready| ready.status == "True");
@@ -111,6 +126,18 @@ impl Pod {
                 listed => listed.iter().map(|listed| listed.ip.clone()).collect(),
             },
             restarts: restarts.max().unwrap_or(0),
+            hostname: non_empty(&spec.hostname),
+            subdomain: non_empty(&spec.subdomain),
+            template: Arc::new(PodTemplate::of(spec)),
+        })
+    }
+}
+
+impl PodTemplate {
+    fn of(spec: PodSpec) -> Self {
+        let mut requests = spec.requests();
+        requests.0.insert("pods".into(), 1);
+        Self {
             grace_s: spec.termination_grace_period_seconds.unwrap_or(30),
             requests,
             host_ports: host_ports(&spec),
@@ -137,9 +164,7 @@ impl Pod {
                 spec.topology_spread_constraints,
             ),
             tolerations: spec.tolerations,
-            hostname: non_empty(&spec.hostname),
-            subdomain: non_empty(&spec.subdomain),
-        })
+        }
     }
 }
 
@@ -213,17 +238,20 @@ mod tests {
             ready_since: Time::parse("2026-01-02T03:04:05Z"),
             ips: vec!["192.0.2.7".into()],
             restarts: 2,
-            grace_s: 30,
-            requests: Resources([("cpu".into(), 500), ("pods".into(), 1)].into()),
-            host_ports: vec![HostPort {
-                ip: "0.0.0.0".into(),
-                protocol: "TCP".into(),
-                port: 80,
-            }],
-            named_ports: [(("web".into(), "TCP".into()), 80)].into(),
-            priority: 7,
-            scheduler: "default-scheduler".into(),
             hostname: Some("h".into()),
+            template: Arc::new(PodTemplate {
+                grace_s: 30,
+                requests: Resources([("cpu".into(), 500), ("pods".into(), 1)].into()),
+                host_ports: vec![HostPort {
+                    ip: "0.0.0.0".into(),
+                    protocol: "TCP".into(),
+                    port: 80,
+                }],
+                named_ports: [(("web".into(), "TCP".into()), 80)].into(),
+                priority: 7,
+                scheduler: "default-scheduler".into(),
+                ..PodTemplate::default()
+            }),
             ..Pod::default()
         };
         assert_eq!(

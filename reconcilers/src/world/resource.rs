@@ -1,0 +1,30 @@
+//! The resources that reconcilers know by name.
+
+/// In a trigger: every resource.
+pub const ANY: &str = "*";
+pub const CLUSTER_ROLES: &str = "rbac.authorization.k8s.io/clusterroles";
+pub const CONFIG_MAPS: &str = "configmaps";
+pub const CONTROLLER_REVISIONS: &str = "apps/controllerrevisions";
+pub const CRON_JOBS: &str = "batch/cronjobs";
+pub const DAEMON_SETS: &str = "apps/daemonsets";
+pub const DEPLOYMENTS: &str = "apps/deployments";
+pub const ENDPOINTS: &str = "endpoints";
+pub const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
+pub const EVENTS: &str = "events";
+pub const HORIZONTAL_POD_AUTOSCALERS: &str = "autoscaling/horizontalpodautoscalers";
+pub const JOBS: &str = "batch/jobs";
+pub const LEASES: &str = "coordination.k8s.io/leases";
+pub const NAMESPACES: &str = "namespaces";
+pub const NODES: &str = "nodes";
+pub const PERSISTENT_VOLUMES: &str = "persistentvolumes";
+pub const PERSISTENT_VOLUME_CLAIMS: &str = "persistentvolumeclaims";
+pub const PODS: &str = "pods";
+pub const POD_DISRUPTION_BUDGETS: &str = "policy/poddisruptionbudgets";
+pub const REPLICA_SETS: &str = "apps/replicasets";
+pub const REPLICATION_CONTROLLERS: &str = "replicationcontrollers";
+pub const RESOURCE_QUOTAS: &str = "resourcequotas";
+pub const SERVICES: &str = "services";
+pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
+pub const SERVICE_CIDRS: &str = "networking.k8s.io/servicecidrs";
+pub const STATEFUL_SETS: &str = "apps/statefulsets";
+pub const STORAGE_CLASSES: &str = "storage.k8s.io/storageclasses";
