@@ -4,25 +4,17 @@
 //! of its own, which expects the ReplicaSet's revision, so an older decision never undoes a concurrent scale.
 
 mod failure;
-mod pod;
-mod rank;
 mod status;
 
 use crate::controllers::claim::Ownership;
-use crate::controllers::generated_name::suffix;
-use crate::runtime::change::{absent, active_namespace, create, delete, unchanged};
-use crate::runtime::events::{MAX_SINGLE_EVENTS, record_event};
+use crate::controllers::owned_pods::{self, BURST, OwnedPod, rank, template};
 use crate::runtime::{Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Index, Pod, World, resource};
-use eventstore::{Intent, Key, Time};
+use crate::world::{CachedObject, Index, World, resource};
+use eventstore::{Key, Time};
 use std::sync::Arc;
 use types::decode;
-use types::events::{EventSpec, Severity};
 use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
 use types::selector::LabelSelector;
-
-/// How many pods one decision makes or deletes; what is left follows once these are folded.
-const BURST: usize = 500;
 
 pub const NAME: &str = "replicaset-controller";
 
@@ -82,23 +74,6 @@ fn decode_spec(cached: &CachedObject) -> Result<(ReplicaSetSpec, LabelSelector),
     Ok((spec, selector))
 }
 
-/// A pod of the set, with its view.
-struct Held {
-    cached: Arc<CachedObject>,
-    pod: Pod,
-}
-
-/// The active pods, and those that have finished or are terminating.
-fn partition(pods: &[Arc<CachedObject>]) -> (Vec<Held>, Vec<Held>) {
-    let held = pods.iter().filter_map(|cached| {
-        Some(Held {
-            cached: cached.clone(),
-            pod: cached.pod()?.clone(),
-        })
-    });
-    held.partition(|held| held.pod.active(&held.cached))
-}
-
 fn decide_set(
     world: &World,
     cached: &Arc<CachedObject>,
@@ -114,23 +89,26 @@ fn decide_set(
             ..Decision::default()
         };
     }
-    let (active, others) = partition(&claim.held);
+    let (mut active, others): (Vec<_>, Vec<_>) =
+        OwnedPod::all(&claim.held).partition(OwnedPod::active);
     let replicas = i64::from(spec.replicas.unwrap_or(1));
     let mut counted = status::count(spec, &active, &others, now);
     let mut decision = Decision::nothing();
     if !cached.object.is_terminating() {
         let missing = replicas - active.len() as i64;
         if missing > 0 {
-            decision.drafts = create_pods(world, cached, missing as usize, now);
+            decision.drafts = create_pods(world, cached, missing as usize);
             counted.made(decision.drafts.len());
         } else if missing < 0 {
-            let leaving: Vec<&Held> = rank::first_to_go(world, cached, &active)
-                .into_iter()
-                .take(missing.unsigned_abs().min(BURST as u64) as usize)
-                .collect();
-            decision.drafts = scale_down(world, cached, &leaving, now);
-            counted.left(spec, &leaving, now);
+            let crowds = rank::crowds(world, cached, &active);
+            rank::sort_for_deletion(&mut active, &crowds);
+            let leaving = &active[..BURST.min(missing.unsigned_abs() as usize)];
+            let intent = format!("delete a pod of {}", cached.object.key.name);
+            let delete = |held: &OwnedPod| owned_pods::delete(cached, held.cached, intent.clone());
+            decision.drafts = leaving.iter().map(delete).collect();
+            counted.left(spec, leaving, now);
         }
+        owned_pods::record_events(NAME, world, cached, &mut decision.drafts, now);
     }
     // Counted as these drafts will have it, so that the status is written once; should one be rejected, the next decision says so.
     decision
@@ -148,124 +126,15 @@ fn decide_set(
     decision
 }
 
-fn create_pods(world: &World, set: &Arc<CachedObject>, missing: usize, now: Time) -> Vec<Draft> {
+fn create_pods(world: &World, set: &CachedObject, missing: usize) -> Vec<Draft> {
     if !world.namespace_is_active(&set.object.key.namespace) {
         return Vec::new();
     }
-    let written = set.object.to_value();
-    let mut drafts = Vec::new();
-    let mut names = Vec::new();
-    for number in 0..missing.min(BURST) {
-        let key = free_name(world, set, number);
-        let pod = pod::from_template(set, &written["spec"]["template"], &key.name);
-        names.push(key.name.to_string());
-        drafts.push(Draft {
-            intent: Intent::Reconcile {
-                what: format!("create a pod of {}", set.object.key.name).into(),
-            },
-            expectations: vec![
-                absent(&key),
-                unchanged(set),
-                active_namespace(&key.namespace),
-            ],
-            writes: vec![create(&key, pod)],
-        });
-    }
-    record_pod_events(
-        world,
-        set,
-        "SuccessfulCreate",
-        "Created pod",
-        &names,
-        &mut drafts,
-        now,
-    );
-    drafts
-}
-
-fn scale_down(world: &World, set: &Arc<CachedObject>, leaving: &[&Held], now: Time) -> Vec<Draft> {
-    let mut drafts = Vec::new();
-    let mut names = Vec::new();
-    for held in leaving {
-        names.push(held.cached.object.key.name.to_string());
-        drafts.push(Draft {
-            intent: Intent::Reconcile {
-                what: format!("delete a pod of {}", set.object.key.name).into(),
-            },
-            expectations: vec![unchanged(&held.cached), unchanged(set)],
-            writes: vec![delete(&held.cached)],
-        });
-    }
-    record_pod_events(
-        world,
-        set,
-        "SuccessfulDelete",
-        "Deleted pod",
-        &names,
-        &mut drafts,
-        now,
-    );
-    drafts
-}
-
-/// One Event object a pod, beside the pod; with many, one for all of them beside the first.
-fn record_pod_events(
-    world: &World,
-    set: &CachedObject,
-    reason: &str,
-    what: &str,
-    names: &[String],
-    drafts: &mut [Draft],
-    now: Time,
-) {
-    let event = |message: String| EventSpec {
-        component: NAME,
-        severity: Severity::Normal,
-        reason,
-        message,
+    let (written, name) = (set.object.to_value(), &set.object.key.name);
+    let create = |number| {
+        let key = template::free_name(world, set, name, number);
+        let pod = template::from_template(set, &written["spec"]["template"], &key.name);
+        owned_pods::create(set, &key, pod, format!("create a pod of {name}"))
     };
-    if names.len() <= MAX_SINGLE_EVENTS {
-        for (name, draft) in names.iter().zip(drafts) {
-            draft.writes.extend(record_event(
-                world,
-                set,
-                &event(format!("{what}: {name}")),
-                now,
-            ));
-        }
-    } else if let Some(draft) = drafts.first_mut() {
-        let message = format!(
-            "{what}s: {} and {} more",
-            names[..MAX_SINGLE_EVENTS].join(", "),
-            names.len() - MAX_SINGLE_EVENTS
-        );
-        draft
-            .writes
-            .extend(record_event(world, set, &event(message), now));
-    }
-}
-
-/// The set's name and five letters that derive from the set, the world it is decided in, and which of the pods it is.
-fn free_name(world: &World, set: &CachedObject, number: usize) -> Key {
-    let key = &set.object.key;
-    // A name of a pod may be 63 letters long where it becomes a host name; the set's part gives way, as in Kubernetes.
-    let base: String = key.name.chars().take(63 - 6).collect();
-    let mut attempt = 0_u64;
-    loop {
-        let seed: [&[u8]; 4] = [
-            set.object.stamps.uid.as_bytes(),
-            &world.revision.to_be_bytes(),
-            &(number as u64).to_be_bytes(),
-            &attempt.to_be_bytes(),
-        ];
-        let pod = Key::new(
-            resource::PODS,
-            key.namespace.clone(),
-            format!("{base}-{}", suffix(&seed)),
-        );
-        if world.get(&pod).is_none() {
-            return pod;
-        }
-        attempt += 1;
-    }
+    (0..missing.min(BURST)).map(create).collect()
 }

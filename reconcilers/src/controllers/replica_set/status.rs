@@ -1,6 +1,6 @@
 //! A ReplicaSet's status, counted from its pods. Only this controller writes it.
 
-use super::Held;
+use crate::controllers::owned_pods::OwnedPod;
 use crate::runtime::Draft;
 use crate::runtime::change::{unchanged, update_status};
 use crate::world::CachedObject;
@@ -24,7 +24,12 @@ pub struct Counted {
     pub available_at: Option<Time>,
 }
 
-pub(super) fn count(spec: &ReplicaSetSpec, active: &[Held], others: &[Held], now: Time) -> Counted {
+pub(super) fn count(
+    spec: &ReplicaSetSpec,
+    active: &[OwnedPod],
+    others: &[OwnedPod],
+    now: Time,
+) -> Counted {
     let mut counted = Counted::default();
     for held in active {
         counted.add(spec, held, 1, now);
@@ -51,9 +56,9 @@ fn fully_labeled(spec: &ReplicaSetSpec, pod: &CachedObject) -> bool {
 }
 
 impl Counted {
-    fn add(&mut self, spec: &ReplicaSetSpec, held: &Held, times: i64, now: Time) {
+    fn add(&mut self, spec: &ReplicaSetSpec, held: &OwnedPod, times: i64, now: Time) {
         self.replicas += times;
-        self.fully_labeled += times * i64::from(fully_labeled(spec, &held.cached));
+        self.fully_labeled += times * i64::from(fully_labeled(spec, held.cached));
         self.ready += times * i64::from(held.pod.ready);
         self.available += times * i64::from(held.pod.available(min_ready_s(spec), now).is_ok());
     }
@@ -65,7 +70,7 @@ impl Counted {
     }
 
     /// These pods are deleted: those with a node, or with finalizers, are still there for a while.
-    pub(super) fn left(&mut self, spec: &ReplicaSetSpec, leaving: &[&Held], now: Time) {
+    pub(super) fn left(&mut self, spec: &ReplicaSetSpec, leaving: &[OwnedPod], now: Time) {
         for held in leaving {
             self.add(spec, held, -1, now);
             let stays = pod_grace_s(held.pod.node.is_some(), held.pod.grace_s, None) > 0

@@ -1,6 +1,6 @@
 //! Which pods go first when there are too many. Source: Kubernetes' ActivePodsWithRanks, KEP-2255 (pod deletion cost).
 
-use super::Held;
+use super::OwnedPod;
 use crate::world::{CachedObject, PodPhase, TypedView, World, resource};
 use eventstore::Text;
 use std::cmp::Reverse;
@@ -19,15 +19,13 @@ type Rank = (
     Text,
 );
 
-pub fn first_to_go<'a>(world: &World, set: &CachedObject, active: &'a [Held]) -> Vec<&'a Held> {
-    let crowds = crowds(world, set, active);
-    let mut order: Vec<&Held> = active.iter().collect();
-    order.sort_by_cached_key(|held| rank(held, &crowds));
-    order
+/// Sorts pods so that those to delete first come first. `crowds` may be empty, and then the nodes do not matter.
+pub fn sort_for_deletion(pods: &mut [OwnedPod], crowds: &BTreeMap<Text, usize>) {
+    pods.sort_by_cached_key(|held| rank(held, crowds));
 }
 
-fn rank(held: &Held, crowds: &BTreeMap<Text, usize>) -> Rank {
-    let Held { cached, pod } = held;
+fn rank(held: &OwnedPod, crowds: &BTreeMap<Text, usize>) -> Rank {
+    let OwnedPod { cached, pod } = held;
     let cost = cached
         .meta
         .annotation("controller.kubernetes.io/pod-deletion-cost")
@@ -63,7 +61,7 @@ fn rank(held: &Held, crowds: &BTreeMap<Text, usize>) -> Rank {
 }
 
 /// How many active pods of this set, and of the other sets of its Deployment, are on each node.
-fn crowds(world: &World, set: &CachedObject, active: &[Held]) -> BTreeMap<Text, usize> {
+pub fn crowds(world: &World, set: &CachedObject, active: &[OwnedPod]) -> BTreeMap<Text, usize> {
     let mut crowds: BTreeMap<Text, usize> = BTreeMap::new();
     let mut count = |node: &Option<Text>| {
         if let Some(node) = node {
