@@ -12,6 +12,7 @@ mod node;
 mod node_readiness;
 mod node_use;
 mod pod;
+mod pod_volumes;
 pub mod resource;
 mod topology;
 
@@ -24,6 +25,7 @@ pub use node::{Node, Taint};
 pub use node_readiness::NodeReadiness;
 pub use node_use::{NodeUse, PortUse, weight_of};
 pub use pod::{HostPort, Pod, PodTemplate};
+pub use pod_volumes::{DiskKind, InlineDisk, PODS_BY_CLAIM, PodClaim};
 pub use topology::{PodTerm, Spread, Topology};
 pub use types::pod::{NodeTerm, PodPhase, PreferredTerm};
 pub use types::resources::Resources;

@@ -1,5 +1,6 @@
 //! The summary of a Pod that the world keeps. It is computed from `types::pod::Pod`, which is too large to keep for every pod.
 
+use super::pod_volumes::{self, InlineDisk, PodClaim};
 use super::{CachedObject, PodTerm, Topology};
 use eventstore::{Text, Time};
 use std::collections::BTreeMap;
@@ -24,6 +25,8 @@ pub struct Pod {
     pub restarts: i64,
     pub hostname: Option<Text>,
     pub subdomain: Option<Text>,
+    /// The PersistentVolumeClaims of its volumes, each once. They are not in the template, because each pod of a StatefulSet has its own.
+    pub claims: Box<[PodClaim]>,
     /// Its fields are also reached directly: `pod.requests`.
     pub template: Arc<PodTemplate>,
 }
@@ -35,6 +38,7 @@ pub struct PodTemplate {
     /// What it asks of a node, `pods` (1) among it.
     pub requests: Resources,
     pub host_ports: Vec<HostPort>,
+    pub disks: Vec<InlineDisk>,
     /// Named container ports: name, protocol -> number, the first of a name.
     pub named_ports: BTreeMap<(Text, Text), i64>,
     pub priority: i64,
@@ -96,8 +100,12 @@ impl Pod {
     }
 
     pub(super) fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
-        let types::pod::Pod { spec, status, .. } =
-            types::pod::Pod::decode(json, Fields::CONTROLLERS)?;
+        let types::pod::Pod {
+            metadata,
+            spec,
+            status,
+            ..
+        } = types::pod::Pod::decode(json, Fields::CONTROLLERS)?;
         let ready = status
             .condition("Ready")
             .filter(|ready| ready.status == "True");
@@ -128,6 +136,7 @@ impl Pod {
             restarts: restarts.max().unwrap_or(0),
             hostname: non_empty(&spec.hostname),
             subdomain: non_empty(&spec.subdomain),
+            claims: pod_volumes::claims(&metadata.name, &spec),
             template: Arc::new(PodTemplate::of(spec)),
         })
     }
@@ -141,6 +150,7 @@ impl PodTemplate {
             grace_s: spec.termination_grace_period_seconds.unwrap_or(30),
             requests,
             host_ports: host_ports(&spec),
+            disks: pod_volumes::disks(&spec),
             named_ports: named_ports(&spec),
             priority: spec.priority,
             scheduler: spec

@@ -20,9 +20,19 @@ impl Fields {
     pub const CONTROLLERS: Self = {
         const CONTAINER: Fields =
             Fields(&[("resources", ALL), ("ports", ALL), ("restartPolicy", ALL)]);
+        const VOLUME: Fields = Fields(&[
+            ("name", ALL),
+            ("persistentVolumeClaim", ALL),
+            ("ephemeral", ALL),
+            ("gcePersistentDisk", ALL),
+            ("awsElasticBlockStore", ALL),
+            ("iscsi", ALL),
+            ("rbd", ALL),
+        ]);
         const SPEC: Fields = Fields(&[
             ("containers", CONTAINER),
             ("initContainers", CONTAINER),
+            ("volumes", VOLUME),
             ("nodeName", ALL),
             ("overhead", ALL),
             ("resources", ALL),
@@ -38,7 +48,8 @@ impl Fields {
             ("hostname", ALL),
             ("subdomain", ALL),
         ]);
-        Self(&[("spec", SPEC), ("status", ALL)])
+        const NAME: Fields = Fields(&[("name", ALL)]);
+        Self(&[("metadata", NAME), ("spec", SPEC), ("status", ALL)])
     };
 
     /// `spec.nodeName`, and the input of `PodSpec::references`.

@@ -29,6 +29,47 @@ pub struct Volume {
     pub projected: Option<Projected>,
     #[serde(rename = "downwardAPI")]
     pub downward_api: Option<DownwardVolume>,
+    pub persistent_volume_claim: Option<ClaimVolume>,
+    pub ephemeral: Option<EphemeralVolume>,
+    pub gce_persistent_disk: Option<Box<Disk>>,
+    pub aws_elastic_block_store: Option<Box<Disk>>,
+    pub iscsi: Option<Box<Disk>>,
+    pub rbd: Option<Box<Disk>>,
+}
+
+impl Volume {
+    /// The name of the PersistentVolumeClaim behind this volume of the named pod, if it has one.
+    pub fn claim_name(&self, pod_name: &str) -> Option<String> {
+        match (&self.persistent_volume_claim, &self.ephemeral) {
+            (Some(claim), _) => Some(claim.claim_name.clone()),
+            (None, Some(_)) => Some(format!("{pod_name}-{}", self.name)),
+            (None, None) => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ClaimVolume {
+    pub claim_name: String,
+    pub read_only: bool,
+}
+
+/// A generic ephemeral volume (KEP-1698). Its claim is created from the template in the pod's JSON, and must be owned by the pod.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+pub struct EphemeralVolume {}
+
+/// The identity of a network disk that a pod names directly.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Disk {
+    #[serde(alias = "pdName", alias = "volumeID", alias = "iqn", alias = "image")]
+    pub id: String,
+    /// RBD only.
+    pub pool: String,
+    /// RBD only.
+    pub monitors: Vec<String>,
+    pub read_only: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
