@@ -16,6 +16,7 @@ mod past;
 mod pki;
 mod report;
 mod restart;
+mod schedule;
 mod snapshot;
 mod usage;
 mod watchers;
@@ -82,6 +83,8 @@ enum What {
     History(history::Args),
     /// A write's latency beside many greedy lists
     Fairness(fairness::Args),
+    /// Pods bound per second, memory per pod, and the gap in binds when the leader is killed
+    Schedule(schedule::Args),
     /// Writes of other builds of Reckon against this one, in short turns: what a change gains
     Compare(compare::Args),
 }
@@ -155,6 +158,7 @@ async fn run(cli: Cli) -> Result<()> {
         What::Snapshot(args) => keep("snapshot", to_value(snapshot::run(args, &place).await?))?,
         What::History(args) => keep("history", to_value(history::run(args, &place).await?))?,
         What::Fairness(args) => keep("fairness", to_value(fairness::run(args, &place).await?))?,
+        What::Schedule(args) => keep("schedule", to_value(schedule::run(args, &place).await?))?,
         What::Compare(args) => keep("compare", to_value(compare::run(args, &place).await?))?,
         What::All(args) => {
             check_etcd(&args.writes, &place.etcd).await?;

@@ -135,7 +135,7 @@ async fn status(api: &Api, number: usize) -> Result<Value> {
     )?)
 }
 
-async fn leader(api: &Api) -> Result<usize> {
+pub async fn leader(api: &Api) -> Result<usize> {
     for number in 0..MEMBERS {
         if status(api, number).await?["role"] == "leader" {
             return Ok(number);

@@ -258,6 +258,11 @@ impl Cluster {
         self.members[number].ended().await.map(drop)
     }
 
+    pub async fn kill_one(&mut self, number: usize) -> Result<()> {
+        self.members[number].signal(Signal::SIGKILL)?;
+        self.members[number].ended().await.map(drop)
+    }
+
     pub fn start_one(&mut self, number: usize) -> Result<()> {
         self.members[number].start()
     }
