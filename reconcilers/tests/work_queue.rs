@@ -142,3 +142,22 @@ fn back_off_survives_parking_and_delays_neither_a_change_nor_an_earlier_timer() 
         assert_eq!(back_off(&mut bed, &a), expected);
     }
 }
+
+#[test]
+fn a_new_leader_decides_every_key_and_a_change_does_not_wait_for_that() {
+    let mut bed = bed();
+    let names = Vec::from_iter((0..300).map(|number| format!("old-{number:03}")));
+    for name in &names {
+        change(&mut bed, name, "never");
+    }
+    bed.take_over(Reconcilers::new(vec![Box::new(Timed)]));
+    assert_eq!(round(&mut bed), names[..128].join(" "));
+    change(&mut bed, "new", "never");
+    assert_eq!(
+        round(&mut bed),
+        format!("new {}", names[128..256].join(" "))
+    );
+    assert!(bed.queue.ready(bed.now));
+    assert_eq!(round(&mut bed), names[256..].join(" "));
+    assert!(!bed.queue.ready(bed.now));
+}

@@ -12,10 +12,13 @@ pub fn waiting_for(
     key: &Key,
     now: Time,
 ) -> Vec<(&'static str, Waiting)> {
-    let keys = reconcilers.initial_keys(world).into_iter();
-    keys.filter(|(_, own)| own == key)
-        .filter_map(|(number, _)| {
-            let reconciler = reconcilers.get(number)?;
+    let Some(cached) = world.get(key) else {
+        return Vec::new();
+    };
+    let numbered = reconcilers.iter().enumerate();
+    numbered
+        .filter(|(number, _)| reconcilers.triggers(*number).selects(cached, world))
+        .filter_map(|(_, reconciler)| {
             let decision = decide(reconciler, world, key, &mut RoundState::default(), now);
             Some((reconciler.name(), decision.waiting?))
         })

@@ -10,6 +10,7 @@ mod reconciler;
 mod refusal;
 mod registry;
 mod replay;
+mod resync;
 mod round;
 mod round_state;
 mod triggers;

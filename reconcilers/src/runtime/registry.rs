@@ -62,18 +62,15 @@ impl Reconcilers {
 
     /// (reconciler, key) for a change of a node's session.
     pub(super) fn keys_for_session(&self, node: &Text, world: &World) -> Vec<(usize, Key)> {
-        self.collect_keys(|triggers| triggers.fire_session(node, world))
+        let mut keys = Vec::new();
+        for (number, triggers) in self.triggers.iter().enumerate() {
+            let fired = triggers.fire_session(node, world);
+            keys.extend(fired.into_iter().map(|key| (number, key)));
+        }
+        keys
     }
 
-    /// (reconciler, key) for a new leader.
-    pub(super) fn initial_keys(&self, world: &World) -> Vec<(usize, Key)> {
-        self.collect_keys(|triggers| triggers.initial_keys(world))
-    }
-
-    fn collect_keys(&self, keys: impl Fn(&Triggers) -> Vec<Key>) -> Vec<(usize, Key)> {
-        let numbered = self.triggers.iter().enumerate();
-        numbered
-            .flat_map(|(number, triggers)| keys(triggers).into_iter().map(move |key| (number, key)))
-            .collect()
+    pub(super) fn triggers(&self, number: usize) -> &Triggers {
+        &self.triggers[number]
     }
 }

@@ -71,7 +71,7 @@ pub fn run_round(
     now: Time,
     limits: Limits,
 ) -> RoundOutcome {
-    queue.begin_round(reconcilers, now);
+    queue.begin_round(reconcilers, world, now);
     let mut outcome = RoundOutcome::default();
     let mut state = RoundState::default();
     let mut digester = Digester::default();

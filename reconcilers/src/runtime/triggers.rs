@@ -4,6 +4,7 @@
 
 use crate::world::{CachedObject, Delta, World, resource};
 use eventstore::{Key, Text};
+use std::sync::Arc;
 
 type Mapping = Box<dyn Fn(&Delta, &World) -> Vec<Key> + Send + Sync>;
 type SessionMapping = Box<dyn Fn(&Text, &World) -> Vec<Key> + Send + Sync>;
@@ -138,15 +139,27 @@ impl Triggers {
         mappings.flat_map(|mapping| mapping(node, world)).collect()
     }
 
-    /// The keys that a new leader starts with.
-    pub(super) fn initial_keys(&self, world: &World) -> Vec<Key> {
-        let objects: Box<dyn Iterator<Item = _>> = match self.primary {
-            resource::ANY => Box::new(world.objects()),
-            primary => Box::new(world.list(primary, None)),
-        };
-        objects
-            .filter(|cached| self.only.as_ref().is_none_or(|only| only(cached, world)))
-            .map(|cached| cached.object.key.clone())
-            .collect()
+    /// Whether the object is one of the controller's keys.
+    pub(super) fn selects(&self, cached: &CachedObject, world: &World) -> bool {
+        self.is_primary(cached) && self.only.as_ref().is_none_or(|only| only(cached, world))
+    }
+
+    /// The objects of the controller's resource that follow a key, or all of them.
+    pub(super) fn objects_after<'a>(
+        &'a self,
+        world: &'a World,
+        after: Option<Key>,
+    ) -> impl Iterator<Item = &'a Arc<CachedObject>> {
+        let after = after.unwrap_or_else(|| match self.primary {
+            resource::ANY => Key::new("", "", ""),
+            primary => Key::new(primary, "", ""),
+        });
+        world
+            .objects_after(after)
+            .take_while(|cached| self.is_primary(cached))
+    }
+
+    fn is_primary(&self, cached: &CachedObject) -> bool {
+        self.primary == resource::ANY || cached.object.key.resource == self.primary
     }
 }

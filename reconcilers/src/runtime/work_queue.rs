@@ -1,9 +1,10 @@
 //! The work queue: which keys must be decided, in which order, and which change enqueued each.
 //!
-//! The leader calls `enqueue_all` when it starts to lead and `fold` for each event. A key is queued at most once and keeps its position
+//! The leader calls `resync` when it starts to lead and `fold` for each event. A key is queued at most once and keeps its position
 //! until it is decided, so a busy key cannot starve another. The queue is bounded by the world: one entry for each key of each reconciler.
 
 use super::Reconcilers;
+use super::resync::Resync;
 use super::wake_cause::WakeCause;
 use crate::world::{World, WorldChange};
 use eventstore::{Event, EventKind, Key, Time};
@@ -21,6 +22,7 @@ pub struct WorkQueue {
     /// (when the timer fires, the revision that woke the key before).
     timer_of: BTreeMap<QueueKey, (Time, u64)>,
     last_sequence: u64,
+    resync: Resync,
     parked: BTreeMap<QueueKey, Parked>,
     /// The last delay of each key that is backing off. Each has a timer, so it is decided again and leaves this map.
     back_offs: BTreeMap<QueueKey, i64>,
@@ -81,12 +83,22 @@ impl WorkQueue {
         }
     }
 
-    /// Enqueues every reconciler's initial keys. A new leader has an empty queue and no timers; deciding these keys restores both.
+    /// Has the following rounds decide every key of every reconciler. A new leader has an empty queue and no timers, and this restores both.
+    pub fn resync(&mut self, reconcilers: &Reconcilers) {
+        self.resync = Resync::start(reconcilers);
+    }
+
+    /// Like `resync`, but enqueues all keys now.
     pub fn enqueue_all(&mut self, reconcilers: &Reconcilers, world: &World) {
-        for queue_key in reconcilers.initial_keys(world) {
-            let cached = world.get(&queue_key.1);
-            let revision = cached.map_or(0, |cached| cached.object.revision());
-            self.enqueue(reconcilers, queue_key, WakeCause::indirect(revision));
+        self.resync(reconcilers);
+        while !self.resync.is_done() {
+            self.enqueue_slice(reconcilers, world);
+        }
+    }
+
+    fn enqueue_slice(&mut self, reconcilers: &Reconcilers, world: &World) {
+        for (number, key, revision) in self.resync.next_slice(reconcilers, world) {
+            self.enqueue(reconcilers, (number, key), WakeCause::indirect(revision));
         }
     }
 
@@ -167,7 +179,7 @@ impl WorkQueue {
 
     /// Whether there is anything to decide at `now`.
     pub fn ready(&self, now: Time) -> bool {
-        !self.order.is_empty() || self.next_at().is_some_and(|at| at <= now)
+        !self.is_empty() || self.next_at().is_some_and(|at| at <= now)
     }
 
     /// When the next timer fires.
@@ -181,12 +193,13 @@ impl WorkQueue {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.order.is_empty()
+        self.order.is_empty() && self.resync.is_done()
     }
 
-    /// Forgets the back-off of keys that were not refused again, and enqueues the keys whose timers have expired.
-    pub(super) fn begin_round(&mut self, reconcilers: &Reconcilers, now: Time) {
+    /// Forgets the back-off of keys that were not refused again, and enqueues the keys whose timers have expired and a slice of the resync.
+    pub(super) fn begin_round(&mut self, reconcilers: &Reconcilers, world: &World, now: Time) {
         self.expiring_back_offs.clear();
+        self.enqueue_slice(reconcilers, world);
         self.fire_timers(reconcilers, now);
     }
 

@@ -34,6 +34,7 @@ pub use types::toleration::Toleration;
 use eventstore::{Event, EventKind, Key, Object, Session, Text, View};
 use imbl::{OrdMap, OrdSet};
 use index::Indexes;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use types::write::NODE_BINDS;
 use uuid::Uuid;
@@ -213,6 +214,12 @@ impl World {
     /// Every object, in the order of keys.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<CachedObject>> {
         self.objects.values()
+    }
+
+    /// The objects whose keys follow this one, in order.
+    pub fn objects_after(&self, key: Key) -> impl Iterator<Item = &Arc<CachedObject>> {
+        let range = self.objects.range((Excluded(key), Unbounded));
+        range.map(|(_, cached)| cached)
     }
 
     /// The object with this uid.

@@ -117,7 +117,7 @@ impl Bed {
         self.world = World::from_view(self.state.view(), reconcilers.indexes());
         self.reconcilers = reconcilers;
         self.queue = WorkQueue::default();
-        self.queue.enqueue_all(&self.reconcilers, &self.world);
+        self.queue.resync(&self.reconcilers);
     }
 
     pub fn namespace(&mut self, name: &str) {

@@ -165,8 +165,7 @@ impl ControllerLoop {
             tracing::info!(term = number, "starting the controllers");
             self.shared.reconcilers = Arc::new(reconcilers::all(&config));
             let mut term = Term::new(number, view.revision);
-            term.queue
-                .enqueue_all(&self.shared.reconcilers, &self.world);
+            term.queue.resync(&self.shared.reconcilers);
             self.term = Some(term);
         }
     }
