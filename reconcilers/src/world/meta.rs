@@ -1,8 +1,10 @@
 //! Metadata, as far as decisions need it, of any kind.
 
 use eventstore::{Object, Text};
+use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
+use std::fmt;
 use types::json::or_default;
 use uuid::Uuid;
 
@@ -42,13 +44,40 @@ fn canonical_uuid<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Uuid>, D:
     Ok(uid.filter(|uid| *uid.hyphenated().encode_lower(&mut buffer) == *text))
 }
 
-#[derive(Deserialize)]
-struct ObjectJson {
-    #[serde(rename = "apiVersion", default)]
-    api_version: Text,
-    #[serde(default)]
-    kind: Text,
-    metadata: MetaJson,
+/// The fields with which a stored object begins. Reading stops once it has them all, because the rest is most of the bytes.
+#[derive(Default)]
+struct Header {
+    api_version: Option<Text>,
+    kind: Option<Text>,
+    metadata: Option<MetaJson>,
+}
+
+impl Header {
+    fn is_complete(&self) -> bool {
+        self.api_version.is_some() && self.kind.is_some() && self.metadata.is_some()
+    }
+}
+
+impl<'de> Visitor<'de> for &mut Header {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while !self.is_complete()
+            && let Some(name) = map.next_key::<Text>()?
+        {
+            match &*name {
+                "apiVersion" => self.api_version = Some(map.next_value()?),
+                "kind" => self.kind = Some(map.next_value()?),
+                "metadata" => self.metadata = Some(map.next_value()?),
+                _ => map.next_value().map(|IgnoredAny| ())?,
+            }
+        }
+        Ok(())
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -67,14 +96,16 @@ struct MetaJson {
 
 impl Meta {
     pub(super) fn read(object: &Object) -> Result<Self, String> {
-        let ObjectJson {
-            api_version,
-            kind,
-            metadata,
-        } = serde_json::from_slice(&object.bytes).map_err(|error| error.to_string())?;
+        let mut header = Header::default();
+        let read = serde_json::Deserializer::from_slice(&object.bytes).deserialize_map(&mut header);
+        // serde_json reports the unread rest as an error.
+        if !header.is_complete() {
+            read.map_err(|error| error.to_string())?;
+        }
+        let metadata = header.metadata.ok_or("missing field `metadata`")?;
         Ok(Self {
-            api_version,
-            kind,
+            api_version: header.api_version.unwrap_or_default(),
+            kind: header.kind.unwrap_or_default(),
             labels: metadata.labels,
             annotations: metadata.annotations,
             owners: metadata.owner_references,
