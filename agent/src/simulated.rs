@@ -3,6 +3,7 @@
 //!
 //! A node costs two tasks and a few kilobytes. Timers are tokio's; the wall clock and the seed are arguments.
 
+mod exit;
 mod stand_in;
 
 pub use stand_in::run_stand_ins;
@@ -250,6 +251,7 @@ struct SimulatedPod {
     ip: String,
     arrived: Timestamp,
     started: Option<Timestamp>,
+    exited: Option<Timestamp>,
     gone: bool,
 }
 
@@ -316,7 +318,11 @@ impl SimulatedNode {
         let fresh = !self.pods.contains_key(&uid);
         let (now, wall) = (Instant::now(), (self.wall_clock)());
         if fresh {
-            let keeps_status = self.is_stand_in && stand_in::keeps_status(&object);
+            let has_ended = matches!(
+                object["status"]["phase"].as_str(),
+                Some("Succeeded" | "Failed")
+            );
+            let keeps_status = has_ended || (self.is_stand_in && stand_in::keeps_status(&object));
             let ip = match (self.is_stand_in, object["status"]["podIP"].as_str()) {
                 (false, _) => self.address_for(&object),
                 // It gets one when it starts. The addresses of the other pods are known by then.
@@ -331,6 +337,7 @@ impl SimulatedNode {
                 ip,
                 arrived: wall,
                 started,
+                exited: None,
                 gone: false,
             };
             self.pods.insert(uid.clone(), pod);
@@ -395,6 +402,9 @@ impl SimulatedNode {
             });
         } else if pod.started.is_none() {
             pod.started = Some(now);
+            if let Some(run_time) = exit::run_time(&pod.object) {
+                self.due.insert((Instant::now() + run_time, uid.to_owned()));
+            }
             if pod.ip.is_empty() {
                 let object = pod.object.clone();
                 let ip = self.address_for(&object);
@@ -402,6 +412,9 @@ impl SimulatedNode {
                     .entry(uid.to_owned())
                     .and_modify(|pod| pod.ip = ip);
             }
+            self.report(uid);
+        } else if pod.exited.is_none() && exit::run_time(&pod.object).is_some() {
+            pod.exited = Some(now);
             self.report(uid);
         }
     }
@@ -488,6 +501,9 @@ fn status(pod: &SimulatedPod, host_ip: &str) -> Value {
     status["containerStatuses"] = containers(pod, "containers", &changed);
     if !pod.object["spec"]["initContainers"].is_null() {
         status["initContainerStatuses"] = containers(pod, "initContainers", &changed);
+    }
+    if let Some(exited) = pod.exited {
+        exit::end(&pod.object, &mut status, &rfc3339(exited));
     }
     status
 }

@@ -199,3 +199,33 @@ async fn a_thousand_nodes_register() {
     assert_eq!(names.len(), 1_000);
     task.abort();
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_annotated_pod_exits_after_its_time() {
+    for (code, expected) in [("0", "Succeeded"), ("3", "Failed")] {
+        let (mut sessions, _, task) = start(1);
+        let (mut up, down) = sessions.recv().await.unwrap();
+        next(&mut up).await;
+        let annotations =
+            json!({"reckon.dev/simulated-seconds": "2", "reckon.dev/simulated-exit-code": code});
+        let pod = json!({
+            "metadata": {"namespace": "d", "name": "p", "uid": "u", "annotations": annotations},
+            "spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]},
+            "status": {"phase": "Pending", "qosClass": "BestEffort"},
+        });
+        let assigned = proto::PodAssigned {
+            pod: pod.to_string().into_bytes(),
+            revision: 1,
+        };
+        say(&down, welcome(1)).await;
+        say(&down, Down::PodAssigned(assigned)).await;
+        say(&down, Down::SnapshotEnd(proto::SnapshotEnd { revision: 1 })).await;
+        assert_eq!(phase(&next(&mut up).await), "Pending@1 -");
+        assert_eq!(phase(&next(&mut up).await), "Running@1 100.64.1.2");
+        let started = Instant::now();
+        let ended = phase(&next(&mut up).await);
+        assert_eq!(ended, format!("{expected}@1 100.64.1.2"));
+        assert_eq!(started.elapsed().as_secs(), 2);
+        task.abort();
+    }
+}
