@@ -16,11 +16,14 @@ use serde_json::{Map, json};
 pub struct Config {
     /// How long a node that came through an agent may stay without a session before it counts as lost. The shell proposes
     /// `session lost` after it; reconcilers act on that event, and give lost nodes the same time again after a cluster-wide outage.
+    /// It is also how long a node with a Lease may be silent.
     pub node_grace_ms: i64,
     /// The certificate authority of the API servers, PEM: `kube-root-ca.crt` of every namespace. Empty: none is published.
     pub root_ca_pem: String,
     /// How long an Event object is kept after it was last seen.
     pub event_ttl_ms: i64,
+    /// How many finished pods the cluster keeps. The oldest of any more are deleted.
+    pub finished_pods_max: usize,
     /// The range that nodes get their pod CIDRs from. None: nothing is allocated.
     pub cluster_cidr: Option<Ipv4Net>,
     /// The range of cluster IPs, which no pod CIDR may overlap.
@@ -39,6 +42,7 @@ impl Default for Config {
             node_grace_ms: 40_000,
             root_ca_pem: String::new(),
             event_ttl_ms: 60 * 60 * 1000,
+            finished_pods_max: 12_500,
             cluster_cidr: None,
             service_cidr: None,
             kinds: Vec::new(),
@@ -81,6 +85,9 @@ pub fn all(config: &Config) -> Reconcilers {
     let mut all: Vec<Box<dyn Reconciler>> = vec![
         // Nodes.
         Box::new(controllers::node_health::NodeHealth),
+        Box::new(controllers::node_lease::NodeLeases {
+            node_grace_ms: config.node_grace_ms,
+        }),
         Box::new(controllers::node_ipam::NodeIpam {
             cluster_cidr: config.cluster_cidr,
             service_cidr: config.service_cidr,
@@ -113,7 +120,9 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(controllers::garbage_collector::GarbageCollector { kinds: kinds() }),
         Box::new(controllers::definition::CustomDefinitions { kinds: kinds() }),
         Box::new(controllers::flow_schema::FlowSchemas),
-        Box::new(controllers::pod_gc::PodGc),
+        Box::new(controllers::pod_gc::PodGc {
+            threshold: config.finished_pods_max,
+        }),
         Box::new(controllers::event_retention::EventRetention {
             ttl_ms: config.event_ttl_ms,
         }),

@@ -11,6 +11,7 @@ pub mod scheduler;
 mod world;
 
 pub use config::{Config, all, all_indexes};
+pub use controllers::node_lease::monitors_heartbeats;
 pub use controllers::served_kinds::ServedKind;
 pub use runtime::change;
 pub use runtime::{

@@ -8,14 +8,19 @@ use crate::runtime::change::{Write, delete, delete_with, unchanged, update};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, Owner, World, resource};
 use eventstore::{Intent, Key, Time};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::definition::{DEFINITIONS, resource_of};
 use types::deletion::{DeleteOptions, FOREGROUND, ORPHAN, Propagation};
+use uuid::Uuid;
 
 pub const NAME: &str = "generic-garbage-collector";
 
 /// How many dependents one decision of an owner changes; more follow in the next.
 const MAX_ORPHANS: usize = 500;
+
+/// How many waiting owners the search for an ownership cycle visits.
+const MAX_CYCLE_SEARCH: usize = 1_000;
 
 #[derive(Debug)]
 pub struct GarbageCollector {
@@ -142,7 +147,7 @@ fn state(world: &World, kinds: &ServedKinds, dependent: &CachedObject, owner: &O
     let cluster_scoped = dependent.object.key.namespace.is_empty();
     match world.of_uid(uid) {
         Some(found) if found.may_own(dependent) => {
-            if found.object.is_terminating() && found.meta.has_finalizer(FOREGROUND) {
+            if waits_for_dependents(found) {
                 State::Waits
             } else {
                 State::Holds
@@ -273,11 +278,38 @@ fn wait_for_dependents(world: &World, kinds: &ServedKinds, owner: &Arc<CachedObj
     let dependents = world
         .dependents(uid)
         .filter(|cached| owner.may_own(cached) && kinds.serves(world, cached));
-    let left = dependents.filter(blocks).count();
+    // In a cycle, a dependent waits for this owner in turn, and neither would ever go.
+    let waiting = waiting_owners(world, owner);
+    let left = dependents
+        .filter(blocks)
+        .filter(|cached| !waiting.contains(&cached.object.uid()))
+        .count();
     if left > 0 {
         return Decision::wait(Waiting::Dependents { left });
     }
     Decision::propose(without_finalizer(owner, FOREGROUND))
+}
+
+fn waits_for_dependents(cached: &CachedObject) -> bool {
+    cached.object.is_terminating() && cached.meta.has_finalizer(FOREGROUND)
+}
+
+/// The objects whose foreground deletion waits for this one, directly or through others.
+fn waiting_owners(world: &World, dependent: &CachedObject) -> BTreeSet<Uuid> {
+    let (mut found, mut unvisited) = (BTreeSet::new(), vec![dependent]);
+    while let Some(cached) = unvisited.pop().filter(|_| found.len() < MAX_CYCLE_SEARCH) {
+        let references = cached.meta.owners.iter();
+        let blocked = references.filter(|reference| reference.block_owner_deletion);
+        for owner in blocked.filter_map(|reference| world.of_uid(reference.uid?)) {
+            if owner.may_own(cached)
+                && waits_for_dependents(owner)
+                && found.insert(owner.object.uid())
+            {
+                unvisited.push(owner);
+            }
+        }
+    }
+    found
 }
 
 /// The owner without a finalizer; when that was the last thing to hold it, it goes.

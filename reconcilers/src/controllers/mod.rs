@@ -13,6 +13,7 @@ pub mod load_balancer;
 pub mod namespace;
 pub mod node_health;
 pub mod node_ipam;
+pub mod node_lease;
 mod owned_pods;
 pub mod pod_gc;
 pub mod replica_set;

@@ -1,11 +1,12 @@
 //! Namespace deletion: deletes every object in a terminating namespace, respecting finalizers and grace periods, then removes its finalizer.
 //!
-//! No object can be added meanwhile, because every creation expects its namespace to be active. The namespace's conditions report what
-//! remains. Follows Kubernetes' pkg/controller/namespace.
+//! Pods go first (KEP-5080), so that none runs without its NetworkPolicies and Secrets. No object can be added meanwhile, because every
+//! creation expects its namespace to be active. The namespace's conditions report what remains.
+//! Follows Kubernetes' pkg/controller/namespace.
 
 use super::served_kinds::{ESTABLISHED, ServedKinds, serving_changed};
 use crate::runtime::change::{delete, finalize, unchanged, update_status};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::runtime::{Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
@@ -14,12 +15,15 @@ use std::sync::Arc;
 use types::conditions::{self, Condition};
 use types::decode;
 use types::definition::DEFINITIONS;
+use types::json::text;
 use types::k8s_openapi::api::core::v1::Namespace;
 
 pub const NAME: &str = "namespace-controller";
 
 /// Of `spec.finalizers`: ours.
 const FINALIZER: &str = "kubernetes";
+
+const CONTENT_FAILURE: &str = "NamespaceDeletionContentFailure";
 
 /// How many objects one decision deletes; more follow once these are folded.
 const MAX_DELETIONS: usize = 1000;
@@ -69,10 +73,9 @@ impl Reconciler for Namespaces {
             Ok(namespace) => namespace,
             Err(why) => return Decision::wait(Waiting::Unreadable { why }),
         };
-        let contents = world.in_namespace(&key.name);
-        let contents = Vec::from_iter(contents.filter(|cached| self.kinds.serves(world, cached)));
+        let contents = self.contents(world, &key.name);
         if contents.is_empty() {
-            return finish(cached, &namespace);
+            return finish(cached, &namespace, now);
         }
         let mut drafts = Vec::new();
         for cached in contents
@@ -91,7 +94,8 @@ impl Reconciler for Namespaces {
         }
         // Its conditions tell of what does not go at once; while something still has to be deleted they would only flicker.
         if drafts.is_empty() {
-            drafts.extend(describe(cached, &contents, now));
+            let described = describe(cached, &contents, None, now);
+            drafts.extend(described.map(|object| write_status(cached, object)));
         }
         Decision {
             drafts,
@@ -101,10 +105,42 @@ impl Reconciler for Namespaces {
             requeue_at: None,
         }
     }
+
+    fn refused(&self, world: &World, key: &Key, refusal: &Refusal, now: Time) -> Vec<Draft> {
+        let mut drafts = refusal.warning(NAME, world, key, now);
+        let Some(cached) = world.get(key).filter(|_| refusal.key != *key) else {
+            return drafts;
+        };
+        // A message that differs at each attempt must not wake the namespace each time, so the first one stays.
+        let object = cached.object.to_value();
+        let known = conditions::find(&object["status"], CONTENT_FAILURE);
+        let failure = match known.filter(|known| known["status"] == "True") {
+            Some(known) => text(&known["message"]).to_owned(),
+            None => format!(
+                "Failed to delete all resource types, 1 remaining: {}",
+                refusal.message
+            ),
+        };
+        let described = describe(cached, &self.contents(world, &key.name), Some(failure), now);
+        drafts.extend(described.map(|object| write_status(cached, object)));
+        drafts
+    }
+}
+
+impl Namespaces {
+    /// What is to be deleted now: the namespace's pods or, if it has none, everything else.
+    fn contents<'a>(&self, world: &'a World, namespace: &'a str) -> Vec<&'a Arc<CachedObject>> {
+        let mut contents = Vec::from_iter(world.list(resource::PODS, Some(namespace)));
+        if contents.is_empty() {
+            let all = world.in_namespace(namespace);
+            contents.extend(all.filter(|cached| self.kinds.serves(world, cached)));
+        }
+        contents
+    }
 }
 
 /// Nothing is left: our finalizer goes, and with the last finalizer the namespace.
-fn finish(cached: &Arc<CachedObject>, namespace: &Namespace) -> Decision {
+fn finish(cached: &Arc<CachedObject>, namespace: &Namespace, now: Time) -> Decision {
     let others: Vec<String> = cached
         .finalizers()
         .map(String::from)
@@ -132,29 +168,41 @@ fn finish(cached: &Arc<CachedObject>, namespace: &Namespace) -> Decision {
     let intent = Intent::Reconcile {
         what: "take off the finalizer kubernetes".into(),
     };
+    let described = describe(cached, &[], None, now);
+    let mut writes = vec![finalize(cached, without_finalizer(cached))];
+    writes.extend(described.map(|mut object| {
+        remove_finalizer(&mut object);
+        update_status(cached, object)
+    }));
     Decision::propose(Draft {
         intent,
         expectations: vec![unchanged(cached)],
-        writes: vec![finalize(cached, without_finalizer(cached))],
+        writes,
     })
     .waiting(waiting)
 }
 
 fn without_finalizer(namespace: &CachedObject) -> Value {
     let mut object = namespace.object.to_value();
+    remove_finalizer(&mut object);
+    object
+}
+
+fn remove_finalizer(object: &mut Value) {
     for path in ["/spec/finalizers", "/metadata/finalizers"] {
         if let Some(Value::Array(finalizers)) = object.pointer_mut(path) {
             finalizers.retain(|finalizer| finalizer != FINALIZER);
         }
     }
-    object
 }
 
+/// The namespace with conditions that describe these contents. None if it has them already.
 fn describe(
     cached: &Arc<CachedObject>,
     contents: &[&Arc<CachedObject>],
+    failure: Option<String>,
     now: Time,
-) -> Option<Draft> {
+) -> Option<Value> {
     let mut by_resource: BTreeMap<String, usize> = BTreeMap::new();
     let mut by_finalizer: BTreeMap<String, usize> = BTreeMap::new();
     for cached in contents {
@@ -187,18 +235,30 @@ fn describe(
             "ParsedGroupVersions",
             "All legacy kube types successfully parsed",
         ),
-        Condition::new(
-            "NamespaceDeletionContentFailure",
-            "False",
-            "ContentDeleted",
-            "All content successfully deleted, may be waiting on finalization",
-        ),
-        Condition::new(
-            "NamespaceContentRemaining",
-            "True",
-            "SomeResourcesRemain",
-            format!("Some resources are remaining: {}", remaining.join(", ")),
-        ),
+        match failure {
+            Some(why) => Condition::new(CONTENT_FAILURE, "True", "ContentDeletionFailed", why),
+            None => Condition::new(
+                CONTENT_FAILURE,
+                "False",
+                "ContentDeleted",
+                "All content successfully deleted, may be waiting on finalization",
+            ),
+        },
+        if remaining.is_empty() {
+            Condition::new(
+                "NamespaceContentRemaining",
+                "False",
+                "ContentRemoved",
+                "All content successfully removed",
+            )
+        } else {
+            Condition::new(
+                "NamespaceContentRemaining",
+                "True",
+                "SomeResourcesRemain",
+                format!("Some resources are remaining: {}", remaining.join(", ")),
+            )
+        },
         if holding.is_empty() {
             Condition::new(
                 "NamespaceFinalizersRemaining",
@@ -227,12 +287,15 @@ fn describe(
         object["status"]["phase"] = json!("Terminating");
         changed = true;
     }
-    let write = update_status(cached, object);
-    changed.then(|| Draft {
+    changed.then_some(object)
+}
+
+fn write_status(cached: &CachedObject, object: Value) -> Draft {
+    Draft {
         intent: Intent::Status,
         expectations: vec![unchanged(cached)],
-        writes: vec![write],
-    })
+        writes: vec![update_status(cached, object)],
+    }
 }
 
 /// `apps/deployments` as Kubernetes says it here: `deployments.apps`; the core group's end with the dot.

@@ -3,12 +3,13 @@
 //! The time counts from the taint's `timeAdded`, or from the pod's binding if that is later, so a new leader computes the same deadline.
 //! Follows Kubernetes' documentation, "Taint based Evictions".
 
-use crate::controllers::node_health::{NO_EXECUTE, NO_SCHEDULE, is_health_taint};
+use crate::controllers::node_health::{NO_EXECUTE, is_health_taint, was_paused};
+use crate::controllers::node_lease;
 use crate::runtime::change::{delete, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::scheduler::first_toleration;
-use crate::world::{CachedObject, Node, Pod, Taint, Toleration, World, resource};
+use crate::world::{CachedObject, Pod, Taint, Toleration, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -77,12 +78,17 @@ impl Reconciler for TaintEviction {
             if !is_health_taint(taint) {
                 return Some(after(added));
             }
-            let start = self.health_start(world, round, node, taint, added);
+            let start = self.health_start(world, round, cached_node, added);
             let until = after(start).max(added.plus_ms(CONFIRM_MS));
-            Some(match world.readiness().outage() {
-                true => until.max(now.plus_ms(OUTAGE_RECHECK_MS)),
-                false => until,
-            })
+            Some(
+                match world
+                    .readiness()
+                    .evictions_paused(&cached_node.object.key.name)
+                {
+                    true => until.max(now.plus_ms(OUTAGE_RECHECK_MS)),
+                    false => until,
+                },
+            )
         });
         match deadlines.min() {
             None => Decision::nothing(),
@@ -109,7 +115,7 @@ fn taints(cached: Option<&CachedObject>) -> &[Taint] {
         .map_or(&[], |node| &node.taints)
 }
 
-/// When the newest session of a ready node was opened. Computed once a round.
+/// When a ready node last opened a session or resumed its heartbeats. Computed once a round.
 #[derive(Clone, Copy)]
 struct LastNodeReturn(Time);
 
@@ -119,17 +125,10 @@ impl TaintEviction {
         &self,
         world: &World,
         round: &mut RoundState,
-        node: &Node,
-        taint: &Taint,
+        node: &CachedObject,
         added: Time,
     ) -> Time {
-        // Only an outage makes `node_health` add the NoExecute taint later than the NoSchedule one.
-        let withheld = node.taints.iter().any(|other| {
-            other.key == taint.key
-                && &*other.effect == NO_SCHEDULE
-                && other.time_added.is_some_and(|failed| failed < added)
-        });
-        if !withheld {
+        if !was_paused(node) {
             return added;
         }
         let LastNodeReturn(last_return) = *round.get_or_insert_with(|| {
@@ -138,7 +137,7 @@ impl TaintEviction {
                 .ready()
                 .filter_map(|name| world.session(name));
             let opened = sessions.map(|session| session.opened);
-            LastNodeReturn(opened.max().unwrap_or_default())
+            LastNodeReturn(opened.fold(node_lease::last_return(world), Time::max))
         });
         let recovering_until = last_return.clamp(added, added.plus_ms(MAX_RECOVERY_MS));
         recovering_until.plus_ms(self.node_grace_ms.max(CONFIRM_MS))

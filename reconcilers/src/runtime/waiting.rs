@@ -29,6 +29,12 @@ pub enum Waiting {
     Dependents { left: usize },
     /// The cluster CIDR has no free range for the node.
     PodCidr,
+    /// The node's Lease and status are not being renewed.
+    Heartbeat,
+    /// The node is not ready, and this many others of its zone are evicted before it.
+    EvictionRate { ahead: usize },
+    /// The node is not ready, and neither are so many others that nothing is evicted.
+    EvictionsPaused,
     /// The LoadBalancer Service has no address.
     LoadBalancer { why: String },
     /// A grace period that ends at `until`.
@@ -53,6 +59,9 @@ impl Waiting {
             Self::Content { .. } => "Content",
             Self::Dependents { .. } => "Dependents",
             Self::PodCidr => "PodCidr",
+            Self::Heartbeat => "Heartbeat",
+            Self::EvictionRate { .. } => "EvictionRate",
+            Self::EvictionsPaused => "EvictionsPaused",
             Self::LoadBalancer { .. } => "LoadBalancer",
             Self::Grace { .. } => "Grace",
             Self::Unreadable { .. } => "Unreadable",
@@ -85,6 +94,14 @@ impl fmt::Display for Waiting {
             Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
             Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
             Self::PodCidr => f.write_str("no pod CIDR is available"),
+            Self::Heartbeat => f.write_str("the node has stopped sending heartbeats"),
+            Self::EvictionRate { ahead } => write!(
+                f,
+                "evictions are rate-limited; {ahead} nodes of the zone come first"
+            ),
+            Self::EvictionsPaused => {
+                f.write_str("evictions are paused because too many nodes are not ready")
+            }
             Self::LoadBalancer { why } => write!(f, "the load balancer is pending: {why}"),
             Self::Grace { until } => write!(f, "until {until}"),
             Self::Unreadable { why } => write!(f, "failed to decode the object: {why}"),

@@ -2,7 +2,7 @@
 //!
 //! Every server maintains them while it folds events, so a new leader can use them at once.
 
-use super::CachedObject;
+use super::{CachedObject, World};
 use eventstore::{Key, Text};
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
@@ -67,6 +67,11 @@ impl Indexes {
         index: &Index,
         from: Text,
     ) -> impl Iterator<Item = &'a (Text, Key)> + use<'a> {
+        let entries = self.entries(index);
+        entries.objects.range((from, Key::new("", "", ""))..)
+    }
+
+    fn entries(&self, index: &Index) -> &Entries {
         let mut of_resource = self.0.get(index.resource).into_iter().flatten();
         let Some(entries) = of_resource.find(|entries| entries.index.name == index.name) else {
             panic!(
@@ -74,7 +79,14 @@ impl Indexes {
                 index.name, index.resource
             );
         };
-        entries.objects.range((from, Key::new("", "", ""))..)
+        entries
+    }
+}
+
+impl World {
+    /// How many objects have a key in a declared index. Takes constant time.
+    pub fn indexed(&self, index: &Index) -> usize {
+        self.declared.entries(index).keys_of.len()
     }
 }
 

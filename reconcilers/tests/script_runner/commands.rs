@@ -3,6 +3,7 @@
 //! | command | does |
 //! |---|---|
 //! | `node NAME cpu [KEY=VALUE:EFFECT …]` | a Node, ready, with taints; came through the API |
+//! | `nodes …` | see `nodes.rs` |
 //! | `cidrs CLUSTER SERVICE` | a leader with these ranges takes over |
 //! | `session NAME open\|lost` | an agent's session |
 //! | `deployment NAME replicas image`, `replicaset NAME replicas`, `pod NAME cpu`, `service NAME`, `namespace NAME` | one of these |
@@ -48,6 +49,7 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
             }
             bed.put(&Key::new("nodes", "", name), &object);
         }
+        ["nodes", ref words @ ..] => crate::nodes::run(bed, words, out),
         ["session", name, "open"] => bed.open_session(name),
         ["session", name, "lost"] => bed.lose_session(name),
         ["deployment", name, replicas, image] => {

@@ -9,6 +9,7 @@
 )]
 
 mod commands;
+mod nodes;
 mod show;
 #[path = "../testbed/mod.rs"]
 mod testbed;

@@ -41,6 +41,8 @@ struct ControllerLoop {
     world: World,
     /// Set while this server leads.
     term: Option<Term>,
+    /// The last term in which this server stored its configuration.
+    configured_term: Option<u64>,
 }
 
 /// The reconcilers' part of a server's configuration.
@@ -77,6 +79,7 @@ pub async fn run(
         world: World::from_view(&view, &all_indexes()),
         wanted: config,
         term: None,
+        configured_term: None,
         shared: Shared {
             worker: replica.seams().runtime.worker("rounds")?,
             registry,
@@ -149,15 +152,21 @@ impl ControllerLoop {
         let Some(number) = number else { return };
         // Only a leader writes the configuration, and apply fences earlier ones, so it stays as it is for the rest of the term.
         let stored = view.get(&World::config_key());
-        if stored.and_then(|stored| Config::read(stored)).as_ref() != Some(&self.wanted) {
+        let differs = stored.and_then(|stored| Config::read(stored)).as_ref() != Some(&self.wanted);
+        // The heartbeat monitor gives nodes a fresh grace period from the configuration's revision on.
+        let restarts_grace =
+            self.configured_term != Some(number) && reconcilers::monitors_heartbeats(&self.world);
+        if differs || restarts_grace {
             let proposer = Proposer {
                 replica: &replica,
                 term: number,
             };
             // The next call sees whether it was applied.
-            proposer
-                .append(vec![proposer.configuration(&self.wanted)])
-                .await;
+            let proposal = proposer.configuration(&self.wanted);
+            let revisions = proposer.append(vec![proposal]).await;
+            if revisions.is_some_and(|revisions| revisions.iter().all(Option::is_some)) {
+                self.configured_term = Some(number);
+            }
             return;
         }
         let folded = self.world.config().filter(|folded| Some(*folded) == stored);

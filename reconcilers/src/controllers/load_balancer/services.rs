@@ -11,6 +11,9 @@ use types::k8s_openapi::api::discovery::v1::EndpointSlice;
 /// The condition that Kubernetes defines for a load balancer whose ports cannot be served.
 pub const PORTS_ERROR: &str = "LoadBalancerPortsError";
 
+/// A cloud-controller-manager puts this finalizer on a Service before it creates the load balancer, and owns the status from then on.
+const CLOUD_FINALIZER: &str = "service.kubernetes.io/load-balancer-cleanup";
+
 pub const INDEXES: [Index; 2] = [SERVICES_BY_ROLE, SLICES_BY_SERVICE];
 
 const RECONCILED: &str = "reconciled";
@@ -55,17 +58,23 @@ pub fn slices_of(world: &World, service: &Key) -> impl Iterator<Item = EndpointS
     slices.filter_map(|slice| slice.decode(decode::endpoint_slice).ok())
 }
 
-/// Its type is LoadBalancer, and no `loadBalancerClass` names another implementation.
+/// Its type is LoadBalancer, no `loadBalancerClass` names another implementation, and no cloud provider has taken it.
 pub fn is_ours(service: &Service) -> bool {
     spec_is(service, |spec| {
         is_load_balancer(spec) && spec.load_balancer_class.is_none()
-    })
+    }) && !is_served_by_cloud(service)
+}
+
+fn is_served_by_cloud(service: &Service) -> bool {
+    let mut finalizers = service.metadata.finalizers.iter().flatten();
+    finalizers.any(|finalizer| finalizer == CLOUD_FINALIZER)
 }
 
 /// It is served here, or its status has leftovers of an earlier type.
 pub fn needs_reconciling(service: &Service) -> bool {
     is_ours(service)
         || (!spec_is(service, is_load_balancer)
+            && !is_served_by_cloud(service)
             && (has_ingress(service) || has_ports_error(service)))
 }
 

@@ -1,0 +1,70 @@
+//! The pods of a node that is not ready are not ready either, which takes them out of their Services.
+
+use super::NAME;
+use crate::runtime::change::{unchanged, update_status};
+use crate::runtime::events::record_event;
+use crate::runtime::{Decision, Draft};
+use crate::world::{CachedObject, Pod, PodPhase, World};
+use eventstore::{Intent, Time};
+use serde_json::{Value, json};
+use types::conditions::{self, Condition};
+use types::events::{EventSpec, Severity};
+
+/// How many pods one decision changes; more follow in the next.
+const MAX_PODS: usize = 500;
+
+const REASON: &str = "NodeNotReady";
+/// Marks a pod whose node reported Ready=False. An agent reports only changes of a pod within a session, so it would never undo this.
+const WHILE_CONNECTED: &str = "The node reports that it is not ready.";
+
+/// Adds the drafts for a node's pods. `unready` is the status of the node's condition Ready, if that is not True.
+pub(super) fn follow(
+    world: &World,
+    node: &str,
+    unready: Option<&str>,
+    mut decision: Decision,
+    now: Time,
+) -> Decision {
+    for (cached, pod) in world.pods_on(node) {
+        let wanted = match unready {
+            Some("False") if pod.ready => Condition::new("Ready", "False", REASON, WHILE_CONNECTED),
+            // After a silence only the node itself can tell whether the pod is ready.
+            Some("Unknown") if pod.ready || is_marked(cached, pod) => {
+                Condition::new("Ready", "False", REASON, "")
+            }
+            None if is_marked(cached, pod) => Condition::new("Ready", "True", "", ""),
+            _ => continue,
+        };
+        if decision.drafts.len() > MAX_PODS {
+            return decision.requeue(now);
+        }
+        let mut object = cached.object.to_value();
+        let more = json!({ "lastProbeTime": Value::Null });
+        conditions::set(&mut object["status"], &wanted, &more, now);
+        let mut writes = vec![update_status(cached, object)];
+        if pod.ready {
+            let event = EventSpec {
+                component: NAME,
+                severity: Severity::Warning,
+                reason: REASON,
+                message: "Node is not ready".to_owned(),
+            };
+            writes.extend(record_event(world, cached, &event, now));
+        }
+        decision.drafts.push(Draft {
+            intent: Intent::Status,
+            expectations: vec![unchanged(cached)],
+            writes,
+        });
+    }
+    decision
+}
+
+/// Whether the pod was ready at its node's last report, and is not ready only because the node reported Ready=False.
+fn is_marked(cached: &CachedObject, pod: &Pod) -> bool {
+    !pod.ready && pod.phase == PodPhase::Running && {
+        let object = cached.object.to_value();
+        let ready = conditions::find(&object["status"], "Ready");
+        ready.is_some_and(|ready| ready["message"] == WHILE_CONNECTED)
+    }
+}
