@@ -13,6 +13,7 @@ pub mod json;
 pub mod names;
 pub mod pod;
 pub mod quantity;
+pub mod quota;
 pub mod resources;
 pub mod selector;
 pub mod toleration;
