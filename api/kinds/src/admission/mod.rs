@@ -7,11 +7,14 @@ mod custom_definition;
 mod default_class;
 mod default_toleration_seconds;
 mod device_admin_access;
+mod limit_ranger;
 mod namespace_lifecycle;
 mod node_binds;
 mod overlay;
 mod plugin;
+mod policy_version;
 mod priority;
+mod resource_quota;
 mod runtime_class;
 mod service_account;
 mod signing_requests;
@@ -32,6 +35,7 @@ impl Chain {
     pub fn builtin(toleration_s: i64) -> Self {
         Self(vec![
             Arc::new(namespace_lifecycle::NamespaceLifecycle),
+            Arc::new(limit_ranger::LimitRanger),
             Arc::new(default_toleration_seconds::DefaultTolerationSeconds(
                 toleration_s,
             )),
@@ -45,6 +49,8 @@ impl Chain {
             Arc::new(device_admin_access::DeviceAdminAccess),
             Arc::new(node_binds::NodeBinds),
             Arc::new(custom_definition::CustomDefinition),
+            Arc::new(policy_version::PolicyVersion),
+            Arc::new(resource_quota::ResourceQuota),
         ])
     }
 

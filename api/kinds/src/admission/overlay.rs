@@ -81,6 +81,14 @@ impl Overlay {
             .extend(claims.into_iter().map(|key| (key, None)));
     }
 
+    /// Removes a hidden key, also one that is only pending.
+    pub(crate) fn forget(&mut self, key: &Key) {
+        match self.base.get(key) {
+            Some(_) => self.pending.insert(key.clone(), None),
+            None => self.pending.remove(key),
+        };
+    }
+
     pub(crate) fn apply(&mut self, change: &Change) {
         let key = &change.key;
         let object = match &change.what {

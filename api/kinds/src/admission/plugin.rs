@@ -3,8 +3,8 @@
 use super::Overlay;
 use crate::error::StatusError;
 use crate::kind::{Checked, Kind};
-use eventstore::{Actor, Change, Expectation, Key};
-use serde_json::Value;
+use eventstore::{Actor, Body, Change, Expectation, Key, Mutation};
+use serde_json::{Map, Value};
 use std::sync::Arc;
 
 /// Each phase does nothing by default.
@@ -91,6 +91,19 @@ pub enum Origin {
 pub struct Effects {
     pub expectations: Vec<Expectation>,
     pub changes: Vec<Change>,
+    /// New versions of ResourceQuotas, made from those in the overlay. The transaction adds their expectations.
+    pub charges: Vec<(Key, Body)>,
+}
+
+impl Effects {
+    /// Gives a hidden key a new revision, which fails the proposals that expect it unchanged.
+    pub fn touch(&mut self, key: Key) {
+        let what = Mutation::Put {
+            body: Body::of_claim(&key.name, &Map::new()),
+            delete_grace_s: None,
+        };
+        self.changes.push(Change { key, what });
+    }
 }
 
 /// A source of random numbers, passed in so that this package stays pure.

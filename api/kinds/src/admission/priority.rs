@@ -64,7 +64,7 @@ impl Plugin for Priority {
         request: &Attributes,
         class: &Value,
         cluster: &Overlay,
-        _: &mut Effects,
+        effects: &mut Effects,
     ) -> Checked<()> {
         let name = request.key.name.as_str();
         if request.verb == Verb::Delete && SystemClass::named(name).is_some() {
@@ -80,7 +80,13 @@ impl Plugin for Priority {
                 "PriorityClass {} is already marked as default. Only one default can exist",
                 text(&other["metadata"]["name"])
             ))),
-            None => Ok(()),
+            None => {
+                // Of two concurrent writers of a default, one is rejected and then sees the other's class.
+                let guard = Key::new("~defaults", "", "priorityclass");
+                effects.expectations.push(cluster.unchanged(&guard));
+                effects.touch(guard);
+                Ok(())
+            }
         }
     }
 }
@@ -93,7 +99,7 @@ fn class_named(name: &str, cluster: &Overlay) -> Option<Value> {
     stored.or_else(|| SystemClass::named(name).map(SystemClass::to_object))
 }
 
-/// Two concurrent writers can each make a default. As in Kubernetes, pods then get the lower one.
+/// A restore or an earlier release can leave two defaults. As in Kubernetes, pods then get the lower one.
 fn default_classes(cluster: &Overlay) -> impl Iterator<Item = Value> {
     let classes = cluster
         .list(RESOURCE, "")

@@ -9,6 +9,7 @@
 //! [`Transaction::write`] runs the three stages. The API server's registry calls them one by one, and awaits webhooks between them.
 
 mod address_range;
+mod charges;
 pub mod claims;
 mod commit;
 mod ip_addresses;

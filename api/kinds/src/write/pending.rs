@@ -132,7 +132,10 @@ impl Pending {
             step,
             subresource,
             stored,
-            effects: Effects::default(),
+            effects: Effects {
+                expectations: write.expectations,
+                ..Effects::default()
+            },
             warnings: Vec::new(),
             allow_immutable: write.allow_immutable,
             is_optional,

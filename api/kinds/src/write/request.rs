@@ -3,7 +3,7 @@
 use crate::admission::{Chain, Origin, Random};
 use crate::error::StatusError;
 use crate::kind::{Kind, Subresource};
-use eventstore::{Actor, Key, Object, Time};
+use eventstore::{Actor, Expectation, Key, Object, Time};
 use serde_json::Value;
 use std::sync::Arc;
 use types::write::Operation;
@@ -41,6 +41,8 @@ pub struct Write {
     pub allow_immutable: bool,
     /// Leaves the check of `metadata.uid` to validation, as Kubernetes does for a patch.
     pub is_patch: bool,
+    /// Preconditions on other objects that the writer has relied on.
+    pub expectations: Vec<Expectation>,
 }
 
 impl Write {
@@ -54,6 +56,7 @@ impl Write {
             old: None,
             allow_immutable: false,
             is_patch: false,
+            expectations: Vec::new(),
         }
     }
 }

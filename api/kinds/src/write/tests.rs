@@ -2,6 +2,8 @@
 
 mod addresses;
 mod classes;
+mod limit_ranges;
+mod quotas;
 mod requests;
 
 use super::*;
@@ -174,7 +176,8 @@ fn a_create_expects_its_key_absent_and_its_namespace_active() {
         expected,
         [
             (key("pods", "a"), Expected::Absent),
-            (namespace, Expected::NotTerminating)
+            (namespace, Expected::NotTerminating),
+            (Key::new("~policies", "", "default"), Expected::Absent)
         ]
     );
 }

@@ -1,9 +1,10 @@
 //! The writes of one proposal, which the log accepts or rejects together.
 
-use super::{Effect, Environment, Pending, Refusal, Write, Written};
+use super::{Effect, Environment, Pending, Refusal, Write, Written, charges};
 use crate::admission::{Effects, Overlay};
-use eventstore::{Change, Expectation, Key, Mutation, Object};
+use eventstore::{Body, Change, Expectation, Key, Mutation, Object};
 use std::sync::Arc;
+use types::quota::QUOTAS;
 
 pub struct Transaction<'a> {
     env: &'a Environment,
@@ -68,7 +69,15 @@ impl<'a> Transaction<'a> {
                     .into_iter()
                     .for_each(|one| self.expect(one));
             }
+            let is_new_quota_write =
+                pending.key.resource == QUOTAS && self.position(&pending.key).is_none();
             self.add(&pending.key, pending.effects.changes);
+            if is_new_quota_write {
+                self.replace_receipt(&pending.key);
+            }
+            for (quota, body) in pending.effects.charges {
+                self.charge(quota, body);
+            }
         }
         Ok(Written {
             key: pending.key,
@@ -95,6 +104,35 @@ impl<'a> Transaction<'a> {
             true => self.cluster.get(&write.key),
             false => self.cluster.base().get(&write.key),
         }
+    }
+
+    /// All charges of one quota in this transaction become one revision.
+    fn charge(&mut self, quota: Key, body: Body) {
+        let change = Change {
+            key: quota,
+            what: Mutation::Put {
+                body: body.clone(),
+                delete_grace_s: None,
+            },
+        };
+        self.cluster.apply(&change);
+        let mut changes = self.effects.changes.iter_mut();
+        match changes.rfind(|earlier| earlier.key == change.key) {
+            Some(Change {
+                what: Mutation::Put { body: earlier, .. },
+                ..
+            }) => *earlier = body,
+            _ => {
+                self.expect(charges::expectation(&self.cluster, &change.key));
+                self.replace_receipt(&change.key);
+                self.effects.changes.push(change);
+            }
+        }
+    }
+
+    fn replace_receipt(&mut self, quota: &Key) {
+        let changes = charges::replace_receipt(self.env, &mut self.cluster, quota);
+        self.effects.changes.extend(changes);
     }
 
     fn position(&self, key: &Key) -> Option<usize> {

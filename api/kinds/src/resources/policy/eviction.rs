@@ -1,15 +1,19 @@
-//! Decides from the status of a pod's disruption budget whether the pod may be evicted.
+//! Decides from the status of a pod's disruption budget, and from the budget's other pods, whether the pod may be evicted.
 
 use crate::error::StatusError;
 use crate::kind::Checked;
 use crate::resources::core::pod::workload::count;
+use eventstore::{Expectation, Expected, Object};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use types::conditions::{self, Condition};
-use types::json::{entries, text};
+use types::json::{entries, items, text};
 use types::selector::LabelSelector;
 
 /// Evictions that a budget may record before its controller has seen their pods go.
 const DISRUPTED_PODS_MAX: usize = 2000;
+/// Healthy pods beyond this many are counted, but not expected unchanged, to bound the proposal.
+const EXPECTED_PODS_MAX: usize = 1_000;
 const RETRY_AFTER_S: u32 = 10;
 const ALLOWED: &str = "DisruptionAllowed";
 
@@ -38,9 +42,7 @@ pub fn charge(
             "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
         ));
     }
-    let is_ready =
-        conditions::find(&pod["status"], "Ready").is_some_and(|ready| ready["status"] == "True");
-    if !is_ready && allows_unhealthy(&budget) {
+    if !is_ready(&pod["status"]["conditions"]) && allows_unhealthy(&budget) {
         return Ok(None);
     }
     check(&budget)?;
@@ -54,6 +56,53 @@ pub fn charge(
         conditions::set(status, &exhausted, &extra, now);
     }
     Ok(Some(budget))
+}
+
+/// A budget's status can be a moment behind its pods. So this finds the healthy pods that the budget needs among `others`, the
+/// namespace's pods without the evicted one, and returns the expectations that they stay as they are.
+pub fn remaining_pods<'a>(
+    budget: &Value,
+    evicted: &Value,
+    others: impl Iterator<Item = &'a Object>,
+) -> Checked<Vec<Expectation>> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Pod {
+        metadata: Part,
+        status: Part,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Part {
+        labels: Value,
+        conditions: Value,
+    }
+    let selector = LabelSelector::from_object(Some(&budget["spec"]["selector"]));
+    let selector = selector.map_err(|error| StatusError::internal(&error.to_string()))?;
+    let is_healthy = |pod: &&Object| {
+        !pod.is_terminating()
+            && serde_json::from_slice(&pod.bytes).is_ok_and(|pod: Pod| {
+                selector.matches(&pod.metadata.labels) && is_ready(&pod.status.conditions)
+            })
+    };
+    let [_, desired] = health(budget);
+    let needed = usize::try_from(desired).unwrap_or(0);
+    let healthy = Vec::from_iter(others.filter(is_healthy).take(needed));
+    if healthy.len() < needed {
+        let current = healthy.len() + usize::from(is_ready(&evicted["status"]["conditions"]));
+        let why = format!("needs {desired} healthy pods and has {current} currently");
+        return Err(violation(text(&budget["metadata"]["name"]), &why, 0));
+    }
+    let unchanged = healthy.iter().map(|pod| Expectation {
+        key: pod.key.clone(),
+        is: Expected::Revision(pod.revision()),
+    });
+    Ok(unchanged.take(EXPECTED_PODS_MAX).collect())
+}
+
+fn is_ready(conditions: &Value) -> bool {
+    let mut conditions = items(conditions).iter();
+    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
 /// The pod with the condition that tells its owner why it is deleted. None if it has the condition already.
