@@ -49,7 +49,12 @@ fn plan(
     if let Some((budget, kind)) = charged.zip(call.catalog.by_resource(BUDGETS)) {
         let name = text(&budget["metadata"]["name"]);
         let key = eventstore::Key::new(BUDGETS, target.namespace.as_str(), name);
-        writes.push(Write::new(kind, key, Operation::Status(budget)));
+        let pods = view.list("pods", Some(&target.namespace));
+        let others = pods.filter(|other| other.key.name != *target.name);
+        writes.push(Write {
+            expectations: eviction::remaining_pods(&budget, &pod, others.map(AsRef::as_ref))?,
+            ..Write::new(kind, key, Operation::Status(budget))
+        });
     }
     let status = eviction::with_disruption_target(pod, &now).map(Operation::Status);
     let delete = Operation::Delete(request.options.clone());

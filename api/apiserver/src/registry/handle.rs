@@ -1,5 +1,6 @@
 //! The `Registry` handle: what every write needs besides the objects.
 
+use super::turns::Turns;
 use super::{Webhook, WebhookClient};
 use crate::catalogs::Catalogs;
 use eventstore::{Actor, Key};
@@ -23,6 +24,7 @@ struct Inner {
     webhook_client: OnceLock<Arc<dyn WebhookClient>>,
     service_cidr: Arc<str>,
     random: Random,
+    turns: Turns,
 }
 
 impl Registry {
@@ -37,6 +39,7 @@ impl Registry {
             webhook_client: OnceLock::new(),
             service_cidr: service_cidr.into(),
             random: Random::new(move || entropy.next_u64()),
+            turns: Turns::default(),
         }))
     }
 
@@ -46,6 +49,10 @@ impl Registry {
 
     pub fn catalogs(&self) -> &Catalogs {
         &self.0.catalogs
+    }
+
+    pub(super) fn turns(&self) -> &Turns {
+        &self.0.turns
     }
 
     /// Replaces this server's webhooks. They are called in this order.

@@ -6,6 +6,7 @@ mod admit;
 mod handle;
 pub mod outbound;
 pub mod read_at;
+mod turns;
 mod webhook;
 mod webhook_client;
 mod write;

@@ -108,8 +108,19 @@ impl Registry {
         let replica = self.replica();
         let mut view = replica.view();
         let mut is_confirmed = writer.origin != Origin::Client;
+        // Some once this request has queued for a contended object. Its turn lasts until it returns.
+        let mut turn = None;
         for _ in 0..ATTEMPTS_MAX {
-            let result = match self.attempt(&mut writer, &view, planner).await {
+            let attempt = self.attempt(&mut writer, &view, planner).await;
+            let draft = attempt.as_ref().ok().and_then(|made| made.draft.as_ref());
+            if let Some(draft) = draft.filter(|_| turn.is_none())
+                && let Some(key) = self.turns().contended(&draft.expectations)
+            {
+                turn = Some(self.turns().take(key, writer.deadline).await);
+                view = replica.view();
+                continue;
+            }
+            let result = match attempt {
                 // A rejection is reported by this server's own fold, so the view is past it already.
                 Ok(Attempt {
                     draft: Some(draft),
@@ -124,7 +135,12 @@ impl Registry {
                             written,
                         });
                     }
-                    Err(ProposeError::Rejected(Rejection::Expectation { .. })) => {
+                    Err(ProposeError::Rejected(Rejection::Expectation { key, .. })) => {
+                        // The planned write comes last. Any other object is a shared one, such as a quota or a budget.
+                        let is_own = written.last().is_some_and(|own| own.key == key);
+                        if turn.is_none() && !is_own && !key.hidden() {
+                            turn = Some(self.turns().take(key, writer.deadline).await);
+                        }
                         view = replica.view();
                         continue;
                     }
