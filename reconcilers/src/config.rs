@@ -109,7 +109,10 @@ pub fn all(config: &Config) -> Reconcilers {
         // Scheduling.
         Box::new(Scheduler::default()),
         // Policy.
-
+        Box::new(controllers::disruption::DisruptionBudgets),
+        Box::new(controllers::disruption::StaleDisruptions),
+        Box::new(controllers::resource_quota::ResourceQuotas),
+        Box::new(controllers::role_aggregation::RoleAggregation),
         // Services.
         Box::new(controllers::endpoint_slice::EndpointSlices),
         // Namespaces, definitions and cleanup.

@@ -4,6 +4,7 @@
 mod claim;
 pub mod definition;
 pub mod deployment;
+pub mod disruption;
 pub mod endpoint_slice;
 pub mod event_retention;
 pub mod flow_schema;
@@ -17,6 +18,8 @@ pub mod node_lease;
 mod owned_pods;
 pub mod pod_gc;
 pub mod replica_set;
+pub mod resource_quota;
+pub mod role_aggregation;
 mod selector_index;
 pub mod served_kinds;
 pub mod service_account;

@@ -23,6 +23,14 @@ pub enum Waiting {
     OldPods { left: usize },
     /// Finalizers of other controllers.
     Finalizers { finalizers: Vec<String> },
+    /// The disruption budget has no healthy pod to spare.
+    NoDisruptionAllowed { healthy: i64, needed: i64 },
+    /// The scale of a disruption budget's pods cannot be found.
+    ExpectedPodsUnknown { why: String },
+    /// The pod has the condition DisruptionTarget, which is reset at `until`.
+    DisruptionTarget { until: Time },
+    /// The limits of a quota that are exceeded, each as `name used/hard`.
+    QuotaExceeded { limits: Vec<String> },
     /// Objects that remain in the namespace.
     Content { left: usize },
     /// Dependents that block their owner's deletion.
@@ -56,6 +64,10 @@ impl Waiting {
             Self::DeadlineExceeded => "DeadlineExceeded",
             Self::OldPods { .. } => "OldPods",
             Self::Finalizers { .. } => "Finalizers",
+            Self::NoDisruptionAllowed { .. } => "NoDisruptionAllowed",
+            Self::ExpectedPodsUnknown { .. } => "ExpectedPodsUnknown",
+            Self::DisruptionTarget { .. } => "DisruptionTarget",
+            Self::QuotaExceeded { .. } => "QuotaExceeded",
             Self::Content { .. } => "Content",
             Self::Dependents { .. } => "Dependents",
             Self::PodCidr => "PodCidr",
@@ -91,6 +103,17 @@ impl fmt::Display for Waiting {
             Self::DeadlineExceeded => f.write_str("no progress within progressDeadlineSeconds"),
             Self::OldPods { left } => write!(f, "waiting for {left} old pods to terminate"),
             Self::Finalizers { finalizers } => write!(f, "finalizers: {}", finalizers.join(", ")),
+            Self::NoDisruptionAllowed { healthy, needed } => write!(
+                f,
+                "no disruption is allowed: {healthy} pods are healthy and {needed} are needed"
+            ),
+            Self::ExpectedPodsUnknown { why } => write!(f, "no disruption is allowed: {why}"),
+            Self::DisruptionTarget { until } => {
+                write!(f, "marked for a disruption; the mark is reset at {until}")
+            }
+            Self::QuotaExceeded { limits } => {
+                write!(f, "usage is above the quota: {}", limits.join(", "))
+            }
             Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
             Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
             Self::PodCidr => f.write_str("no pod CIDR is available"),

@@ -6,7 +6,7 @@
 use super::Reconcilers;
 use super::resync::Resync;
 use super::wake_cause::WakeCause;
-use crate::world::{World, WorldChange};
+use crate::world::{Delta, World, WorldChange, resource};
 use eventstore::{Event, EventKind, Key, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,6 +69,7 @@ impl WorkQueue {
                         let cause = WakeCause::of(&delta, &queue_key.1);
                         self.enqueue(reconcilers, queue_key, cause);
                     }
+                    self.retry_if_quota_changed(reconcilers, &delta);
                 }
                 WorldChange::Session { node, revision } => {
                     for queue_key in reconcilers.keys_for_session(&node, world) {
@@ -99,6 +100,18 @@ impl WorkQueue {
     fn enqueue_slice(&mut self, reconcilers: &Reconcilers, world: &World) {
         for (number, key, revision) in self.resync.next_slice(reconcilers, world) {
             self.enqueue(reconcilers, (number, key), WakeCause::indirect(revision));
+        }
+    }
+
+    /// A quota that was raised, released or deleted may admit what it refused, so the namespace's keys stop backing off.
+    fn retry_if_quota_changed(&mut self, reconcilers: &Reconcilers, delta: &Delta) {
+        if delta.key.resource != resource::RESOURCE_QUOTAS || delta.is_quota_charge() {
+            return;
+        }
+        let refused = self.back_offs.keys();
+        let refused = refused.filter(|(_, key)| key.namespace == delta.key.namespace);
+        for queue_key in Vec::from_iter(refused.cloned()) {
+            self.enqueue(reconcilers, queue_key, WakeCause::indirect(delta.revision));
         }
     }
 

@@ -139,6 +139,7 @@ impl World {
                     WorldChange::Object(Delta {
                         key: folded.key.clone(),
                         revision: folded.revision,
+                        is_first: folded.revision == event.envelope.first,
                         before,
                         after,
                     })

@@ -17,6 +17,8 @@ pub struct Pod {
     /// Its condition Ready is True, since when.
     pub ready: bool,
     pub ready_since: Option<Time>,
+    /// Its condition DisruptionTarget is True.
+    pub is_disruption_target: bool,
     /// Its condition PodScheduled: status, reason, message.
     pub scheduled: Option<(String, String, String)>,
     pub scheduled_since: Option<Time>,
@@ -121,6 +123,9 @@ impl Pod {
             phase: status.phase,
             ready: ready.is_some(),
             ready_since: ready.and_then(since),
+            is_disruption_target: status
+                .condition("DisruptionTarget")
+                .is_some_and(|target| target.status == "True"),
             scheduled: scheduled.map(|condition| {
                 (
                     condition.status.to_string(),

@@ -208,60 +208,6 @@ async fn workloads_are_scaled_and_autoscalers_keep_their_metrics_through_v1() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn concurrent_evictions_take_no_more_than_the_budget_allows() {
-    let server = server().await;
-    let names = ["p0", "p1", "p2", "p3", "p4"];
-    for name in names {
-        running_pod(&server, name).await;
-    }
-    let budgets = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";
-    put(&server, budgets, json!({"metadata": {"name": "b"}, "spec": {"minAvailable": 3, "selector": {"matchLabels": {"app": "a"}}}})).await;
-    let evict = async |name: &str, options: Value| {
-        let eviction = json!({"metadata": {"name": name}, "deleteOptions": options});
-        server
-            .json("POST", &format!("{PODS}/{name}/eviction"), eviction)
-            .await
-            .0
-    };
-    assert_eq!(
-        evict("p0", json!({})).await,
-        429,
-        "the budget has no status yet"
-    );
-    let status = json!({"observedGeneration": 1, "disruptionsAllowed": 2, "currentHealthy": 5, "desiredHealthy": 3});
-    patch(
-        &server,
-        &format!("{budgets}/b/status"),
-        json!({"status": status}),
-    )
-    .await;
-    // Neither of these charges the budget.
-    assert_eq!(evict("p0", json!({"dryRun": ["All"]})).await, 201);
-    assert_eq!(
-        evict("p0", json!({"preconditions": {"uid": "another"}})).await,
-        409
-    );
-
-    let codes = futures::future::join_all(names.map(|name| evict(name, json!({})))).await;
-    let (_, budget) = server.get(&format!("{budgets}/b")).await;
-    assert_eq!(
-        codes.iter().filter(|code| **code == 201).count(),
-        2,
-        "{codes:?}"
-    );
-    assert_eq!(budget["status"]["disruptionsAllowed"], 0);
-    for (name, code) in names.into_iter().zip(codes) {
-        let is_recorded = budget["status"]["disruptedPods"][name].is_string();
-        let found = server.get(&format!("{PODS}/{name}")).await.0;
-        assert_eq!(
-            (code, found),
-            if is_recorded { (201, 404) } else { (429, 200) },
-            "{name}"
-        );
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn pod_subresources_and_deprecated_kinds_are_served() {
     let server = server().await;
     running_pod(&server, "p").await;

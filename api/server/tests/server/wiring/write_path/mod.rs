@@ -1,5 +1,6 @@
 //! Clients, controllers, agents and bootstrap all go through one write path.
 
+mod contention;
 mod same_admission;
 mod webhooks;
 
