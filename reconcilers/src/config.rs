@@ -97,7 +97,10 @@ pub fn all(config: &Config) -> Reconcilers {
         }),
         // Long-running workloads.
         Box::new(controllers::deployment::Deployments),
-        Box::new(controllers::replica_set::ReplicaSets),
+        Box::new(controllers::replica_set::REPLICA_SETS),
+        Box::new(controllers::replica_set::REPLICATION_CONTROLLERS),
+        Box::new(controllers::stateful_set::StatefulSets),
+        Box::new(controllers::daemon_set::DaemonSets),
         // Batch workloads.
 
         // Autoscaling.

@@ -14,6 +14,7 @@ pub mod names;
 pub mod pod;
 pub mod quantity;
 pub mod quota;
+pub mod replicas;
 pub mod resources;
 pub mod selector;
 pub mod toleration;

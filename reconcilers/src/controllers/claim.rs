@@ -5,10 +5,11 @@
 use super::selector_index;
 use crate::runtime::Draft;
 use crate::runtime::change::{controller_reference, expect, unchanged, update};
-use crate::world::{CachedObject, Delta, Index, TypedView, World};
+use crate::world::{CachedObject, Delta, Index, TypedView, World, resource};
 use eventstore::{Expected, Intent, Key, Text};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::json::ensure_map;
 use types::selector::{LabelSelector, Operator};
@@ -59,13 +60,26 @@ impl Ownership {
         controller: &CachedObject,
         selector: &LabelSelector,
     ) -> Claim {
+        self.claim_if(world, controller, selector, &|_| true)
+    }
+
+    /// Like `claim`, for a controller whose dependents must also pass `is_member`.
+    pub fn claim_if(
+        self,
+        world: &World,
+        controller: &CachedObject,
+        selector: &LabelSelector,
+        is_member: &dyn Fn(&CachedObject) -> bool,
+    ) -> Claim {
+        let matches =
+            |cached: &CachedObject| selector.matches(&cached.meta.labels) && is_member(cached);
         let key = &controller.object.key;
         let mut claim = Claim::default();
         for cached in world.controlled(controller.object.uid(), self.dependents) {
             if cached.object.key.namespace != key.namespace {
                 continue;
             }
-            if selector.matches(&cached.meta.labels) {
+            if matches(cached) {
                 claim.held.push(cached.clone());
             } else if !controller.object.is_terminating()
                 && !cached.object.is_terminating()
@@ -77,7 +91,7 @@ impl Ownership {
         if !controller.object.is_terminating() && !selector.is_empty() {
             let adoptions = world
                 .lookup(&self.orphans_by_namespace(), &key.namespace)
-                .filter(|cached| selector.matches(&cached.meta.labels) && (self.adoptable)(cached))
+                .filter(|cached| matches(cached) && (self.adoptable)(cached))
                 .take(MAX_CLAIMS)
                 .map(|cached| adopt(controller, cached));
             claim.drafts.extend(adoptions);
@@ -111,14 +125,20 @@ fn is_orphan(cached: &CachedObject) -> bool {
 /// Decodes only `spec.selector`, which every workload kind has in the same place.
 fn selector_of(owner: &CachedObject) -> Option<LabelSelector> {
     #[derive(Deserialize)]
-    struct Workload {
-        spec: Spec,
+    struct Workload<S> {
+        spec: Spec<S>,
     }
     #[derive(Deserialize)]
-    struct Spec {
-        selector: LabelSelector,
+    struct Spec<S> {
+        selector: S,
     }
-    let workload: Workload = owner.decode(|json| serde_json::from_slice(json)).ok()?;
+    if owner.object.key.resource == resource::REPLICATION_CONTROLLERS {
+        let workload: Workload<BTreeMap<Text, Text>> =
+            owner.decode(|json| serde_json::from_slice(json)).ok()?;
+        return Some(LabelSelector::from_labels(workload.spec.selector));
+    }
+    let workload: Workload<LabelSelector> =
+        owner.decode(|json| serde_json::from_slice(json)).ok()?;
     Some(workload.spec.selector)
 }
 

@@ -2,11 +2,13 @@
 //! and `served_kinds` by those that handle objects of any kind.
 
 mod claim;
+pub mod daemon_set;
 pub mod definition;
 pub mod deployment;
 pub mod disruption;
 pub mod endpoint_slice;
 pub mod event_retention;
+mod fingerprint;
 pub mod flow_schema;
 pub mod garbage_collector;
 mod generated_name;
@@ -19,8 +21,11 @@ mod owned_pods;
 pub mod pod_gc;
 pub mod replica_set;
 pub mod resource_quota;
+mod revisions;
 pub mod role_aggregation;
 mod selector_index;
 pub mod served_kinds;
 pub mod service_account;
+mod share;
+pub mod stateful_set;
 pub mod taint_eviction;

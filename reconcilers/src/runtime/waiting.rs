@@ -15,6 +15,16 @@ pub enum Waiting {
     Gated { gates: Vec<String> },
     /// Pods that are not yet there or not yet available.
     Pods { wanted: i64, available: i64 },
+    /// The workload has as many unscheduled pods as it may have.
+    Unscheduled { limit: usize },
+    /// A StatefulSet goes on when this pod has done what `until` says.
+    Pod { name: String, until: &'static str },
+    /// A StatefulSet's pod cannot be created yet.
+    PodBlocked { name: String, why: String },
+    /// A DaemonSet's finished pod is not replaced before `until`.
+    PodBackOff { name: String, until: Time },
+    /// Pods with an older template that only a user deletes (strategy OnDelete).
+    OnDelete { outdated: usize },
     /// `spec.paused` of the deployment.
     Paused,
     /// The rollout made no progress for `spec.progressDeadlineSeconds`.
@@ -60,6 +70,11 @@ impl Waiting {
             Self::Unschedulable { .. } => "Unschedulable",
             Self::Gated { .. } => "Gated",
             Self::Pods { .. } => "Pods",
+            Self::Unscheduled { .. } => "Unscheduled",
+            Self::Pod { .. } => "Pod",
+            Self::PodBlocked { .. } => "PodBlocked",
+            Self::PodBackOff { .. } => "PodBackOff",
+            Self::OnDelete { .. } => "OnDelete",
             Self::Paused => "Paused",
             Self::DeadlineExceeded => "DeadlineExceeded",
             Self::OldPods { .. } => "OldPods",
@@ -99,6 +114,21 @@ impl fmt::Display for Waiting {
             Self::Pods { wanted, available } => {
                 write!(f, "{available} of {wanted} pods are available")
             }
+            Self::Unscheduled { limit } => {
+                write!(f, "no pod is created while {limit} pods are unscheduled")
+            }
+            Self::Pod { name, until } => write!(f, "waiting for pod {name} to {until}"),
+            Self::PodBlocked { name, why } => write!(f, "cannot create pod {name} yet: {why}"),
+            Self::PodBackOff { name, until } => {
+                write!(
+                    f,
+                    "back-off: the finished pod {name} is replaced at {until}"
+                )
+            }
+            Self::OnDelete { outdated } => write!(
+                f,
+                "{outdated} pods have an older template, and the strategy is OnDelete"
+            ),
             Self::Paused => f.write_str("the rollout is paused"),
             Self::DeadlineExceeded => f.write_str("no progress within progressDeadlineSeconds"),
             Self::OldPods { left } => write!(f, "waiting for {left} old pods to terminate"),

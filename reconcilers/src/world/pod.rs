@@ -101,7 +101,7 @@ impl Pod {
         }
     }
 
-    pub(super) fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
+    pub(crate) fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
         let types::pod::Pod {
             metadata,
             spec,

@@ -415,6 +415,9 @@ impl Bed {
             // Adoptions, a namespace's contents, an owner's orphans: first these, then what follows from them.
             let first = said[0].starts_with("adopt")
                 || said[0].starts_with("release")
+                // A pod without a grace period is gone at once, and the next decision creates its successor.
+                || (matches!(name, "statefulset-controller" | "daemonset-controller")
+                    && ["delete pod", "delete the pod"].iter().any(|it| said[0].contains(it)))
                 || matches!(
                     name,
                     "namespace-controller" | "crd-controller" | "generic-garbage-collector"

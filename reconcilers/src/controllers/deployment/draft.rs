@@ -1,6 +1,7 @@
 //! Turns a planned rollout step into one draft: the resized ReplicaSets, the pruned history, the Deployment itself and their Events.
 
 use super::{NAME, Rollout, status, version};
+use crate::controllers::owned_pods::limit;
 use crate::runtime::change::{absent, active_namespace, delete, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft};
@@ -52,6 +53,14 @@ impl Rollout<'_> {
         if self.object != self.before {
             // The revision annotation is part of the status write, so that it does not count as a new generation.
             writes.push(update_status(self.cached, self.object.clone()));
+            let replicas = self.budget.replicas;
+            writes.extend(limit::replicas_event(
+                NAME,
+                self.world,
+                self.cached,
+                replicas,
+                self.now,
+            ));
         }
         let mut decision = Decision {
             drafts: Vec::new(),

@@ -3,6 +3,7 @@
 //! A rollout never has more than `replicas + max_surge` pods, and never takes the available ones below `replicas - max_unavailable`.
 //! The results are those of Kubernetes 1.36, pkg/controller/deployment (NewRSNewReplicas, GetReplicaSetProportion).
 
+use crate::controllers::share;
 use types::k8s_openapi::api::apps::v1::DeploymentSpec;
 use types::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
@@ -56,8 +57,9 @@ impl Budget {
         }
     }
 
+    /// Sizes and their sums are stored in 32-bit fields.
     fn most(self) -> i64 {
-        self.replicas + self.max_surge
+        (self.replicas + self.max_surge).min(i32::MAX.into())
     }
 
     pub fn least_available(self) -> i64 {
@@ -70,17 +72,9 @@ pub fn is_rolling(spec: &DeploymentSpec) -> bool {
     strategy.is_none_or(|strategy| strategy.type_.as_deref() != Some("Recreate"))
 }
 
-/// A count or a percentage of `replicas`, in hundredths of a pod. The default is 25%, and text that is no percentage counts as 0.
+/// A limit in hundredths of a pod. The default is 25%.
 fn hundredths(limit: Option<&IntOrString>, replicas: i64) -> i64 {
-    let percent = match limit {
-        Some(IntOrString::Int(count)) => return i64::from(*count) * 100,
-        Some(IntOrString::String(text)) => text
-            .strip_suffix('%')
-            .and_then(|number| number.parse().ok())
-            .unwrap_or(0),
-        None => 25,
-    };
-    replicas.saturating_mul(percent)
+    limit.map_or(replicas * 25, |limit| share::hundredths(limit, replicas))
 }
 
 /// How often a step of one side may make room for a step of the other in one decision: each takes at least a pod of room, of which

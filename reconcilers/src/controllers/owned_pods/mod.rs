@@ -1,16 +1,19 @@
 //! What the controllers that own pods share: pods from a template, the order of deletion, drafts, Events and the report of a refusal.
 
 pub mod failure;
+pub mod limit;
 pub mod rank;
+pub mod replica;
 pub mod template;
 
-use crate::runtime::Draft;
 use crate::runtime::change::{self, absent, active_namespace, unchanged};
 use crate::runtime::events::{MAX_SINGLE_EVENTS, record_event};
-use crate::world::{CachedObject, Pod, World};
+use crate::runtime::{Draft, Verb};
+use crate::world::{CachedObject, Pod, World, resource};
 use eventstore::{Intent, Key, Text, Time};
 use serde_json::Value;
 use std::sync::Arc;
+use types::deletion::pod_grace_s;
 use types::events::{EventSpec, Severity};
 
 /// How many pods one decision creates or deletes. The rest follows in later rounds.
@@ -42,6 +45,12 @@ impl<'a> OwnedPod<'a> {
     pub fn active(&self) -> bool {
         self.pod.active(self.cached)
     }
+
+    /// Whether a deletion only marks it, because it has a grace period or finalizers.
+    pub fn outlasts_deletion(&self) -> bool {
+        let may_run = self.pod.node.is_some() && !self.pod.finished();
+        pod_grace_s(may_run, self.pod.grace_s, None) > 0 || !self.cached.meta.finalizers.is_empty()
+    }
 }
 
 /// The draft that creates a pod. It expects the owner's revision, so an older decision never undoes a concurrent scale.
@@ -72,7 +81,7 @@ pub fn delete(owner: &CachedObject, pod: &CachedObject, intent: String) -> Draft
 
 /// Adds the Event SuccessfulCreate or SuccessfulDelete to each draft. Above `MAX_SINGLE_EVENTS`, the first draft gets one Event for all.
 ///
-/// The drafts come from `create`, or all from `delete`.
+/// Either every draft creates one pod, or every draft deletes one and creates none.
 pub fn record_events(
     component: &str,
     world: &World,
@@ -80,9 +89,19 @@ pub fn record_events(
     drafts: &mut [Draft],
     now: Time,
 ) {
-    let writes = drafts.iter().filter_map(|draft| draft.writes.first());
-    let names: Vec<Text> = writes.clone().map(|(key, _)| key.name.clone()).collect();
-    let creates = writes.clone().any(|(_, write)| write.object().is_some());
+    let names_of = |verb: Verb| {
+        let writes = drafts.iter().flat_map(|draft| &draft.writes);
+        let pods =
+            writes.filter(|(key, it)| key.resource == resource::PODS && Verb::of(it) == verb);
+        Vec::from_iter(pods.map(|(key, _)| key.name.clone()))
+    };
+    let created = names_of(Verb::Create);
+    let creates = !created.is_empty();
+    let names = if creates {
+        created
+    } else {
+        names_of(Verb::Delete)
+    };
     let (reason, what) = match creates {
         true => ("SuccessfulCreate", "Created pod"),
         false => ("SuccessfulDelete", "Deleted pod"),

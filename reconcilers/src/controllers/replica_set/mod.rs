@@ -1,53 +1,75 @@
 //! The ReplicaSet controller: keeps the number of active pods at `spec.replicas`, and writes the ReplicaSet's status.
+//! It also serves ReplicationControllers, which differ only in the form of their selector.
 //!
 //! It adopts matching orphans, releases pods that no longer match, and replaces finished ones. Each pod is created or deleted by a proposal
 //! of its own, which expects the ReplicaSet's revision, so an older decision never undoes a concurrent scale.
 
 mod failure;
+mod spec;
 mod status;
 
 use crate::controllers::claim::Ownership;
+use crate::controllers::owned_pods::limit::{self, Allowance};
 use crate::controllers::owned_pods::{self, BURST, OwnedPod, rank, template};
 use crate::runtime::{Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Key, Time};
 use std::sync::Arc;
-use types::decode;
 use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
 use types::selector::LabelSelector;
 
-pub const NAME: &str = "replicaset-controller";
+/// The controller of one of the two kinds.
+#[derive(Debug)]
+pub struct ReplicaSets {
+    name: &'static str,
+    pods: Ownership,
+    decode_spec: fn(&CachedObject) -> Result<spec::Decoded, String>,
+}
 
-const PODS: Ownership = Ownership {
-    owners: resource::REPLICA_SETS,
-    dependents: resource::PODS,
-    adoptable: |cached| cached.pod().is_some_and(|pod| pod.active(cached)),
+pub const REPLICA_SETS: ReplicaSets = ReplicaSets {
+    name: "replicaset-controller",
+    pods: pods_of(resource::REPLICA_SETS),
+    decode_spec: spec::of_replica_set,
 };
 
-#[derive(Debug)]
-pub struct ReplicaSets;
+pub const REPLICATION_CONTROLLERS: ReplicaSets = ReplicaSets {
+    name: "replication-controller",
+    pods: pods_of(resource::REPLICATION_CONTROLLERS),
+    decode_spec: spec::of_replication_controller,
+};
+
+const fn pods_of(owners: &'static str) -> Ownership {
+    Ownership {
+        owners,
+        dependents: resource::PODS,
+        adoptable: |cached| cached.pod().is_some_and(|pod| pod.active(cached)),
+    }
+}
 
 impl Reconciler for ReplicaSets {
     fn name(&self) -> &'static str {
-        NAME
+        self.name
     }
 
     fn triggers(&self) -> Triggers {
-        Triggers::for_resource(resource::REPLICA_SETS)
+        let pods = self.pods;
+        Triggers::for_resource(pods.owners)
             .owns(resource::PODS)
-            .watches(resource::PODS, |delta, world| PODS.adopters(delta, world))
+            .watches(resource::PODS, move |delta, world| {
+                pods.adopters(delta, world)
+            })
     }
 
     fn indexes(&self) -> Vec<Index> {
-        PODS.indexes()
+        self.pods.indexes()
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        match decode_spec(cached) {
-            Ok((spec, selector)) => decide_set(world, cached, &spec, &selector, now),
+        match (self.decode_spec)(cached) {
+            Ok((spec, selector)) => decide_set(self, world, cached, &spec, &selector, now),
             Err(why) => Decision::wait(Waiting::Unreadable { why }),
         }
     }
@@ -58,30 +80,21 @@ impl Reconciler for ReplicaSets {
     }
 
     fn refused(&self, world: &World, key: &Key, refusal: &Refusal, now: Time) -> Vec<Draft> {
-        world
-            .get(key)
-            .map_or_else(Vec::new, |set| failure::report(world, set, refusal, now))
+        world.get(key).map_or_else(Vec::new, |set| {
+            failure::report(self, world, set, refusal, now)
+        })
     }
 }
 
-/// The spec, and its selector in the form that matches labels.
-fn decode_spec(cached: &CachedObject) -> Result<(ReplicaSetSpec, LabelSelector), String> {
-    let spec = cached
-        .decode(decode::replica_set)?
-        .spec
-        .ok_or("missing field `spec`")?;
-    let selector = LabelSelector::try_from(&spec.selector).map_err(|error| error.to_string())?;
-    Ok((spec, selector))
-}
-
 fn decide_set(
+    controller: &ReplicaSets,
     world: &World,
     cached: &Arc<CachedObject>,
     spec: &ReplicaSetSpec,
     selector: &LabelSelector,
     now: Time,
 ) -> Decision {
-    let claim = PODS.claim(world, cached, selector);
+    let claim = controller.pods.claim(world, cached, selector);
     if !claim.drafts.is_empty() {
         // Whose pods these are has to be settled before they are counted.
         return Decision {
@@ -97,7 +110,13 @@ fn decide_set(
     if !cached.object.is_terminating() {
         let missing = replicas - active.len() as i64;
         if missing > 0 {
-            decision.drafts = create_pods(world, cached, missing as usize);
+            let allowance = Allowance::new(active.iter().copied(), missing);
+            decision.drafts = create_pods(world, cached, allowance.pods);
+            if let Some(last) = decision.drafts.last_mut() {
+                last.writes
+                    .extend(allowance.event(controller.name, world, cached, now));
+            }
+            decision.waiting = allowance.waiting();
             counted.made(decision.drafts.len());
         } else if missing < 0 {
             let crowds = rank::crowds(world, cached, &active);
@@ -108,16 +127,23 @@ fn decide_set(
             decision.drafts = leaving.iter().map(delete).collect();
             counted.left(spec, leaving, now);
         }
-        owned_pods::record_events(NAME, world, cached, &mut decision.drafts, now);
+        owned_pods::record_events(controller.name, world, cached, &mut decision.drafts, now);
     }
     // Counted as these drafts will have it, so that the status is written once; should one be rejected, the next decision says so.
-    decision
-        .drafts
-        .extend(status::write(cached, &counted, None, now));
+    if let Some(mut status) = status::write(cached, &counted, None, now) {
+        status.writes.extend(limit::replicas_event(
+            controller.name,
+            world,
+            cached,
+            replicas,
+            now,
+        ));
+        decision.drafts.push(status);
+    }
     if let Some(at) = counted.available_at {
         decision = decision.requeue(at);
     }
-    if counted.available < replicas {
+    if counted.available < replicas && decision.waiting.is_none() {
         decision = decision.waiting(Waiting::Pods {
             wanted: replicas,
             available: counted.available,
@@ -126,7 +152,7 @@ fn decide_set(
     decision
 }
 
-fn create_pods(world: &World, set: &CachedObject, missing: usize) -> Vec<Draft> {
+fn create_pods(world: &World, set: &CachedObject, count: usize) -> Vec<Draft> {
     if !world.namespace_is_active(&set.object.key.namespace) {
         return Vec::new();
     }
@@ -136,5 +162,5 @@ fn create_pods(world: &World, set: &CachedObject, missing: usize) -> Vec<Draft> 
         let pod = template::from_template(set, &written["spec"]["template"], &key.name);
         owned_pods::create(set, &key, pod, format!("create a pod of {name}"))
     };
-    (0..missing.min(BURST)).map(create).collect()
+    (0..count).map(create).collect()
 }

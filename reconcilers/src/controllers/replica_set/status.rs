@@ -1,13 +1,12 @@
-//! A ReplicaSet's status, counted from its pods. Only this controller writes it.
+//! The status of a ReplicaSet or a ReplicationController, counted from its pods. Only this controller writes it.
 
 use crate::controllers::owned_pods::OwnedPod;
 use crate::runtime::Draft;
 use crate::runtime::change::{unchanged, update_status};
-use crate::world::CachedObject;
+use crate::world::{CachedObject, resource};
 use eventstore::{Intent, Time};
 use serde_json::{Map, Value, json};
 use types::conditions::{self, Condition};
-use types::deletion::pod_grace_s;
 use types::json::set_unless_zero;
 use types::k8s_openapi::api::apps::v1::ReplicaSetSpec;
 
@@ -73,9 +72,7 @@ impl Counted {
     pub(super) fn left(&mut self, spec: &ReplicaSetSpec, leaving: &[OwnedPod], now: Time) {
         for held in leaving {
             self.add(spec, held, -1, now);
-            let stays = pod_grace_s(held.pod.node.is_some(), held.pod.grace_s, None) > 0
-                || !held.cached.meta.finalizers.is_empty();
-            self.terminating += i64::from(stays);
+            self.terminating += i64::from(held.outlasts_deletion());
         }
     }
 }
@@ -94,7 +91,9 @@ pub(super) fn write(
     set_unless_zero(&mut status, "fullyLabeledReplicas", counted.fully_labeled);
     set_unless_zero(&mut status, "readyReplicas", counted.ready);
     set_unless_zero(&mut status, "availableReplicas", counted.available);
-    status.insert("terminatingReplicas".into(), json!(counted.terminating));
+    if cached.object.key.resource == resource::REPLICA_SETS {
+        status.insert("terminatingReplicas".into(), json!(counted.terminating));
+    }
     set_unless_zero(&mut status, "observedGeneration", cached.meta.generation);
     let mut kept = json!({ "conditions": before["conditions"].clone() });
     match failure {

@@ -4,7 +4,8 @@ use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::persistentvolumeclaim;
-use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES, count};
+use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES, WorkloadRestore, count};
+use crate::restore::{Dependents, RestoreHooks};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -26,13 +27,13 @@ pub static KIND: KindRow = KindRow {
     hooks: Hooks {
         default,
         prepare_create,
-        prepare_update,
+        prepare_update: workload::prepare_update,
         validate,
         validate_update,
         validate_status,
         warnings,
         cells,
-        restore: &workload::WorkloadRestore,
+        restore: &StatefulSetRestore,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT
@@ -117,21 +118,8 @@ fn default_strategy(strategy: &mut Map<String, Value>) {
     }
 }
 
-/// The feature gate of `maxUnavailable` is off by default.
-fn drop_disabled(object: &mut Value) {
-    if let Some(Value::Object(rolling)) = object.pointer_mut("/spec/updateStrategy/rollingUpdate") {
-        rolling.shift_remove("maxUnavailable");
-    }
-}
-
 fn prepare_create(object: &mut Value, _: &Context) {
-    drop_disabled(object);
     object["status"] = json!({"replicas": 0, "availableReplicas": 0});
-}
-
-fn prepare_update(old: &Value, new: &mut Value, context: &Context) {
-    drop_disabled(new);
-    workload::prepare_update(old, new, context);
 }
 
 fn validate(object: &Value) -> Vec<FieldError> {
@@ -183,10 +171,18 @@ fn validate_strategy(strategy: &Value, found: &mut Findings) {
             rolling.clone(),
             "only allowed for updateStrategy 'RollingUpdate'",
         ),
-        "RollingUpdate" => found.not_negative(
-            format!("{path}.rollingUpdate.partition"),
-            &rolling["partition"],
-        ),
+        "RollingUpdate" => {
+            found.not_negative(
+                format!("{path}.rollingUpdate.partition"),
+                &rolling["partition"],
+            );
+            let path = format!("{path}.rollingUpdate.maxUnavailable");
+            let limit = &rolling["maxUnavailable"];
+            if workload::validate_share(limit, &path, found) == Some(0) {
+                found.invalid(&path, limit.clone(), "cannot be 0");
+            }
+            workload::validate_at_most_all(limit, &path, found);
+        }
         _ => found.invalid(
             path,
             strategy.clone(),
@@ -254,6 +250,7 @@ fn validate_status(old: &Value, new: &Value) -> Vec<FieldError> {
 
 fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
     let mut warnings = workload::template_warnings(old, new);
+    warnings.extend(workload::replicas_warning(new));
     for (index, claim) in items(&new["spec"]["volumeClaimTemplates"])
         .iter()
         .enumerate()
@@ -265,6 +262,24 @@ fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
         warnings.push("spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended".into());
     }
     warnings
+}
+
+/// Like any workload, but a new cluster keeps the status: only `currentRevision` names the template of the pods below a partition.
+#[derive(Debug)]
+struct StatefulSetRestore;
+
+impl RestoreHooks for StatefulSetRestore {
+    fn keeps_status_in_new_cluster(&self) -> bool {
+        true
+    }
+
+    fn dependents(&self, resource: &str) -> Dependents {
+        WorkloadRestore.dependents(resource)
+    }
+
+    fn is_history(&self, owner: &Value, dependent: &Value, present: usize) -> bool {
+        WorkloadRestore.is_history(owner, dependent, present)
+    }
 }
 
 #[cfg(test)]
@@ -290,7 +305,7 @@ mod tests {
             .created(r#"{"spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": 2}}}}"#);
         assert_eq!(
             set["spec"]["updateStrategy"],
-            json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 0}})
+            json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 0, "maxUnavailable": 2}})
         );
         assert_eq!(
             set["spec"]["volumeClaimTemplates"][0]["status"]["phase"],

@@ -208,7 +208,14 @@ pub fn name_warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
 }
 
 pub fn name_and_template_warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
-    [name_warnings(old, new), template_warnings(old, new)].concat()
+    let mut warnings = [name_warnings(old, new), template_warnings(old, new)].concat();
+    warnings.extend(replicas_warning(new));
+    warnings
+}
+
+/// The warning for an implausible `spec.replicas`.
+pub fn replicas_warning(object: &Value) -> Option<String> {
+    types::replicas::warning(count(&object["spec"]["replicas"]))
 }
 
 /// How a workload that owns pods is restored. Its pods are left to its controller, and its ControllerRevisions are its rollout history.
