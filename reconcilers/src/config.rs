@@ -106,7 +106,12 @@ pub fn all(config: &Config) -> Reconcilers {
         // Autoscaling.
 
         // Storage.
-
+        Box::new(controllers::ephemeral_volume::EphemeralVolumes),
+        Box::new(controllers::persistent_volume::ClaimBinder),
+        Box::new(controllers::persistent_volume::VolumePhases),
+        Box::new(controllers::storage_protection::Protection::Claims),
+        Box::new(controllers::storage_protection::Protection::Volumes),
+        Box::new(controllers::storage_protection::Protection::AttributesClasses),
         // Local volumes.
 
         // Scheduling.

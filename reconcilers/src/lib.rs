@@ -8,6 +8,7 @@ mod config;
 mod controllers;
 mod runtime;
 pub mod scheduler;
+mod storage;
 mod world;
 
 pub use config::{Config, all, all_indexes};

@@ -20,7 +20,7 @@ mod work_queue;
 
 pub use explain::waiting_for;
 pub use reconciler::{Decision, Draft, Reconciler};
-pub use refusal::{Refusal, Verb, confirm, report_refusal};
+pub use refusal::{Refusal, Verb, confirm, report_refusal, truncated};
 pub use registry::Reconcilers;
 pub use replay::{Comparison, Replayed, replay};
 pub(crate) use round::decide;

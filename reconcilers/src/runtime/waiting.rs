@@ -13,6 +13,8 @@ pub enum Waiting {
     },
     /// `spec.schedulingGates` of the pod.
     Gated { gates: Vec<String> },
+    /// The pod has a node, and is bound to it when these claims have their volumes.
+    Provisioning { node: String, claims: Vec<String> },
     /// Pods that are not yet there or not yet available.
     Pods { wanted: i64, available: i64 },
     /// The workload has as many unscheduled pods as it may have.
@@ -41,6 +43,12 @@ pub enum Waiting {
     DisruptionTarget { until: Time },
     /// The limits of a quota that are exceeded, each as `name used/hard`.
     QuotaExceeded { limits: Vec<String> },
+    /// The deleted claim, volume or attributes class is protected, because this object uses it.
+    InUse { by: String },
+    /// The claim has no volume, or the volume cannot be bound to its claim.
+    Unbound { why: String },
+    /// The volume's claim is gone, and the volume has not been reclaimed.
+    Released { why: String },
     /// Objects that remain in the namespace.
     Content { left: usize },
     /// Dependents that block their owner's deletion.
@@ -69,6 +77,7 @@ impl Waiting {
         match self {
             Self::Unschedulable { .. } => "Unschedulable",
             Self::Gated { .. } => "Gated",
+            Self::Provisioning { .. } => "Provisioning",
             Self::Pods { .. } => "Pods",
             Self::Unscheduled { .. } => "Unscheduled",
             Self::Pod { .. } => "Pod",
@@ -83,6 +92,9 @@ impl Waiting {
             Self::ExpectedPodsUnknown { .. } => "ExpectedPodsUnknown",
             Self::DisruptionTarget { .. } => "DisruptionTarget",
             Self::QuotaExceeded { .. } => "QuotaExceeded",
+            Self::InUse { .. } => "InUse",
+            Self::Unbound { .. } => "Unbound",
+            Self::Released { .. } => "Released",
             Self::Content { .. } => "Content",
             Self::Dependents { .. } => "Dependents",
             Self::PodCidr => "PodCidr",
@@ -111,6 +123,13 @@ impl fmt::Display for Waiting {
                 write!(f, "0/{nodes} nodes are available: {}", listed.join(", "))
             }
             Self::Gated { gates } => write!(f, "held by scheduling gates: {}", gates.join(", ")),
+            Self::Provisioning { node, claims } => {
+                let claims = claims.join(", ");
+                write!(
+                    f,
+                    "waiting for volumes to be provisioned on {node}: {claims}"
+                )
+            }
             Self::Pods { wanted, available } => {
                 write!(f, "{available} of {wanted} pods are available")
             }
@@ -144,6 +163,9 @@ impl fmt::Display for Waiting {
             Self::QuotaExceeded { limits } => {
                 write!(f, "usage is above the quota: {}", limits.join(", "))
             }
+            Self::InUse { by } => write!(f, "still in use by {by}"),
+            Self::Unbound { why } => write!(f, "not bound: {why}"),
+            Self::Released { why } => write!(f, "the volume is released: {why}"),
             Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
             Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
             Self::PodCidr => f.write_str("no pod CIDR is available"),

@@ -88,6 +88,11 @@ impl World {
     pub fn indexed(&self, index: &Index) -> usize {
         self.declared.entries(index).keys_of.len()
     }
+
+    /// A copy of a declared index as (index key, object), made in constant time. A round can remove from it what it has allocated.
+    pub fn index_entries(&self, index: &Index) -> OrdSet<(Text, Key)> {
+        self.declared.entries(index).objects.clone()
+    }
 }
 
 impl Entries {

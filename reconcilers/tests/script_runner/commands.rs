@@ -15,6 +15,7 @@
 //! | `join NAME …`, `lose NAME …` | agents open sessions and report their nodes ready; their sessions are lost |
 //! | `delete KEY [finalizer]` | the API's DELETE; the finalizer is the propagation policy's |
 //! | `ready [N]`, `unready N` | that many bound pods (all) become ready, in the order of names |
+//! | `storage …` | claims, volumes and classes: see `storage.rs` |
 //! | `gone` | agents confirm that deleted pods are gone |
 //! | `advance SECONDS`, `round`, `settle` | time, one round, rounds until rest; these print what was done |
 //! | `only NAME …` | from here on, prints only what these reconcilers did |
@@ -130,6 +131,7 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
                 .iter()
                 .for_each(|key| bed.make_unready(key));
         }
+        ["storage", ref words @ ..] => crate::storage::run(bed, words, out),
         ["gone"] => bed.confirm_gone(),
         ["advance", seconds] => bed.advance(seconds.parse::<i64>().unwrap() * 1000),
         ["round"] => {

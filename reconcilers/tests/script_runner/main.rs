@@ -11,6 +11,7 @@
 mod commands;
 mod nodes;
 mod show;
+mod storage;
 #[path = "../testbed/mod.rs"]
 mod testbed;
 

@@ -3,6 +3,7 @@
 //! A plugin is a pure function of the request and the cluster's objects. It may add expectations and changes to the proposal, which
 //! keeps its decision exact under concurrent writes. To add one, implement [`Plugin`] and list it in [`Chain::builtin`].
 
+mod claim_resize;
 mod custom_definition;
 mod default_class;
 mod default_toleration_seconds;
@@ -43,6 +44,7 @@ impl Chain {
             Arc::new(service_account::ServiceAccount),
             Arc::new(default_class::STORAGE),
             Arc::new(storage_protection::StorageProtection),
+            Arc::new(claim_resize::ClaimResize),
             Arc::new(runtime_class::RuntimeClass),
             Arc::new(default_class::INGRESS),
             Arc::new(signing_requests::SigningRequests),

@@ -1,12 +1,11 @@
 //! StorageObjectInUseProtection: new volumes, claims and volume attributes classes get a finalizer that holds them while they are in use.
 //!
-//! No controller removes these finalizers, so the write path asks [`is_idle`] instead. A volume is in use while it is bound. Claims and
-//! classes never are, because the agent does not mount claims.
+//! The protection controllers remove it.
 
 use super::{Attributes, Overlay, Plugin, Verb};
 use crate::kind::Checked;
 use serde_json::{Value, json};
-use types::json::{ensure_list, items};
+use types::json::ensure_list;
 
 pub(super) struct StorageProtection;
 
@@ -37,12 +36,4 @@ pub(crate) fn protect(resource: &str, object: &mut Value) {
             finalizers.push(finalizer);
         }
     }
-}
-
-/// Whether the object's only finalizer is its protection, and it is not in use.
-pub(crate) fn is_idle(resource: &str, object: &Value) -> bool {
-    finalizer(resource).is_some_and(|finalizer| {
-        let is_in_use = resource == "persistentvolumes" && object["status"]["phase"] == "Bound";
-        items(&object["metadata"]["finalizers"]) == [finalizer] && !is_in_use
-    })
 }

@@ -2,7 +2,7 @@
 
 use super::pending::{Pending, Step, Stored};
 use super::{Effect, Environment, Refusal, Stage, claims};
-use crate::admission::{Origin, Overlay, storage_protection};
+use crate::admission::{Origin, Overlay};
 use crate::error::StatusError;
 use crate::kind::{Checked, Subresource};
 use crate::patch::managed;
@@ -110,8 +110,6 @@ impl Pending {
                 .kind
                 .strategy
                 .delete_grace(&self.object, options.grace_s);
-            // Clients see a protected object terminating before it goes.
-            let grace_s = grace_s.or(self.has_idle_protection().then_some(0));
             if !is_container {
                 deletion::set_propagation(
                     &mut self.object,
@@ -140,11 +138,6 @@ impl Pending {
 
     fn is_held(&self) -> bool {
         deletion::has_finalizers(&self.object, self.kind.has(Subresource::Finalize))
-            && !self.has_idle_protection()
-    }
-
-    fn has_idle_protection(&self) -> bool {
-        storage_protection::is_idle(&self.key.resource, &self.object)
     }
 
     fn allocate(

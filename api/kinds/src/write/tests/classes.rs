@@ -1,4 +1,4 @@
-//! The plugins that resolve priority, runtime, storage and ingress classes, and the protection of volumes.
+//! The plugins that resolve priority, runtime, storage and ingress classes, and those that protect and resize claims.
 
 use super::*;
 use crate::resources::sample::{patched, yaml};
@@ -209,36 +209,64 @@ fn claims_and_ingresses_get_the_newest_default_class() {
 }
 
 #[test]
-fn protection_holds_only_a_bound_volume() {
+fn protection_holds_a_deleted_object_until_its_finalizer_is_removed() {
     let mut cluster = Cluster::new(Origin::Client);
-    let claim = cluster
-        .create(
-            "persistentvolumeclaims",
-            "a",
-            &format!("{{spec: {{{CLAIM}}}}}"),
-        )
-        .unwrap();
-    assert_eq!(
-        claim["metadata"]["finalizers"],
-        yaml("[kubernetes.io/pvc-protection]")
-    );
-    cluster.delete("persistentvolumeclaims", "a").unwrap();
-    assert_eq!(cluster.find("persistentvolumeclaims", "a"), None);
-
+    let claim = format!("{{spec: {{{CLAIM}}}}}");
     let volume =
         "{spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, hostPath: {path: /a}}}";
-    cluster.create("persistentvolumes", "a", volume).unwrap();
-    let set_phase = |cluster: &mut Cluster, phase: &str| {
-        let volume = patched(
-            &cluster.find("persistentvolumes", "a").unwrap(),
-            &format!("{{status: {{phase: {phase}}}}}"),
+    let class = "{driverName: a.example.com, parameters: {iops: '1'}}";
+    for (resource, fields, finalizer) in [
+        ("persistentvolumeclaims", claim.as_str(), "pvc"),
+        ("persistentvolumes", volume, "pv"),
+        ("storage.k8s.io/volumeattributesclasses", class, "vac"),
+    ] {
+        cluster.create(resource, "a", fields).unwrap();
+        cluster.delete(resource, "a").unwrap();
+        let held = cluster.find(resource, "a").unwrap();
+        assert_eq!(
+            held["metadata"]["finalizers"],
+            yaml(&format!("[kubernetes.io/{finalizer}-protection]"))
         );
+        let freed = patched(&held, "{metadata: {finalizers: []}}");
+        cluster.submit(resource, "a", Update(freed)).unwrap();
+        assert_eq!(cluster.find(resource, "a"), None);
+    }
+}
+
+#[test]
+fn a_claim_grows_only_if_its_class_allows_expansion() {
+    const CLAIMS: &str = "persistentvolumeclaims";
+    let mut cluster = Cluster::new(Origin::Client);
+    for (name, expands) in [("elastic", true), ("fixed", false)] {
+        let class = format!("{{provisioner: a, allowVolumeExpansion: {expands}}}");
         cluster
-            .submit("persistentvolumes", "a", Status(volume))
+            .create("storage.k8s.io/storageclasses", name, &class)
             .unwrap();
-    };
-    set_phase(&mut cluster, "Bound");
-    cluster.delete("persistentvolumes", "a").unwrap();
-    set_phase(&mut cluster, "Released");
-    assert_eq!(cluster.find("persistentvolumes", "a"), None);
+    }
+    let not_supported = Some("the storageclass that provisions the pvc must support resize");
+    for (name, class, phase, size, refusal) in [
+        ("a", "elastic", "Bound", "2Gi", None),
+        ("b", "fixed", "Bound", "2Gi", not_supported),
+        ("c", "absent", "Bound", "2Gi", not_supported),
+        ("d", "''", "Bound", "2Gi", not_supported),
+        ("e", "fixed", "Bound", "1024Mi", None),
+        ("f", "elastic", "Pending", "2Gi", Some("spec is immutable")),
+    ] {
+        let fields = format!("{{spec: {{{CLAIM}, storageClassName: {class}}}}}");
+        cluster.create(CLAIMS, name, &fields).unwrap();
+        let change = |cluster: &Cluster, fields: String| {
+            patched(&cluster.find(CLAIMS, name).unwrap(), &fields)
+        };
+        let in_phase = change(&cluster, format!("{{status: {{phase: {phase}}}}}"));
+        cluster.submit(CLAIMS, name, Status(in_phase)).unwrap();
+        let grown = change(
+            &cluster,
+            format!("{{spec: {{resources: {{requests: {{storage: {size}}}}}}}}}"),
+        );
+        match (cluster.submit(CLAIMS, name, Update(grown)), refusal) {
+            (Ok(_), None) => {}
+            (Err(message), Some(part)) => assert!(message.contains(part), "{name}: {message}"),
+            (found, _) => panic!("{name}: {found:?}"),
+        }
+    }
 }
