@@ -102,7 +102,10 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(controllers::stateful_set::StatefulSets),
         Box::new(controllers::daemon_set::DaemonSets),
         // Batch workloads.
-
+        Box::new(controllers::cron_job::CronJobs),
+        Box::new(controllers::job::Jobs),
+        Box::new(controllers::job::tracking::AbandonedPods),
+        Box::new(controllers::job::ttl::TtlAfterFinished),
         // Autoscaling.
 
         // Storage.
@@ -123,6 +126,10 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(controllers::role_aggregation::RoleAggregation),
         // Services.
         Box::new(controllers::endpoint_slice::EndpointSlices),
+        Box::new(controllers::endpoint_mirroring::EndpointMirroring),
+        Box::new(controllers::endpoints::ServiceEndpoints),
+        Box::new(controllers::endpoints::LeftoverEndpoints),
+        Box::new(controllers::service_cidr::ServiceCidrs),
         // Namespaces, definitions and cleanup.
         Box::new(controllers::namespace::Namespaces { kinds: kinds() }),
         Box::new(controllers::service_account::ServiceAccounts {

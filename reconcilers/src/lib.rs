@@ -14,6 +14,7 @@ mod world;
 pub use config::{Config, all, all_indexes};
 pub use controllers::node_lease::monitors_heartbeats;
 pub use controllers::served_kinds::ServedKind;
+pub use controllers::service_cidr::FINALIZER as SERVICE_CIDR_FINALIZER;
 pub use runtime::change;
 pub use runtime::{
     Comparison, Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, Refusal,

@@ -58,6 +58,17 @@ pub trait RestoreHooks: Debug + Send + Sync {
         false
     }
 
+    /// The status that the object starts with when it is created again, for a kind whose status records work that must not be repeated.
+    /// `last` is the newest known version with this name, which may be `past` itself.
+    fn carried_status(&self, _past: &Value, _last: &Value) -> Option<Value> {
+        None
+    }
+
+    /// True if a built-in controller derives the object from others, although it has no owner. A restore leaves it to that controller.
+    fn is_derived(&self, _object: &Value) -> bool {
+        false
+    }
+
     /// True if every cluster has the object of this name. A restore never deletes it.
     fn is_permanent(&self, _name: &str) -> bool {
         false

@@ -33,6 +33,28 @@ pub enum Waiting {
     DeadlineExceeded,
     /// Pods of older revisions that must terminate first (strategy Recreate).
     OldPods { left: usize },
+    /// A Job needs more pods to succeed.
+    Completions {
+        succeeded: i64,
+        wanted: i64,
+        active: i64,
+    },
+    /// A Job replaces its failed pods only at `until`.
+    PodFailureDelay { until: Time },
+    /// A Job's outcome is decided, and its last pods must end.
+    TerminatingPods { left: i64 },
+    /// `spec.suspend` of the Job or CronJob.
+    Suspended,
+    /// `spec.managedBy` of the Job.
+    ManagedBy { controller: String },
+    /// `spec.ttlSecondsAfterFinished` of the Job.
+    TimeToLive { until: Time },
+    /// A CronJob's next start.
+    Schedule { next: Time },
+    /// A CronJob with the concurrency policy Forbid is due, and its Jobs still run.
+    ConcurrentJobs { active: usize },
+    /// A CronJob's schedule or time zone cannot be used.
+    InvalidSchedule { why: String },
     /// Finalizers of other controllers.
     Finalizers { finalizers: Vec<String> },
     /// The disruption budget has no healthy pod to spare.
@@ -63,6 +85,10 @@ pub enum Waiting {
     EvictionsPaused,
     /// The LoadBalancer Service has no address.
     LoadBalancer { why: String },
+    /// The Service asks for topology hints, and cannot have them.
+    TopologyHints { why: String },
+    /// Cluster IPs that no other ServiceCIDR covers.
+    AddressesInUse { left: usize, example: String },
     /// A grace period that ends at `until`.
     Grace { until: Time },
     /// The key's object cannot be decoded as its kind.
@@ -87,6 +113,15 @@ impl Waiting {
             Self::Paused => "Paused",
             Self::DeadlineExceeded => "DeadlineExceeded",
             Self::OldPods { .. } => "OldPods",
+            Self::Completions { .. } => "Completions",
+            Self::PodFailureDelay { .. } => "PodFailureDelay",
+            Self::TerminatingPods { .. } => "TerminatingPods",
+            Self::Suspended => "Suspended",
+            Self::ManagedBy { .. } => "ManagedBy",
+            Self::TimeToLive { .. } => "TimeToLive",
+            Self::Schedule { .. } => "Schedule",
+            Self::ConcurrentJobs { .. } => "ConcurrentJobs",
+            Self::InvalidSchedule { .. } => "InvalidSchedule",
             Self::Finalizers { .. } => "Finalizers",
             Self::NoDisruptionAllowed { .. } => "NoDisruptionAllowed",
             Self::ExpectedPodsUnknown { .. } => "ExpectedPodsUnknown",
@@ -102,6 +137,8 @@ impl Waiting {
             Self::EvictionRate { .. } => "EvictionRate",
             Self::EvictionsPaused => "EvictionsPaused",
             Self::LoadBalancer { .. } => "LoadBalancer",
+            Self::TopologyHints { .. } => "TopologyHints",
+            Self::AddressesInUse { .. } => "AddressesInUse",
             Self::Grace { .. } => "Grace",
             Self::Unreadable { .. } => "Unreadable",
             Self::Broken { .. } => "Broken",
@@ -151,6 +188,27 @@ impl fmt::Display for Waiting {
             Self::Paused => f.write_str("the rollout is paused"),
             Self::DeadlineExceeded => f.write_str("no progress within progressDeadlineSeconds"),
             Self::OldPods { left } => write!(f, "waiting for {left} old pods to terminate"),
+            Self::Completions {
+                succeeded,
+                wanted,
+                active,
+            } => write!(
+                f,
+                "{succeeded} of {wanted} pods have succeeded, and {active} are active"
+            ),
+            Self::PodFailureDelay { until } => write!(f, "failed pods are replaced at {until}"),
+            Self::TerminatingPods { left } => write!(f, "waiting for {left} pods to terminate"),
+            Self::Suspended => f.write_str("spec.suspend is true"),
+            Self::ManagedBy { controller } => write!(f, "the Job is managed by {controller}"),
+            Self::TimeToLive { until } => write!(f, "the finished Job is deleted at {until}"),
+            Self::Schedule { next } => write!(f, "the next Job starts at {next}"),
+            Self::ConcurrentJobs { active } => {
+                write!(
+                    f,
+                    "{active} Jobs still run, and concurrencyPolicy is Forbid"
+                )
+            }
+            Self::InvalidSchedule { why } => f.write_str(why),
             Self::Finalizers { finalizers } => write!(f, "finalizers: {}", finalizers.join(", ")),
             Self::NoDisruptionAllowed { healthy, needed } => write!(
                 f,
@@ -178,6 +236,13 @@ impl fmt::Display for Waiting {
                 f.write_str("evictions are paused because too many nodes are not ready")
             }
             Self::LoadBalancer { why } => write!(f, "the load balancer is pending: {why}"),
+            Self::TopologyHints { why } => write!(f, "topology hints are disabled: {why}"),
+            Self::AddressesInUse { left, example } => {
+                write!(
+                    f,
+                    "{left} cluster IPs of the range are in use, such as {example}"
+                )
+            }
             Self::Grace { until } => write!(f, "until {until}"),
             Self::Unreadable { why } => write!(f, "failed to decode the object: {why}"),
             Self::Broken { why } => write!(f, "the controller panicked: {why}"),

@@ -132,6 +132,11 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
                 .for_each(|key| bed.make_unready(key));
         }
         ["storage", ref words @ ..] => crate::storage::run(bed, words, out),
+        [
+            "job" | "cronjob" | "exit" | "failover" | "jobs" | "reported",
+            ..,
+        ] => crate::batch::run(bed, &words, out),
+        ["backends" | "published", ..] => crate::endpoints::run(bed, &words, out),
         ["gone"] => bed.confirm_gone(),
         ["advance", seconds] => bed.advance(seconds.parse::<i64>().unwrap() * 1000),
         ["round"] => {

@@ -8,7 +8,9 @@
     reason = "tests, whose helpers clippy does not know for such"
 )]
 
+mod batch;
 mod commands;
+mod endpoints;
 mod nodes;
 mod show;
 mod storage;

@@ -418,6 +418,7 @@ impl Bed {
                 // A pod without a grace period is gone at once, and the next decision creates its successor.
                 || (matches!(name, "statefulset-controller" | "daemonset-controller")
                     && ["delete pod", "delete the pod"].iter().any(|it| said[0].contains(it)))
+                || said[0].contains("retry index")
                 || matches!(
                     name,
                     "namespace-controller" | "crd-controller" | "generic-garbage-collector"

@@ -260,6 +260,7 @@ impl Restore {
             catalog: &catalog,
             view,
             past: &self.then,
+            store: self.call.replica().store(),
             scope: &self.scope,
             restored: &self.restored,
         })

@@ -159,6 +159,7 @@ impl Allocator<'_> {
         release(self.cluster.base(), self.owner, &dropped, effects);
         for claim in holds.iter().filter(|claim| !held.contains(claim)) {
             self.claim(claim, effects);
+            effects.expectations.extend(self.range_stays(claim));
         }
         Ok(())
     }
@@ -195,7 +196,7 @@ impl Allocator<'_> {
                 ..
             } => {
                 let ip = IpAddr::from(*address);
-                // A Service keeps its address when its ServiceCIDR is deleted.
+                // A Service keeps its address while its ServiceCIDR is being deleted.
                 let claim = Claim::ServiceAddress(ip);
                 if !held.contains(&claim) && !self.is_in_range(&claim) {
                     return Err(invalid(address_refused(object, path, ip, cidr)));
@@ -210,10 +211,9 @@ impl Allocator<'_> {
                 };
                 let full =
                     || StatusError::internal("failed to allocate a serviceIP: range is full");
-                let picked = pick_from(AddressRange::parse(cidr)?);
-                picked
-                    .or_else(|| self.additional_ranges().find_map(pick_from))
-                    .ok_or_else(full)
+                AddressRange::parse(cidr)?;
+                let picked = self.ranges().find_map(|(_, range)| pick_from(range));
+                picked.ok_or_else(full)
             }
             Want::NodePort {
                 path,
@@ -265,23 +265,41 @@ impl Allocator<'_> {
     fn is_in_range(&self, claim: &Claim) -> bool {
         match claim {
             Claim::ServiceAddress(IpAddr::V4(address)) => {
-                let holds = |range: AddressRange| range.holds(*address);
-                AddressRange::parse(&self.env.service_cidr).is_ok_and(holds)
-                    || self.additional_ranges().any(holds)
+                self.ranges().any(|(_, range)| range.holds(*address))
             }
             Claim::ServiceAddress(IpAddr::V6(_)) => false,
             Claim::NodePort(port) => (PORT_MIN..=PORT_MAX).contains(port),
         }
     }
 
-    /// The ranges of the ServiceCIDRs that users have added.
-    fn additional_ranges(&self) -> impl Iterator<Item = AddressRange> {
+    /// The ranges that addresses are allocated from, each with its ServiceCIDR. The servers' own range is first, and needs no object.
+    fn ranges(&self) -> impl Iterator<Item = (Option<Key>, AddressRange)> {
+        let key = Key::new(servicecidr::RESOURCE, "", servicecidr::DEFAULT_NAME);
+        let own = self.cluster.get(&key);
+        // The API's own Service has a fixed address, and must be able to come back.
+        let is_api = self.owner.namespace == "default" && self.owner.name == "kubernetes";
+        let is_open = is_api || own.is_none_or(|own| !own.is_terminating());
+        let own = AddressRange::parse(&self.env.service_cidr).ok();
+        let own = own.filter(|_| is_open).map(|range| (None, range));
         let stored = self.cluster.list(servicecidr::RESOURCE, "");
         let added = stored
             .filter(|range| range.key.name != servicecidr::DEFAULT_NAME && !range.is_terminating());
-        added.filter_map(|range| {
-            AddressRange::parse(servicecidr::usable_range(&range.to_value())?).ok()
-        })
+        own.into_iter().chain(added.filter_map(|added| {
+            let range = AddressRange::parse(servicecidr::usable_range(&added.to_value())?).ok()?;
+            Some((Some(added.key.clone()), range))
+        }))
+    }
+
+    /// Rejects the proposal if the address's ServiceCIDR is deleted first, so that a range never goes while an address is being taken.
+    fn range_stays(&self, claim: &Claim) -> Option<Expectation> {
+        let Claim::ServiceAddress(IpAddr::V4(address)) = claim else {
+            return None;
+        };
+        let (key, _) = self.ranges().find(|(_, range)| range.holds(*address))?;
+        // A restore may create the range in the same proposal.
+        let key = key.filter(|key| self.cluster.base().get(key).is_some())?;
+        let is = Expected::NotTerminating;
+        Some(Expectation { key, is })
     }
 
     fn claim(&self, claim: &Claim, effects: &mut Effects) {

@@ -41,10 +41,21 @@ impl Pending {
         };
         let Some(old) = self.stored.as_ref().map(|stored| &stored.value) else {
             context.suffix = self.free_suffix(env, cluster);
-            if self.kind.strategy.needs_uid() {
+            // A controller may choose the uid, so that the same draft can refer to it.
+            let has_uid =
+                env.origin == Origin::Controller && self.object["metadata"]["uid"].is_string();
+            if self.kind.strategy.needs_uid() && !has_uid {
                 self.object["metadata"]["uid"] = env.random.uid().to_string().into();
             }
+            let hooks = self.kind.strategy.restore();
+            let carried = match env.origin {
+                Origin::Restore => hooks.carried_status(&self.object, &self.object),
+                _ => None,
+            };
             let warnings = strategy::create(&self.kind, &mut self.object, &context)?;
+            if let Some(status) = carried {
+                self.object["status"] = status;
+            }
             self.key.name = text(&self.object["metadata"]["name"]).into();
             return Ok(warnings);
         };

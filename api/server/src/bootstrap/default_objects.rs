@@ -49,6 +49,7 @@ fn create(object: Value) -> Result<Write, StatusError> {
 fn service_cidr(cidr: &str) -> Value {
     json!({
         "kind": "ServiceCIDR", "apiVersion": "networking.k8s.io/v1",
-        "metadata": {"name": servicecidr::DEFAULT_NAME}, "spec": {"cidrs": [cidr]},
+        "metadata": {"name": servicecidr::DEFAULT_NAME, "finalizers": [reconcilers::SERVICE_CIDR_FINALIZER]},
+        "spec": {"cidrs": [cidr]},
     })
 }

@@ -1,60 +1,37 @@
 //! The EndpointSlice controller: publishes the addresses of the pods that each Service selects.
 //!
-//! `endpoints` groups the pods by the ports they listen on, and `layout` distributes them over slices. Follows KEP-752.
+//! `selection` finds the pods, `endpoints` groups them by the ports they listen on, `hints` adds topology hints, and `layout` distributes
+//! them over slices. Follows KEP-752.
 
 mod endpoints;
+mod hints;
 mod layout;
+pub(super) mod selection;
 
-use super::selector_index;
 use crate::controllers::generated_name::suffix;
 use crate::runtime::change::{
     absent, active_namespace, controller_reference, create, delete, unchanged, update,
 };
+use crate::runtime::events::{record_event, record_event_once};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Delta, Index, World, resource};
+use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Expectation, Intent, Key, Time};
 use layout::{Slice, lay_out};
-use serde_json::{Map, Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::decode;
-use types::json::ensure_map;
+use types::events::{EventSpec, Severity};
+use types::json::{ensure_map, items};
 use types::k8s_openapi::api::core::v1::ServiceSpec;
 
-pub use endpoints::protocol;
+pub use selection::protocol;
 
 pub const NAME: &str = "endpointslice-controller";
 
-const SERVICE_LABEL: &str = "kubernetes.io/service-name";
-const MANAGED_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
+pub(super) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+pub(super) const MANAGED_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 const MANAGER: &str = "endpointslice-controller.k8s.io";
-const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
-
-/// Services by their selector. A Service without one is left out, because its slices are managed elsewhere.
-const BY_SELECTOR: Index = Index {
-    resource: resource::SERVICES,
-    name: "selector",
-    keys: |cached| {
-        let spec = cached
-            .decode(decode::service)
-            .ok()
-            .and_then(|service| service.spec);
-        let selector = spec.and_then(|spec| spec.selector).unwrap_or_default();
-        let labels = selector.iter().map(|(name, value)| (&**name, &**value));
-        Vec::from_iter((!selector.is_empty()).then(|| selector_index::index_key(cached, labels)))
-    },
-};
-
-/// The Services that select a pod, before or after its change.
-fn selecting_services(delta: &Delta, world: &World) -> Vec<Key> {
-    let distinct_versions = if delta.labels_changed() { 2 } else { 1 };
-    delta
-        .versions()
-        .take(distinct_versions)
-        .flat_map(|pod| selector_index::lookup(world, &BY_SELECTOR, pod))
-        .map(|service| service.object.key.clone())
-        .collect()
-}
 
 /// The Service that a slice belongs to.
 pub fn service_of(slice: &CachedObject) -> Option<Key> {
@@ -87,32 +64,85 @@ impl Reconciler for EndpointSlices {
                     .filter_map(|slice| service_of(slice))
                     .collect()
             })
-            .watches(resource::PODS, selecting_services)
+            .watches(resource::PODS, selection::selecting_services)
+            .watches(resource::NODES, hints::affected_services)
     }
 
     fn indexes(&self) -> Vec<Index> {
-        vec![BY_SELECTOR]
+        vec![selection::BY_SELECTOR, hints::AUTOMATIC]
     }
 
-    fn decide(&self, world: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {
+    fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
         let Some(cached) = world.get(key) else {
             return Decision::nothing();
         };
-        match cached.decode(decode::service) {
-            Ok(service) => decide(world, cached, &service.spec.unwrap_or_default()),
-            Err(why) => Decision::wait(Waiting::Unreadable { why }),
+        let spec = match cached.decode(decode::service) {
+            Ok(service) => service.spec.unwrap_or_default(),
+            Err(why) => return Decision::wait(Waiting::Unreadable { why }),
+        };
+        if !selection::is_published(world, cached, &spec) {
+            return Decision::nothing();
         }
+        let mut groups = endpoints::groups(world, cached, &spec);
+        let hinted = hints::add(world, cached, &spec, &mut groups, round);
+        let mut decision = publish(world, cached, &spec, groups);
+        if hints::is_automatic(cached) {
+            report_hints(world, cached, hinted, &mut decision, now);
+        }
+        decision
     }
 }
 
-fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Decision {
-    if spec.selector.as_ref().is_none_or(BTreeMap::is_empty)
-        || spec.type_.as_deref() == Some("ExternalName")
-        || service.object.is_terminating()
-        || !world.namespace_is_active(&service.object.key.namespace)
-    {
-        return Decision::nothing();
-    }
+/// Records that automatic hints begin, or why there are none.
+fn report_hints(
+    world: &World,
+    service: &CachedObject,
+    hinted: Result<(), String>,
+    decision: &mut Decision,
+    now: Time,
+) {
+    let event = |severity, reason, message: &str| EventSpec {
+        component: NAME,
+        severity,
+        reason,
+        message: format!("{message}, addressType: IPv4"),
+    };
+    let has_hints = |slice: &Arc<CachedObject>| {
+        let slice = slice.object.to_value();
+        let mut endpoints = items(&slice["endpoints"]).iter();
+        endpoints.any(|endpoint| !endpoint["hints"].is_null())
+    };
+    let Err(why) = hinted else {
+        let mut stored = world.controlled(service.object.uid(), resource::ENDPOINT_SLICES);
+        if let Some(draft) = decision.drafts.first_mut()
+            && !stored.any(has_hints)
+        {
+            let message = "Topology Aware Hints has been enabled";
+            let event = event(Severity::Normal, "TopologyAwareHintsEnabled", message);
+            draft
+                .writes
+                .extend(record_event(world, service, &event, now));
+        }
+        return;
+    };
+    let event = event(Severity::Warning, "TopologyAwareHintsDisabled", &why);
+    let warning = record_event_once(world, service, &event, now).map(|write| Draft {
+        intent: Intent::Reconcile {
+            what: "report that topology hints are disabled".into(),
+        },
+        expectations: Vec::new(),
+        writes: vec![write],
+    });
+    decision.drafts.extend(warning);
+    decision.waiting = Some(Waiting::TopologyHints { why });
+}
+
+fn publish(
+    world: &World,
+    service: &CachedObject,
+    spec: &ServiceSpec,
+    groups: Vec<endpoints::Group>,
+) -> Decision {
     let existing: Vec<&Arc<CachedObject>> = world
         .controlled(service.object.uid(), resource::ENDPOINT_SLICES)
         .filter(|slice| {
@@ -124,7 +154,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Dec
                     .is_some_and(|manager| &**manager == MANAGER)
         })
         .collect();
-    let slices = lay_out(&existing, endpoints::groups(world, service, spec));
+    let slices = lay_out(&existing, groups);
     let mut expectations: Vec<Expectation> = Vec::new();
     let mut writes = Vec::new();
     let kept: BTreeSet<&Key> = slices
@@ -177,18 +207,7 @@ fn decide(world: &World, service: &Arc<CachedObject>, spec: &ServiceSpec) -> Dec
 
 /// Writes a slice's labels, ports and endpoints.
 fn fill(object: &mut Value, slice: &Slice, service: &CachedObject, spec: &ServiceSpec) {
-    let mut labels: Map<String, Value> = service
-        .meta
-        .labels
-        .iter()
-        .map(|(name, value)| (name.to_string(), json!(&**value)))
-        .collect();
-    for ours in [SERVICE_LABEL, MANAGED_LABEL, HEADLESS_LABEL] {
-        labels.shift_remove(ours);
-    }
-    if spec.cluster_ip.as_deref() == Some("None") {
-        labels.insert(HEADLESS_LABEL.into(), json!(""));
-    }
+    let mut labels = selection::labels(service, spec);
     labels.insert(MANAGED_LABEL.into(), json!(MANAGER));
     labels.insert(SERVICE_LABEL.into(), json!(&*service.object.key.name));
     ensure_map(&mut object["metadata"]).insert("labels".into(), Value::Object(labels));
@@ -200,7 +219,8 @@ fn fill(object: &mut Value, slice: &Slice, service: &CachedObject, spec: &Servic
     object["ports"] = slice.ports.clone();
 }
 
-fn new_slice(world: &World, service: &CachedObject, made: &mut u64) -> (Key, Value) {
+/// An empty IPv4 slice with an unused name. `made` counts the attempts of one decision.
+pub(super) fn new_slice(world: &World, service: &CachedObject, made: &mut u64) -> (Key, Value) {
     let owner = &service.object.key;
     loop {
         *made += 1;

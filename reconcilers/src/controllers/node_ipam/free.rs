@@ -1,6 +1,7 @@
 //! The /24 ranges of the cluster CIDR that are free in one round. Computed once, in time linear in the number of nodes.
 
-use crate::world::World;
+use crate::controllers::service_cidr;
+use crate::world::{World, resource};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::VecDeque;
 use std::net::Ipv4Addr;
@@ -16,6 +17,9 @@ pub struct FreeCidrs(VecDeque<Range<u32>>);
 impl FreeCidrs {
     pub fn read(world: &World, cluster: Ipv4Net, service: Option<Ipv4Net>) -> Self {
         let mut taken = Vec::from_iter(service.map(blocks));
+        let added = world.list(resource::SERVICE_CIDRS, None);
+        let added = added.flat_map(|range| service_cidr::ranges(range));
+        taken.extend(added.filter_map(ipv4).map(blocks));
         let mut resume_at = 0;
         for (_, node) in world.nodes() {
             for cidr in node.pod_cidrs.iter().copied().filter_map(ipv4) {

@@ -50,6 +50,8 @@ impl Reconciler for NodeIpam {
             .when(|delta, _| addresses_changed(delta))
             .watches(resource::NODES, competing_nodes)
             .when(|delta, _| addresses_changed(delta))
+            .watches(resource::SERVICE_CIDRS, |_, _| vec![all_unallocated()])
+            .when(|delta, _| delta.after.is_none())
             // A warning that still applies is recorded again when its Event expires.
             .watches(resource::EVENTS, |delta, world| {
                 let node = subject_name(&delta.key.name).and_then(|name| world.node(name));

@@ -1,6 +1,6 @@
 //! Plans the changes that turn the last state of an old cluster into the first state of a new one.
 //!
-//! Nothing of the old cluster runs any more, so observed kinds are removed and every status is reset. Other objects keep their uid, or
+//! Nothing of the old cluster runs any more, so observed kinds are removed and statuses are reset. Other objects keep their uid, or
 //! get a new one if they had been deleted or ran on a node. A dependent waits for its owner's new uid, so it appears only in the next plan.
 //! If workloads are kept, objects of the kinds that ask for it stay as the backup last saw them, with only their desired state rolled back.
 
@@ -130,10 +130,29 @@ impl Planner<'_> {
         if kind.strategy.restore().keeps_status_in_new_cluster() {
             take_from(&was, &mut new, "status");
         }
+        if let Some(status) = self.carried_status(kind, object, &was)? {
+            new["status"] = status;
+        }
         Ok(match uid {
             Some(uid) => Target::StoreWithUid(body_of(&new)?, uid),
             None => Target::Store(body_of(&new)?),
         })
+    }
+
+    /// The backup's last state may be later than the restored one, and then knows of more finished work.
+    fn carried_status(
+        &self,
+        kind: &Kind,
+        past: &Object,
+        was: &Value,
+    ) -> Result<Option<Value>, StatusError> {
+        let hooks = kind.strategy.restore();
+        let status = hooks.carried_status(was, was);
+        let last = self.view.get(&past.key).filter(|_| status.is_some());
+        match last.filter(|last| !last.is_terminating()) {
+            Some(last) => Ok(hooks.carried_status(was, &kind.from_storage(last.to_value())?)),
+            None => Ok(status),
+        }
     }
 
     /// The uid that a past object will have: that of the object which it overwrites, or else a new one.
@@ -163,7 +182,8 @@ impl Planner<'_> {
 
     fn is_restored(&self, kind: &Kind, object: &Object, value: &Value) -> bool {
         let hooks = kind.strategy.restore();
-        let left_to_controller = hooks.runs_on_node() && has_controller(value);
+        let left_to_controller =
+            hooks.runs_on_node() && has_controller(value) || hooks.is_derived(value);
         let can_be_recreated = (kind.nature == Nature::Desired || self.keeps(kind))
             && !left_to_controller
             && !hooks.has_completed(value);

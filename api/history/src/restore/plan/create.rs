@@ -28,6 +28,10 @@ impl Planner<'_> {
     ) -> Result<Option<ClaimConflict>, StatusError> {
         let key = &past.key;
         let was = kind.from_storage(past.to_value())?;
+        if kind.strategy.restore().is_derived(&was) {
+            self.skip_if_named(key, CONTROLLED);
+            return Ok(None);
+        }
         let manager = self.manager(kind, &was);
         if let Some(manager) = &manager
             && !self.is_history(kind, manager, &was)?
@@ -35,9 +39,13 @@ impl Planner<'_> {
             self.skip_if_named(key, CONTROLLED);
             return Ok(None);
         }
-        let Some(object) = self.object_to_create(kind, key, was) else {
+        let status = self.carried_status(kind, past, &was)?;
+        let Some(mut object) = self.object_to_create(kind, key, was) else {
             return Ok(None);
         };
+        if let Some(status) = status {
+            object["status"] = status;
+        }
         let create = Write::new(kind, key.clone(), Operation::Create(object.clone()));
         match self.write(Action::Create, create) {
             Ok(()) => {

@@ -7,6 +7,7 @@
 mod claims;
 mod create;
 mod managed;
+mod progress;
 mod update;
 
 use super::definitions::{definition_key, kind_for};
@@ -16,12 +17,13 @@ use super::scope::Scope;
 use super::step::{Action, Note, Plan, Restored, Step};
 use apiserver::registry::read_at::Moment;
 use eventstore::{Key, Object, View};
+use eventstore_disk::Store;
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{Kind, Nature};
 use kinds::write::{Effect, Environment, Overlay, Refusal, Transaction, Write};
 use serde_json::Value;
-use types::deletion::DeleteOptions;
+use types::deletion::{DeleteOptions, Propagation};
 use types::json::{items, text};
 use types::write::Operation;
 
@@ -34,6 +36,7 @@ pub(super) struct Inputs<'a> {
     pub catalog: &'a Catalog,
     pub view: &'a View,
     pub past: &'a Moment,
+    pub store: &'a Store,
     pub scope: &'a Scope,
     /// What earlier plans did. Later changes to those objects, by a controller for example, are not rolled back again.
     pub restored: &'a Restored,
@@ -63,6 +66,15 @@ pub(super) fn plan(inputs: &Inputs) -> Result<Plan, StatusError> {
     reallocate::mark_swaps(&mut plan);
     plan.steps.sort_by_key(Step::rank);
     Ok(plan)
+}
+
+/// By default a Job's pods would outlive it, and go on running.
+fn with_dependents(kind: &Kind) -> DeleteOptions {
+    let orphans = kind.default_propagation == Propagation::Orphan;
+    DeleteOptions {
+        propagation: orphans.then_some(Propagation::Background),
+        ..DeleteOptions::default()
+    }
 }
 
 struct Planner<'a> {
@@ -137,7 +149,8 @@ impl Planner<'_> {
         if current.is_terminating() || self.is_in_terminating_namespace(key) {
             return;
         }
-        if self.manager(kind, &current.to_value()).is_some() {
+        let object = current.to_value();
+        if self.manager(kind, &object).is_some() || kind.strategy.restore().is_derived(&object) {
             self.skip_if_named(key, CONTROLLED);
         } else if kind.strategy.restore().is_permanent(&key.name) {
             self.skip_if_named(
@@ -145,7 +158,7 @@ impl Planner<'_> {
                 "the object is built in, and a restore never deletes it",
             );
         } else {
-            let delete = Operation::Delete(DeleteOptions::default());
+            let delete = Operation::Delete(with_dependents(kind));
             self.write_or_skip(Action::Delete, Write::new(kind, key.clone(), delete));
         }
     }

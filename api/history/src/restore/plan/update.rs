@@ -29,6 +29,10 @@ impl Planner<'_> {
         let key = &current.key;
         let was = kind.from_storage(past.to_value())?;
         let old = kind.from_storage(current.to_value())?;
+        if kind.strategy.restore().is_derived(&was) {
+            self.skip_if_named(key, CONTROLLED);
+            return Ok(None);
+        }
         if let (Some(then), Some(now)) = (self.manager(kind, &was), self.manager(kind, &old)) {
             // The garbage collector is about to delete a dependent whose owner is gone.
             let is_going = current.is_terminating() || !now.exists(self.inputs.view);
@@ -94,7 +98,7 @@ impl Planner<'_> {
             grace_s: own_grace_s
                 .filter(|grace_s| *grace_s <= MAX_WAIT_S as i64)
                 .map(|grace_s| grace_s.min(REPLACEMENT_GRACE_S)),
-            ..DeleteOptions::default()
+            ..super::with_dependents(kind)
         };
         let deletion = self.admit(Action::Delete, write(Operation::Delete(options)))?;
         self.replacements.extend(deletion.map(|(step, _)| step));

@@ -210,6 +210,17 @@ impl RestoreHooks for CronJobRestore {
         }
     }
 
+    /// A time that has been served is not served again. The controller finds the running Jobs by itself.
+    fn carried_status(&self, past: &Value, last: &Value) -> Option<Value> {
+        let times = ["lastScheduleTime", "lastSuccessfulTime"].into_iter();
+        let times = times.filter_map(|field| {
+            // Canonical times are in UTC, and so sort as text.
+            let latest = (past["status"][field].as_str()).max(last["status"][field].as_str())?;
+            Some((field.to_owned(), json!(latest)))
+        });
+        Some(Value::Object(times.collect()))
+    }
+
     /// Its status lists the Jobs that are running.
     fn is_kept_with_workloads(&self) -> bool {
         true

@@ -217,6 +217,11 @@ fn warnings(_: Option<&Value>, new: &Value) -> Vec<String> {
 struct EndpointsRestore;
 
 impl RestoreHooks for EndpointsRestore {
+    fn is_derived(&self, endpoints: &Value) -> bool {
+        endpoints["metadata"]["labels"]["endpoints.kubernetes.io/managed-by"]
+            == "endpoint-controller"
+    }
+
     fn keep_assigned(&self, current: &Value, restored: &mut Value) {
         let metadata = &current["metadata"];
         if metadata["namespace"] == "default" && self.is_permanent(text(&metadata["name"])) {

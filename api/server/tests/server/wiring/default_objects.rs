@@ -50,9 +50,10 @@ async fn default_objects_and_ip_addresses_exist_and_come_back() {
 
     // An upgraded cluster lacks them in the same way.
     let own_address = format!("{ADDRESSES}/10.96.0.1");
-    for path in [RANGE, &own_address] {
-        assert_eq!(delete(&server, path).await, 200);
-    }
+    let unprotected = json!({"metadata": {"finalizers": null}});
+    assert_eq!(delete(&server, RANGE).await, 200);
+    assert_eq!(server.json("PATCH", RANGE, unprotected).await.0, 200);
+    assert_eq!(delete(&server, &own_address).await, 200);
     assert_eq!(wait_for(&server, RANGE).await["spec"], range["spec"]);
     assert_eq!(
         wait_for(&server, &own_address).await["spec"]["parentRef"]["name"],

@@ -1,9 +1,19 @@
-//! How a Job is restored: a re-created Job gets a selector for its new uid, and a finished Job does not run twice.
+//! How a Job is restored: a re-created Job gets a selector for its new uid, and keeps its progress, so that no finished work runs twice.
 
 use super::{GENERATED_LABELS, is_finished};
 use crate::resources::core::pod::workload::WorkloadRestore;
 use crate::restore::{Dependents, RestoreHooks};
 use serde_json::{Map, Value};
+use types::json::entries;
+
+/// The fields of an unfinished Job's status that do not depend on its pods' existence.
+const PROGRESS: [&str; 5] = [
+    "conditions",
+    "succeeded",
+    "failed",
+    "completedIndexes",
+    "failedIndexes",
+];
 
 /// The maps that may hold a generated label.
 const LABEL_MAPS: [&str; 3] = [
@@ -38,8 +48,14 @@ impl RestoreHooks for JobRestore {
         WorkloadRestore.dependents(resource)
     }
 
-    fn has_completed(&self, job: &Value) -> bool {
-        is_finished(job)
+    /// A finished Job stays finished. An unfinished one goes on with new pods and a new start time.
+    fn carried_status(&self, past: &Value, last: &Value) -> Option<Value> {
+        let is_same = last["metadata"]["uid"] == past["metadata"]["uid"];
+        let job = if is_same { last } else { past };
+        let fields = entries(&job["status"])
+            .filter(|(field, _)| is_finished(job) || PROGRESS.contains(&field.as_str()))
+            .map(|(field, value)| (field.clone(), value.clone()));
+        Some(Value::Object(fields.collect()))
     }
 
     /// Its status counts the pods that have finished already.

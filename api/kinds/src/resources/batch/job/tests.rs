@@ -112,7 +112,4 @@ fn a_restored_job_selects_by_its_present_uid() {
     strategy::create(&cases().kind, &mut recreated, &context()).unwrap();
     JobRestore.keep_assigned(&replacement, &mut rolled_back);
     assert_eq!([recreated, rolled_back], [replacement.clone(), replacement]);
-    assert!(
-        !JobRestore.has_completed(&past) && JobRestore.has_completed(&patched(&past, COMPLETE))
-    );
 }
