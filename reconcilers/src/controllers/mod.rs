@@ -2,18 +2,15 @@
 //! and `served_kinds` by those that handle objects of any kind.
 
 mod claim;
+pub mod cron_job;
 pub mod daemon_set;
 pub mod definition;
 pub mod deployment;
 pub mod disruption;
-pub mod endpoint_slice;
-pub mod ephemeral_volume;
-pub mod cron_job;
-pub mod definition;
-pub mod deployment;
 pub mod endpoint_mirroring;
 pub mod endpoint_slice;
 pub mod endpoints;
+pub mod ephemeral_volume;
 pub mod event_retention;
 mod fingerprint;
 pub mod flow_schema;
@@ -35,8 +32,8 @@ pub mod role_aggregation;
 mod selector_index;
 pub mod served_kinds;
 pub mod service_account;
+pub mod service_cidr;
 mod share;
 pub mod stateful_set;
 pub mod storage_protection;
-pub mod service_cidr;
 pub mod taint_eviction;
