@@ -3,6 +3,7 @@
 //! `session` talks to a server, `pods` plans and runs each pod with `runtime`, `volumes` and `network`, and `run` wires them together.
 //! `simulated` speaks the same protocol without running anything. This package knows nothing of the log or the reconcilers.
 
+mod cloud;
 pub mod env;
 pub mod images;
 pub mod network;
@@ -19,6 +20,7 @@ pub mod volumes;
 
 use std::sync::Arc;
 
+pub use cloud::CloudConfig;
 pub use run::{AgentConfig, AgentError, StopMode, preflight, run};
 pub use session::dial::{Connection, Credentials, DialError, Dialer, TonicDialer};
 pub use simulated::{SimulatedConfig, run_simulated, run_simulated_node};

@@ -71,6 +71,7 @@ impl NodeNetwork {
         let backend = match &config.mode {
             PodNetworkMode::Vxlan => Some(Backend::Vxlan),
             PodNetworkMode::Routes => Some(Backend::Routes),
+            PodNetworkMode::Cloud => Some(Backend::Cloud),
             PodNetworkMode::Cni { .. } => None,
         };
         let routes = backend.map(|backend| {

@@ -9,7 +9,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use types::conditions::{Condition, status_of};
 
-use crate::{Timestamp, rfc3339};
+use crate::{CloudConfig, Timestamp, rfc3339};
 
 /// Below this much free memory or disk the node is under pressure (the kubelet's default hard evictions: 100 MiB, 10 %).
 const LOW_MEMORY: u64 = 100 << 20;
@@ -29,6 +29,7 @@ pub struct Machine {
     pub pod_cidr: String,
     pub runtime_version: String,
     pub labels: Vec<(String, String)>,
+    pub cloud: CloudConfig,
 }
 
 /// Whether the container runtime answers, and if not, what is wrong.
@@ -48,6 +49,7 @@ impl Machine {
             pod_cidr: String::new(),
             runtime_version: String::new(),
             labels: Vec::new(),
+            cloud: CloudConfig::default(),
         }
     }
 
@@ -71,6 +73,7 @@ impl Machine {
         if !self.pod_cidr.is_empty() {
             object["spec"] = json!({"podCIDR": self.pod_cidr, "podCIDRs": [self.pod_cidr]});
         }
+        self.cloud.describe(&mut object);
         object
     }
 
@@ -96,7 +99,7 @@ impl Machine {
         ));
         allocatable["ephemeral-storage"] =
             json!((self.disk_bytes / 100 * (100 - LOW_DISK_PERCENT)).to_string());
-        json!({
+        let mut status = json!({
             "capacity": capacity,
             "allocatable": allocatable,
             "conditions": conditions(data_dir, health, now, before),
@@ -117,7 +120,9 @@ impl Machine {
                 "operatingSystem": "linux",
                 "architecture": architecture(),
             },
-        })
+        });
+        self.cloud.trim(&mut status);
+        status
     }
 }
 

@@ -19,7 +19,6 @@ use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::WallClock;
 use crate::images::{self, ImageError, Importer};
 use crate::network::NodeNetwork;
 use crate::network::cni::Names;
@@ -37,6 +36,7 @@ use crate::session::dial::Dialer;
 use crate::session::jitter::Jitter;
 use crate::session::link::{self, LinkConfig};
 use crate::session::outbox::Outbox;
+use crate::{CloudConfig, WallClock};
 use node_loop::NodeLoop;
 
 /// Commands that wait for the agent: a snapshot of a full node with its objects. Past it its link, and so its server, waits.
@@ -61,6 +61,7 @@ pub struct AgentConfig {
     pub pods: u32,
     /// Labels for the node beside the usual ones.
     pub labels: Vec<(String, String)>,
+    pub cloud: CloudConfig,
     /// Spreads waits; any number.
     pub seed: u64,
     pub wall_clock: WallClock,
@@ -89,6 +90,7 @@ impl AgentConfig {
             node_ip: None,
             pods: 110,
             labels: Vec::new(),
+            cloud: CloudConfig::default(),
             seed: u64::from(std::process::id()),
             wall_clock,
             stop_grace: Duration::from_secs(10),
@@ -265,6 +267,7 @@ impl Agent {
         );
         machine.runtime_version = runtime_version;
         machine.labels = config.labels.clone();
+        machine.cloud = config.cloud.clone();
         machine
     }
 

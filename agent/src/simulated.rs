@@ -24,7 +24,7 @@ use crate::session::jitter::Jitter;
 use crate::session::link::{self, DescribeNode, LinkConfig};
 use crate::session::outbox::Outbox;
 use crate::session::{Command, Seen, StreamCommand};
-use crate::{Timestamp, WallClock, rfc3339};
+use crate::{CloudConfig, Timestamp, WallClock, rfc3339};
 
 /// Commands that wait for a simulated node. Past it its link, and so its server, waits.
 const COMMAND_QUEUE: usize = 32;
@@ -67,6 +67,7 @@ impl Default for SimulatedConfig {
 /// Runs all the nodes until the future is dropped. A node that is dropped comes back with nothing, as one whose machine was lost.
 pub async fn run_simulated(
     config: SimulatedConfig,
+    cloud: CloudConfig,
     dialer: Arc<dyn Dialer>,
     wall_clock: WallClock,
 ) {
@@ -77,8 +78,9 @@ pub async fn run_simulated(
     );
     let mut nodes = tokio::task::JoinSet::new();
     for index in 1..=config.count {
-        nodes.spawn(run_simulated_node(
+        nodes.spawn(run_numbered(
             config.clone(),
+            cloud.clone(),
             index,
             dialer.clone(),
             wall_clock.clone(),
@@ -87,9 +89,19 @@ pub async fn run_simulated(
     while nodes.join_next().await.is_some() {}
 }
 
-/// One node, number `index` from 1, until the future is dropped.
+/// One node without a cloud provider, number `index` from 1, until the future is dropped.
 pub async fn run_simulated_node(
     config: SimulatedConfig,
+    index: u32,
+    dialer: Arc<dyn Dialer>,
+    wall_clock: WallClock,
+) {
+    run_numbered(config, CloudConfig::default(), index, dialer, wall_clock).await;
+}
+
+async fn run_numbered(
+    config: SimulatedConfig,
+    cloud: CloudConfig,
     index: u32,
     dialer: Arc<dyn Dialer>,
     wall_clock: WallClock,
@@ -100,7 +112,11 @@ pub async fn run_simulated_node(
         name,
         host_ip: address(index, 1).to_string(),
         pod_network: address(index, 0),
-        describe: Arc::new(move || with_conditions(&node, clock())),
+        describe: Arc::new(move || {
+            let mut node = with_conditions(&node, clock());
+            cloud.describe(&mut node);
+            node
+        }),
         is_stand_in: false,
     };
     run_node(config, identity, dialer, wall_clock).await;

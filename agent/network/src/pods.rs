@@ -25,6 +25,8 @@ pub enum Backend {
     Vxlan,
     /// The other nodes are the next hops, so they must be on this node's link.
     Routes,
+    /// The network routes the pod CIDRs, so the default route reaches the other nodes' pods.
+    Cloud,
 }
 
 #[derive(Debug, Clone)]
@@ -61,7 +63,7 @@ impl PodRoutes {
         let underlay = underlay.filter(|_| !config.node_ip.is_loopback());
         let overhead = match config.backend {
             Backend::Vxlan => VXLAN_OVERHEAD,
-            Backend::Routes => 0,
+            Backend::Routes | Backend::Cloud => 0,
         };
         let detected = underlay.unwrap_or(ETHERNET_MTU).saturating_sub(overhead);
         Ok(Self {
@@ -95,12 +97,13 @@ impl PodRoutes {
         let metric = self.config.route_metric;
         let mut stale = self.netlink.routes(metric).await?;
         let mut outcome = Ok(());
-        for (&cidr, &node_ip) in &plan.remote {
+        let routes_itself = self.config.backend != Backend::Cloud;
+        for (&cidr, &node_ip) in plan.remote.iter().filter(|_| routes_itself) {
             stale.remove(&cidr);
             let routed = self.route(cidr, node_ip, tunnel).await.map_err(|error| {
                 let hint = match self.config.backend {
                     Backend::Routes => " (plain routes need all nodes on one link)",
-                    Backend::Vxlan => "",
+                    Backend::Vxlan | Backend::Cloud => "",
                 };
                 io::Error::other(format!(
                     "failed to route {cidr} to {node_ip}{hint}: {error}"

@@ -11,6 +11,8 @@ pub enum PodNetworkMode {
     Vxlan,
     /// By plain routes, for nodes that share a link.
     Routes,
+    /// By the routes that a cloud provider creates from the nodes' pod CIDRs.
+    Cloud,
     /// The CNI configuration in this directory does it, and the agent manages no link or route.
     Cni {
         config_dir: PathBuf,

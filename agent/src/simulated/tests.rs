@@ -53,7 +53,12 @@ fn start(
     let clock: WallClock = Arc::new(move || {
         Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()
     });
-    let task = tokio::spawn(run_simulated(config, dialer.clone(), clock));
+    let task = tokio::spawn(run_simulated(
+        config,
+        CloudConfig::default(),
+        dialer.clone(),
+        clock,
+    ));
     (sessions, dialer, task)
 }
 

@@ -46,6 +46,7 @@ impl Running {
             node_ip: None,
             pods: 110,
             labels: vec![],
+            cloud: agent::CloudConfig::default(),
             seed: 1,
             wall_clock,
             stop_grace: Duration::from_secs(3),

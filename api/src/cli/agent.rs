@@ -1,7 +1,10 @@
 //! `reckon agent`: one node with real containers, or any number of simulated ones.
 
+mod cloud;
 mod credentials;
 mod network;
+
+pub use cloud::Provider;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -86,6 +89,8 @@ pub struct Args {
     registries: Option<PathBuf>,
     #[command(flatten)]
     network: network::Flags,
+    #[command(flatten)]
+    cloud: cloud::Flags,
     /// Run this many simulated nodes instead of a real one. They report pods as running but start no containers
     #[arg(long, value_name = "N", conflicts_with = "remove")]
     simulated: Option<u32>,
@@ -120,6 +125,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
 async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
     let stop = super::shutdown_signal()?;
     let dialer = credentials::of_simulated_nodes(&args)?;
+    let cloud = args.cloud.to_config(None, args.network.uses_cloud_routes());
     let defaults = SimulatedConfig::default();
     let prefix = args.name.unwrap_or(defaults.prefix.clone());
     let config = SimulatedConfig {
@@ -129,7 +135,7 @@ async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
         ..defaults
     };
     tokio::select! {
-        () = run_simulated(config, dialer, wall_clock()) => bail!("the simulated nodes stopped unexpectedly"),
+        () = run_simulated(config, cloud, dialer, wall_clock()) => bail!("the simulated nodes stopped unexpectedly"),
         () = stop => Ok(ExitCode::SUCCESS),
     }
 }
@@ -155,6 +161,9 @@ async fn real(args: Args) -> Result<ExitCode> {
         node_ip: args.node_ip,
         pods: args.max_pods,
         labels: args.label,
+        cloud: args
+            .cloud
+            .to_config(args.node_ip, args.network.uses_cloud_routes()),
         // Agents of one cluster must not move in step.
         seed: u64::from(std::process::id()),
         wall_clock: wall_clock(),

@@ -39,6 +39,9 @@ pub struct Args {
     /// Additional DNS names or IP addresses (SANs) for the servers' certificates; may be repeated
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = crate::address::certificate_name)]
     tls_san: Vec<String>,
+    /// Leave the nodes' initialization and the load balancers to a cloud-controller-manager. Implies --no-load-balancer
+    #[arg(long, value_name = "PROVIDER")]
+    cloud_provider: Option<super::agent::Provider>,
     /// Do not restart servers and agents that exit
     #[arg(long)]
     no_restart: bool,
@@ -46,7 +49,8 @@ pub struct Args {
     tunables: super::server::TunableArgs,
 }
 
-pub fn run(args: Args) -> Result<ExitCode> {
+pub fn run(mut args: Args) -> Result<ExitCode> {
+    args.tunables.no_load_balancer |= args.cloud_provider.is_some();
     crate::up::run(Request {
         data_dir: args.data_dir,
         servers: args.servers,
@@ -56,6 +60,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         listen: args.listen,
         cluster_cidr: args.tunables.cluster_cidr.map(|range| range.to_string()),
         tls_sans: args.tls_san,
+        external_cloud: args.cloud_provider.is_some(),
         no_restart: args.no_restart,
         tunables: Tunables(args.tunables.flags()),
     })

@@ -60,6 +60,7 @@ pub struct Request {
     pub listen: IpAddr,
     pub cluster_cidr: Option<String>,
     pub tls_sans: Vec<String>,
+    pub external_cloud: bool,
     pub no_restart: bool,
     pub tunables: Tunables,
 }
@@ -164,14 +165,10 @@ async fn start_cluster(
     }
     progress.doing("waiting for the nodes to be Ready");
     for name in &names {
-        supervisor.start(specs::agent(name, recorded, directory, &pki)?)?;
+        supervisor.start(specs::agent(name, request, recorded, directory, &pki)?)?;
     }
     if request.simulated_nodes > 0 {
-        supervisor.start(specs::simulated_nodes(
-            request.simulated_nodes,
-            recorded,
-            &pki,
-        )?)?;
+        supervisor.start(specs::simulated_nodes(request, recorded, &pki)?)?;
     }
     while let Some(removed) = wait(
         supervisor,

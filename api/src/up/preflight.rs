@@ -142,6 +142,7 @@ mod tests {
                 listen: listen.parse().unwrap(),
                 cluster_cidr: None,
                 tls_sans: Vec::new(),
+                external_cloud: false,
                 no_restart: false,
                 tunables: Tunables(Vec::new()),
             };

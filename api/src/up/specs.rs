@@ -92,6 +92,7 @@ pub fn server(
 
 pub fn agent(
     name: &str,
+    request: &Request,
     recorded: &ClusterLayout,
     directory: &Directory,
     pki: &Pki,
@@ -107,6 +108,7 @@ pub fn agent(
     arguments.flag("--images", directory.path("images"));
     arguments.flag("--server", server_list(recorded));
     arguments.pair(&pair, pki);
+    arguments.cloud_provider(request);
     Ok(Spec {
         name: name.to_string(),
         role: Role::Agent,
@@ -118,13 +120,14 @@ pub fn agent(
 }
 
 /// One process for all of them.
-pub fn simulated_nodes(nodes: u32, recorded: &ClusterLayout, pki: &Pki) -> Result<Spec> {
+pub fn simulated_nodes(request: &Request, recorded: &ClusterLayout, pki: &Pki) -> Result<Spec> {
     let pair = pki.simulated_nodes()?;
     let mut arguments = Arguments::new("agent");
-    arguments.flag("--simulated", nodes.to_string());
+    arguments.flag("--simulated", request.simulated_nodes.to_string());
     arguments.flag("--name", SIMULATED_PREFIX);
     arguments.flag("--server", server_list(recorded));
     arguments.pair(&pair, pki);
+    arguments.cloud_provider(request);
     let name = "simulated-nodes".to_string();
     Ok(Spec {
         name,
@@ -145,6 +148,12 @@ impl Arguments {
     fn flag(&mut self, name: &str, value: impl AsRef<Path>) {
         self.0
             .extend([name.into(), value.as_ref().as_os_str().to_os_string()]);
+    }
+
+    fn cloud_provider(&mut self, request: &Request) {
+        if request.external_cloud {
+            self.flag("--cloud-provider", "external");
+        }
     }
 
     fn pair(&mut self, pair: &Pair, pki: &Pki) {

@@ -13,6 +13,7 @@ mod audit;
 mod backup;
 mod bad_input;
 mod clients;
+mod cloud_provider;
 mod cluster;
 mod controllers;
 mod custom_resources;

@@ -106,15 +106,21 @@ fn pods_of_lost_nodes_are_replaced() {
             Err(living)
         }
     });
+    let mut chains = BTreeSet::new();
     for pod in &before {
         let state = &cluster.reckon_json(&["why", "pod", pod])["state"];
         let chain = state["deletion"]["chain"].as_array().unwrap();
-        let intents = Vec::from_iter(chain.iter().map(|link| &link["intent"]));
-        assert_eq!(intents, ["Evict", "Taint", "Session"], "{state}");
+        let intents = chain.iter().map(|link| link["intent"].as_str().unwrap());
+        chains.insert(Vec::from_iter(intents).join(" "));
         let node = state["scheduling"]["node"].as_str().unwrap();
         let lost = format!("Session|of {node} lost");
         why::shows(&cluster, &format!("why pod/{pod}"), &[&lost]);
     }
+    // The eviction rate delays the second node's NoExecute taint.
+    assert_eq!(
+        Vec::from_iter(chains),
+        ["Evict Taint Session", "Evict Taint Taint Session"]
+    );
     cluster.stop();
 }
 

@@ -11,6 +11,8 @@ enum Mode {
     Vxlan,
     /// Direct routes; all nodes must be on the same layer 2 network
     Routes,
+    /// The cloud provider's routes; needs --cloud-provider, whose route controller must be on
+    Cloud,
     /// The existing CNI configuration in --cni-config-dir
     Cni,
 }
@@ -46,11 +48,16 @@ pub struct Flags {
 }
 
 impl Flags {
+    pub fn uses_cloud_routes(&self) -> bool {
+        matches!(self.pod_network, Mode::Cloud)
+    }
+
     pub fn into_config(self) -> NetworkConfig {
         NetworkConfig {
             mode: match self.pod_network {
                 Mode::Vxlan => PodNetworkMode::Vxlan,
                 Mode::Routes => PodNetworkMode::Routes,
+                Mode::Cloud => PodNetworkMode::Cloud,
                 Mode::Cni => PodNetworkMode::Cni {
                     config_dir: self.cni_config_dir,
                     bin_dir: self.cni_bin_dir,

@@ -1,8 +1,11 @@
 //! What an agent writes of its own Node: the object itself when there is none, some labels, and the status.
 
+mod cloud;
+
 use super::{ReportError, Writer, labels, validate};
 use crate::agents::pods::{PODS, Placed};
 use agent_protocol::proto::{Hello, NodeStatus};
+use cloud::{Cloud, merge_status};
 use eventstore::{Expectation, Expected, Intent, Key, View};
 use history::restore::new_cluster::fork;
 use serde_json::{Map, Value, json};
@@ -43,7 +46,7 @@ pub(in crate::agents) fn check_simulated(view: &View, name: &str) -> Result<Expe
 }
 
 impl Writer {
-    /// Creates the Node, or takes over its status and its labels under kubernetes.io.
+    /// Creates the Node, or takes over its status and its labels under kubernetes.io, except what a cloud provider owns.
     ///
     /// A refused label is left out and reported. The session opens all the same, because the agent's pods are running.
     pub(in crate::agents) async fn register(&self, hello: &Hello) -> Result<(), ReportError> {
@@ -63,12 +66,14 @@ impl Writer {
             allowed.insert(labels::SIMULATED.to_owned(), json!("true"));
         }
         let spec = validate::node_spec(&said["spec"])?;
+        let cloud = Cloud::of(&said);
         self.change(&self.node_key(), &|current| {
             let Some(object) = current else {
-                let node = json!({
+                let mut node = json!({
                     "kind": "Node", "apiVersion": "v1", "metadata": {"name": self.node, "labels": allowed},
                     "spec": spec, "status": status.clone().unwrap_or_else(|| json!({})),
                 });
+                cloud.prepare_new(&mut node);
                 return Some((Intent::Create, vec![Operation::Create(node)]));
             };
             let mut node = object.to_value();
@@ -77,13 +82,32 @@ impl Writer {
             if !hello.simulated {
                 present.shift_remove(labels::SIMULATED);
             }
-            let own = allowed.clone().into_iter();
-            present.extend(own.filter(|(name, _)| labels::is_in_domain(name, "kubernetes.io")));
+            for (name, value) in &allowed {
+                let is_providers = cloud.owns_label(name) && present.contains_key(name);
+                if labels::is_in_domain(name, "kubernetes.io") && !is_providers {
+                    present.insert(name.clone(), value.clone());
+                }
+            }
             node["metadata"]["labels"] = present.into();
             if let Some(status) = &status {
-                node["status"] = status.clone();
+                node["status"] = cloud.merge_first_status(&node["status"], status);
             }
-            Some((Intent::Status, vec![Operation::Status(node)]))
+            cloud.annotate(&mut node);
+            let mut operations = Vec::new();
+            let (stored, wanted) = (node["spec"].get("providerID"), spec.get("providerID"));
+            match (stored, wanted) {
+                (None, Some(id)) => {
+                    node["spec"]["providerID"] = id.clone();
+                    operations.push(Operation::Update(node.clone()));
+                }
+                (Some(stored), Some(wanted)) if stored != wanted => tracing::warn!(
+                    node = self.node, %stored, %wanted,
+                    "the agent's --provider-id differs from the Node's, which cannot be changed; delete the Node and restart the agent"
+                ),
+                _ => {}
+            }
+            operations.push(Operation::Status(node));
+            Some((Intent::Status, operations))
         })
         .await?;
         for (name, value, why) in refused.into_iter().take(REFUSALS_MAX) {
@@ -122,7 +146,7 @@ impl Writer {
         let status = validate::node_status(validate::parse("NodeStatus", &report.status)?)?;
         self.change(&self.node_key(), &|current| {
             let mut node = current?.to_value();
-            node["status"] = status.clone();
+            node["status"] = merge_status(&node["status"], &status);
             Some((Intent::Status, vec![Operation::Status(node)]))
         })
         .await

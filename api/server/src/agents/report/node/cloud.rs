@@ -1,0 +1,83 @@
+//! Keeps what others own of an agent's Node: a cloud provider's addresses, labels and provider ID, and the conditions of other components.
+//!
+//! An agent that expects a cloud-controller-manager says so by the taint in its Hello. Only a new Node gets that taint.
+
+use serde_json::{Value, json};
+use types::conditions;
+use types::json::{ensure_map, items, text};
+
+const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
+const PROVIDED_NODE_IP: &str = "alpha.kubernetes.io/provided-node-ip";
+/// An agent gives this condition its first value at most. The provider's route controller, or a network plugin, owns it.
+const NETWORK_UNAVAILABLE: &str = "NetworkUnavailable";
+const PROVIDER_LABELS: [&str; 6] = [
+    "topology.kubernetes.io/region",
+    "topology.kubernetes.io/zone",
+    "node.kubernetes.io/instance-type",
+    "failure-domain.beta.kubernetes.io/region",
+    "failure-domain.beta.kubernetes.io/zone",
+    "beta.kubernetes.io/instance-type",
+];
+
+/// What the Node in a Hello says about its cloud provider.
+pub(super) struct Cloud {
+    external: bool,
+    node_ip: Option<String>,
+}
+
+impl Cloud {
+    pub fn of(said: &Value) -> Self {
+        let mut taints = items(&said["spec"]["taints"]).iter();
+        let external = taints.any(|taint| taint["key"] == UNINITIALIZED);
+        let node_ip = said["metadata"]["annotations"][PROVIDED_NODE_IP].as_str();
+        Self {
+            external,
+            node_ip: node_ip.filter(|_| external).map(str::to_owned),
+        }
+    }
+
+    pub fn prepare_new(&self, node: &mut Value) {
+        if self.external {
+            node["spec"]["taints"] =
+                json!([{"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"}]);
+        }
+        self.annotate(node);
+    }
+
+    pub fn annotate(&self, node: &mut Value) {
+        if let Some(ip) = &self.node_ip {
+            node["metadata"]["annotations"][PROVIDED_NODE_IP] = json!(ip);
+        } else if let Some(Value::Object(annotations)) = node.pointer_mut("/metadata/annotations") {
+            annotations.shift_remove(PROVIDED_NODE_IP);
+        }
+    }
+
+    /// Whether the provider's value of this label wins over the agent's.
+    pub fn owns_label(&self, name: &str) -> bool {
+        self.external && PROVIDER_LABELS.contains(&name)
+    }
+
+    /// The status of a Hello, for a Node that exists. Its addresses only stand in until the Node has any.
+    pub fn merge_first_status(&self, stored: &Value, reported: &Value) -> Value {
+        let mut reported = reported.clone();
+        if self.external && !items(&stored["addresses"]).is_empty() {
+            ensure_map(&mut reported).shift_remove("addresses");
+        }
+        merge_status(stored, &reported)
+    }
+}
+
+/// The reported status, with the stored addresses if it has none, and with the stored conditions that are not the agent's.
+pub(super) fn merge_status(stored: &Value, reported: &Value) -> Value {
+    let mut status = reported.clone();
+    if let (None, Some(addresses)) = (reported.get("addresses"), stored.get("addresses")) {
+        status["addresses"] = addresses.clone();
+    }
+    for condition in items(&stored["conditions"]) {
+        let name = text(&condition["type"]);
+        if name == NETWORK_UNAVAILABLE || conditions::find(reported, name).is_none() {
+            conditions::put(&mut status, name, condition.clone());
+        }
+    }
+    status
+}
