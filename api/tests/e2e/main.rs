@@ -40,6 +40,7 @@ mod machine;
 mod members;
 mod networked;
 mod no_majority;
+mod node_lease;
 mod node_lost;
 mod past;
 mod pod_network;
