@@ -17,12 +17,13 @@ pub use controllers::served_kinds::ServedKind;
 pub use controllers::service_cidr::FINALIZER as SERVICE_CIDR_FINALIZER;
 pub use runtime::change;
 pub use runtime::{
-    Comparison, Decided, Decision, Draft, LOGIC, Limits, Reconciler, Reconcilers, Refusal,
-    Replayed, RoundOutcome, RoundState, Triggers, Verb, Waiting, WorkQueue, confirm, replay,
-    report_refusal, run_round, waiting_for,
+    Comparison, Decided, Decision, Draft, Expansion, LOGIC, Limits, Reconciler, Reconcilers,
+    Refusal, Replayed, RoundOutcome, RoundState, Triggers, Verb, Waiting, WorkQueue, confirm,
+    replay, report_refusal, run_round, waiting_for,
 };
 pub use world::{
-    CachedObject, Delta, HostPort, Index, Meta, Node, NodeReadiness, NodeTerm, NodeUse, Owner, Pod,
-    PodPhase, PodTemplate, PodTerm, PortUse, PreferredTerm, Resources, Spread, Taint, Toleration,
-    Topology, TypedView, World, WorldChange, resource,
+    CachedObject, Delta, HostPort, ImageCounts, ImageId, Index, Meta, Node, NodeCount, NodeImages,
+    NodeReadiness, NodeTerm, NodeUse, Owner, Placements, Pod, PodPhase, PodSelector, PodTemplate,
+    PodTerm, PortUse, PreferredTerm, Resources, Taint, TermKind, Toleration, Topology, TypedView,
+    World, WorldChange, resource,
 };

@@ -48,12 +48,13 @@ fn a_trace_follows_the_round_and_is_bounded() {
         let weighted = trace.weights.iter().zip(&best.scores);
         let total: i64 = weighted.map(|((_, weight), score)| weight * score).sum();
         assert_eq!((best.total, trace.candidates.len()), (total, 10));
-        let first = &trace.rejections[0];
+        let first = &trace.rejections[1];
         assert_eq!(
             (first.plugin, &*first.reason, first.count, first.nodes.len()),
             ("NodeResourcesFit", "Insufficient cpu", 15 + earlier, 10)
         );
-        assert_eq!((trace.rejections.len(), trace.omitted_rejections), (20, 11));
+        assert_eq!((trace.rejections.len(), trace.omitted_rejections), (2, 0));
+        assert_eq!(trace.rejections[0].count, 30);
     }
     let other_bind = &outcome.drafts[1].draft.intent;
     let first = &outcome.drafts[0].key;

@@ -166,30 +166,21 @@ fn reservations_last_one_round_and_pre_filter_can_skip_the_filter() {
 }
 
 #[test]
-fn pods_of_one_template_share_the_results_of_plugins_that_declare_it() {
+fn equal_pods_share_the_results_of_plugins_that_declare_it() {
     let owned = |owner: u128, priority: i64| {
         let uid = uuid::Uuid::from_u128(owner).to_string();
         let owner = json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": uid, "controller": true });
         json!({ "metadata": { "ownerReferences": [owner] }, "spec": { "priority": priority } })
     };
     let by_priority = Caching::PerTemplate(|a, b| a.priority == b.priority);
-    // How often the filter runs over the three nodes for two pods.
-    for (what, caching, patches, passes) in [
-        ("one template", by_priority, [owned(1, 0), owned(1, 0)], 1),
-        (
-            "not declared",
-            Caching::Never,
-            [owned(1, 0), owned(1, 0)],
-            2,
-        ),
-        (
-            "a compared field differs",
-            by_priority,
-            [owned(1, 0), owned(1, 5)],
-            2,
-        ),
-        ("two owners", by_priority, [owned(1, 0), owned(2, 0)], 2),
-        ("no owner", by_priority, [json!({}), json!({})], 2),
+    let per_node = Caching::PerNode(|a, b| a.priority == b.priority);
+    let (equal, different) = ([owned(1, 0), owned(2, 0)], [owned(1, 0), owned(1, 5)]);
+    // How often the filter runs for two pods on three nodes.
+    for (what, caching, patches, expected) in [
+        ("equal pods", by_priority, &equal, 3),
+        ("only the first pod's node changes", per_node, &equal, 4),
+        ("not declared", Caching::Never, &equal, 6),
+        ("a compared field differs", by_priority, &different, 6),
     ] {
         let mut bed = three_nodes();
         let pods = [
@@ -202,7 +193,7 @@ fn pods_of_one_template_share_the_results_of_plugins_that_declare_it() {
         for pod in &pods {
             decide(&scheduler, &bed, &mut round, pod);
         }
-        assert_eq!(calls.load(Relaxed), 3 * passes, "{what}");
+        assert_eq!(calls.load(Relaxed), expected, "{what}");
     }
 }
 
@@ -226,7 +217,7 @@ fn try_reserve_runs_the_filters_on_one_node_and_counts_the_pod() {
         (&a, "small", true),
         (&b, "small", false),
     ] {
-        let reserved = scheduler.try_reserve(&bed.world, &mut round, pod, node);
+        let reserved = scheduler.try_reserve(&bed.world, &mut round, &[(pod, node)], bed.now);
         assert_eq!(reserved, expected, "{pod} on {node}");
     }
     assert_eq!(

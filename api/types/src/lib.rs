@@ -16,6 +16,7 @@ pub mod quantity;
 pub mod quota;
 pub mod replicas;
 pub mod resources;
+pub mod scheduler_config;
 pub mod selector;
 pub mod toleration;
 pub mod write;

@@ -155,6 +155,7 @@ pub struct PodSpec {
     pub resources: ResourceRequirements,
     pub overhead: ResourceList,
     pub priority: i64,
+    pub preemption_policy: Text,
     pub scheduler_name: Option<Text>,
     pub scheduling_gates: Vec<SchedulingGate>,
     pub node_selector: BTreeMap<Text, Text>,

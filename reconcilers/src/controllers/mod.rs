@@ -1,4 +1,4 @@
-//! The controllers, one file or folder each. `claim` and `selector_index` are shared by those that have label selectors,
+//! The controllers, one file or folder each. `claim` is shared by those that have label selectors,
 //! and `served_kinds` by those that handle objects of any kind.
 
 mod claim;
@@ -29,7 +29,6 @@ pub mod replica_set;
 pub mod resource_quota;
 mod revisions;
 pub mod role_aggregation;
-mod selector_index;
 pub mod served_kinds;
 pub mod service_account;
 pub mod service_cidr;
@@ -37,3 +36,5 @@ mod share;
 pub mod stateful_set;
 pub mod storage_protection;
 pub mod taint_eviction;
+
+use crate::world::selector_index;

@@ -8,7 +8,6 @@ use crate::controllers::node_lease;
 use crate::runtime::change::{delete, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::scheduler::first_toleration;
 use crate::world::{CachedObject, Pod, Taint, Toleration, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
@@ -62,7 +61,7 @@ impl Reconciler for TaintEviction {
             .iter()
             .filter(|taint| &*taint.effect == NO_EXECUTE);
         let deadlines = taints.filter_map(|taint| {
-            let tolerated_ms = match first_toleration(pod, taint) {
+            let tolerated_ms = match pod.first_toleration(taint) {
                 Some(toleration) => toleration.toleration_seconds?.saturating_mul(1000),
                 None => 0,
             };

@@ -19,7 +19,7 @@ mod wake_cause;
 mod work_queue;
 
 pub use explain::waiting_for;
-pub use reconciler::{Decision, Draft, Reconciler};
+pub use reconciler::{Decision, Draft, Expansion, Reconciler};
 pub use refusal::{Refusal, Verb, confirm, report_refusal, truncated};
 pub use registry::Reconcilers;
 pub use replay::{Comparison, Replayed, replay};

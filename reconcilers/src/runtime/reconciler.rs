@@ -36,6 +36,15 @@ pub trait Reconciler: Send + Sync {
         None
     }
 
+    /// Like `expand`, for a group that is costly to expand or to decide and must therefore back off.
+    fn expand_and_pause(&self, world: &World, key: &Key) -> Option<Expansion> {
+        let members = self.expand(world, key)?;
+        Some(Expansion {
+            members,
+            pause_ms: 0,
+        })
+    }
+
     /// Must return a decision for any key, including one whose object is gone or cannot be decoded.
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision;
 
@@ -61,6 +70,14 @@ pub trait Reconciler: Send + Sync {
     ) -> bool {
         true
     }
+}
+
+/// The members of a group key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Expansion {
+    pub members: Vec<Key>,
+    /// The group is not expanded again for this long. A change in the meantime takes effect at the end of the pause.
+    pub pause_ms: i64,
 }
 
 /// The result of reconciling one key.

@@ -11,6 +11,10 @@ pub enum Waiting {
         nodes: usize,
         reasons: Vec<(String, usize)>,
     },
+    /// The pod is nominated for a node, where this many pods of lower priority must terminate first.
+    Preemption { node: String, victims: usize },
+    /// The pod's group cannot be bound as a whole.
+    PodGroup { why: String },
     /// `spec.schedulingGates` of the pod.
     Gated { gates: Vec<String> },
     /// The pod has a node, and is bound to it when these claims have their volumes.
@@ -102,6 +106,8 @@ impl Waiting {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Unschedulable { .. } => "Unschedulable",
+            Self::Preemption { .. } => "Preemption",
+            Self::PodGroup { .. } => "PodGroup",
             Self::Gated { .. } => "Gated",
             Self::Provisioning { .. } => "Provisioning",
             Self::Pods { .. } => "Pods",
@@ -159,6 +165,11 @@ impl fmt::Display for Waiting {
                     .collect();
                 write!(f, "0/{nodes} nodes are available: {}", listed.join(", "))
             }
+            Self::Preemption { node, victims } => write!(
+                f,
+                "nominated for {node}, where {victims} pods of lower priority must terminate"
+            ),
+            Self::PodGroup { why } => f.write_str(why),
             Self::Gated { gates } => write!(f, "held by scheduling gates: {}", gates.join(", ")),
             Self::Provisioning { node, claims } => {
                 let claims = claims.join(", ");

@@ -3,9 +3,9 @@
 //! The leader calls `resync` when it starts to lead and `fold` for each event. A key is queued at most once and keeps its position
 //! until it is decided, so a busy key cannot starve another. The queue is bounded by the world: one entry for each key of each reconciler.
 
-use super::Reconcilers;
 use super::resync::Resync;
 use super::wake_cause::WakeCause;
+use super::{Expansion, Reconcilers};
 use crate::world::{Delta, World, WorldChange, resource};
 use eventstore::{Event, EventKind, Key, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +28,10 @@ pub struct WorkQueue {
     back_offs: BTreeMap<QueueKey, i64>,
     /// The same for keys that were decided or unparked since the last round began. Unless they back off again, the next round forgets them.
     expiring_back_offs: BTreeMap<QueueKey, i64>,
+    /// Group keys that are not expanded before this time: see `Expansion::pause_ms`.
+    paused: BTreeMap<QueueKey, Time>,
+    /// When the current round began.
+    now: Time,
 }
 
 /// The state of a parked key, which is restored when it is unparked.
@@ -200,6 +204,12 @@ impl WorkQueue {
         self.timers.first().map(|(at, _)| *at)
     }
 
+    /// When the first pause ends that holds back a change.
+    pub fn held_until(&self) -> Option<Time> {
+        let timers = self.paused.keys().filter_map(|key| self.timer_of.get(key));
+        timers.map(|(at, _)| *at).min()
+    }
+
     /// How many keys are queued, not counting timers.
     pub fn len(&self) -> usize {
         self.order.len()
@@ -212,6 +222,8 @@ impl WorkQueue {
     /// Forgets the back-off of keys that were not refused again, and enqueues the keys whose timers have expired and a slice of the resync.
     pub(super) fn begin_round(&mut self, reconcilers: &Reconcilers, world: &World, now: Time) {
         self.expiring_back_offs.clear();
+        self.paused.retain(|_, until| *until > now);
+        self.now = now;
         self.enqueue_slice(reconcilers, world);
         self.fire_timers(reconcilers, now);
     }
@@ -246,10 +258,15 @@ impl WorkQueue {
             let Some(reconciler) = reconcilers.get(queue_key.0) else {
                 continue;
             };
-            match reconciler.expand(world, &queue_key.1) {
-                Some(members) => members
-                    .into_iter()
-                    .for_each(|key| self.enqueue(reconcilers, (queue_key.0, key), cause)),
+            match reconciler.expand_and_pause(world, &queue_key.1) {
+                Some(Expansion { members, pause_ms }) => {
+                    for key in members {
+                        self.enqueue(reconcilers, (queue_key.0, key), cause);
+                    }
+                    if pause_ms > 0 {
+                        self.paused.insert(queue_key, self.now.plus_ms(pause_ms));
+                    }
+                }
                 // A group key enqueued it again after it was taken. A key is decided once a round.
                 None if !seen.insert(queue_key.clone()) => {}
                 None => taken.push(WorkItem {
@@ -311,6 +328,12 @@ impl WorkQueue {
     fn enqueue(&mut self, reconcilers: &Reconcilers, queue_key: QueueKey, cause: WakeCause) {
         if let Some(parked) = self.parked.get_mut(&queue_key) {
             parked.woken.get_or_insert(cause).merge(cause);
+            return;
+        }
+        if let Some(until) = self.paused.get(&queue_key).copied() {
+            if !self.timer_of.contains_key(&queue_key) {
+                self.set_timer(queue_key, until, cause.revision);
+            }
             return;
         }
         if let Some((_, earlier)) = self.queued.get_mut(&queue_key) {

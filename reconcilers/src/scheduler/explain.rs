@@ -1,25 +1,21 @@
 //! Decides about a pod again with tracing on, for `reckon why`.
 
 use super::framework::Trace;
-use super::{Cycle, NAME, Scheduler};
-use crate::runtime::{RoundState, Waiting, decide};
+use super::{NAME, Scheduler};
+use crate::runtime::{RoundState, decide};
 use crate::world::World;
 use eventstore::{Intent, Key, Round, Time};
 
 impl Scheduler {
     /// How a pending pod fares with the nodes now. None if the scheduler would not look for a node.
     pub fn trace_pending(&self, world: &World, pod: &Key, now: Time) -> Option<Trace> {
-        let decision = decide(self, world, pod, &mut RoundState::default(), now);
-        match (decision.waiting, decision.drafts.is_empty()) {
-            (Some(Waiting::Unschedulable { .. }), _) | (None, false) => {
-                self.trace(world, pod, &mut RoundState::default())
-            }
-            _ => None,
-        }
+        let mut state = self.tracing(world, pod);
+        decide(self, world, pod, &mut state, now);
+        self.framework(world, &mut state).traced.take()?.1
     }
 
     /// How a recorded round chose a pod's node, with the round's earlier pods in place. `world` must be as of `round.world`.
-    /// None if the round did not decide about the pod, or if deciding again does not give the intent `bind`.
+    /// None if deciding the round again does not bind the pod with the intent `bind`.
     pub fn trace_bind(
         &self,
         world: &World,
@@ -27,21 +23,20 @@ impl Scheduler {
         pod: &Key,
         bind: &Intent,
     ) -> Option<Trace> {
-        let mut state = RoundState::default();
-        let decided = round.decided.iter();
-        for (_, key) in decided.filter(|(name, _)| name == NAME) {
-            let trace = (key == pod).then(|| self.trace(world, pod, &mut state));
-            let decision = decide(self, world, key, &mut state, round.clock);
-            if let Some(trace) = trace {
-                return trace.filter(|_| decision.drafts.iter().any(|draft| draft.intent == *bind));
-            }
-        }
-        None
+        let mut state = self.tracing(world, pod);
+        let decided = round.decided.iter().filter(|(name, _)| name == NAME);
+        // The decision about another pod of its group may have bound it.
+        let draft = decided
+            .flat_map(|(_, key)| decide(self, world, key, &mut state, round.clock).drafts)
+            .filter(|draft| matches!(draft.intent, Intent::Bind { .. }))
+            .find(|draft| draft.writes.iter().any(|(key, _)| key == pod))?;
+        let (_, trace) = self.framework(world, &mut state).traced.take()?;
+        trace.filter(|_| draft.intent == *bind)
     }
 
-    fn trace(&self, world: &World, pod: &Key, state: &mut RoundState) -> Option<Trace> {
-        let (cached, pod) = world.pod(pod)?;
-        let cycle = Cycle { world, cached, pod };
-        Some(self.framework(world, state).trace(&cycle))
+    fn tracing(&self, world: &World, pod: &Key) -> RoundState {
+        let mut state = RoundState::default();
+        self.framework(world, &mut state).traced = Some((pod.clone(), None));
+        state
     }
 }

@@ -1,229 +1,315 @@
-//! Runs a profile's plugins over the nodes, for all pods of one round.
+//! The scheduler's state during one round, and the scheduling cycle of one pod: filter, score and reserve, or else preempt.
 //!
-//! The results of plugins that declare [`Caching::PerTemplate`] are computed once for the pods of an owner that look alike.
-//! Nodes with equal total scores are ordered by a hash of the node's name and the pod's uid.
+//! A search starts where the previous one ended, and the first of a round at a hash of its pod's uid. Nodes with equal total scores are
+//! ordered by a hash of the node's name and the pod's uid.
 
+mod budgets;
+mod failure;
+mod gang;
+mod pipeline;
+mod preemption;
 mod trace;
 
+pub use gang::{GangOutcome, Membership};
 pub use trace::{Candidate, Rejection, Trace};
 
-use super::node_info::NodeInfo;
-use super::plugin::{Caching, Cycle, Plugin, PreFilter};
-use crate::world::{CachedObject, World};
-use std::borrow::Cow;
+use super::cluster::Cluster;
+use super::node_info::pod_seed;
+use super::plugin::{Cycle, PreBind};
+use super::profile::Profile;
+use super::settings::Settings;
+use crate::runtime::Waiting;
+use crate::world::{CachedObject, Pod, World};
+use eventstore::{Key, Text, Time};
+use failure::{Failure, Failures, describe};
+use gang::Gangs;
+use pipeline::{Pipeline, Prepared};
+use preemption::{Attempt, Preemptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use uuid::Uuid;
 
-/// How many nodes each reason rules out.
-pub type Reasons = BTreeMap<Cow<'static, str>, usize>;
-
-/// A plugin's loops over the nodes. They are compiled for each plugin, so that a pod costs one virtual call per plugin, not per node.
-pub trait RoundPlugin: Plugin {
-    /// Removes the nodes that the plugin rejects from `filtered`, and counts the reasons.
-    fn filter_nodes(&mut self, cycle: &Cycle<'_>, nodes: &[NodeInfo], filtered: &mut Filtered);
-
-    /// The raw scores of the nodes at these indexes.
-    fn score_nodes(&self, cycle: &Cycle<'_>, nodes: &[NodeInfo], indexes: &[usize]) -> Vec<i64>;
+pub struct Framework {
+    cluster: Cluster,
+    pipeline: Pipeline,
+    profiles: BTreeMap<Text, Arc<Settings>>,
+    failures: Failures,
+    preemptions: Preemptions,
+    /// Where the next search starts, before it is reduced to a node index.
+    start: Option<u64>,
+    gangs: Gangs,
+    /// If set, the cycle of this pod leaves its trace here.
+    pub traced: Option<(Key, Option<Trace>)>,
 }
 
-impl<P: Plugin> RoundPlugin for P {
-    fn filter_nodes(&mut self, cycle: &Cycle<'_>, nodes: &[NodeInfo], filtered: &mut Filtered) {
-        if self.pre_filter(cycle) == PreFilter::Skip {
-            return;
-        }
-        filtered.feasible.retain(|index| {
-            let Err(unfit) = self.filter(cycle, &nodes[*index]) else {
-                return true;
-            };
-            for reason in unfit.0 {
-                *filtered.reasons.entry(reason).or_insert(0) += 1;
-            }
-            false
-        });
-    }
+/// A pod that needs a node, with its profile.
+pub struct Request<'a> {
+    pub world: &'a World,
+    pub cached: &'a Arc<CachedObject>,
+    pub pod: &'a Pod,
+    pub now: Time,
+    settings: Arc<Settings>,
+}
 
-    fn score_nodes(&self, cycle: &Cycle<'_>, nodes: &[NodeInfo], indexes: &[usize]) -> Vec<i64> {
-        let scores = indexes
-            .iter()
-            .map(|index| self.score(cycle, &nodes[*index]));
-        scores.collect()
+impl Request<'_> {
+    fn cycle<'a>(&'a self, cluster: &'a Cluster) -> Cycle<'a> {
+        Cycle {
+            world: self.world,
+            cached: self.cached,
+            pod: self.pod,
+            now: self.now,
+            settings: &self.settings,
+            cluster,
+        }
     }
+}
+
+pub enum Outcome {
+    Placed(Placement),
+    Preempts(Preemption),
+    /// Pods of lower priority are still terminating on the nominated node.
+    Awaits(Waiting),
+    Unschedulable(Unschedulable),
+}
+
+/// A node that is reserved for a pod until the round ends.
+pub struct Placement {
+    pub pod: Arc<CachedObject>,
+    pub node: Arc<CachedObject>,
+    /// For the log.
+    pub why: String,
+    pub pre_bind: PreBind,
+    index: usize,
+    plugins: Vec<usize>,
+}
+
+pub struct Preemption {
+    pub node: Text,
+    pub victims: Vec<Arc<CachedObject>>,
+    /// The victims, and the pods of lower priority that were already terminating.
+    pub leaving: usize,
+    /// Pods of lower priority that lose their nomination for the node.
+    pub displaced: Vec<Arc<CachedObject>>,
+    /// For the preemptor's condition.
+    pub message: String,
 }
 
 #[derive(Clone)]
-pub struct Filtered {
-    /// Indexes of the nodes that passed the filters so far.
-    feasible: Vec<usize>,
-    reasons: Reasons,
-}
-
-impl Filtered {
-    fn of(indexes: impl IntoIterator<Item = usize>) -> Self {
-        Self {
-            feasible: indexes.into_iter().collect(),
-            reasons: Reasons::new(),
-        }
-    }
-}
-
-/// The results of the plugins that cache per template.
-struct TemplateResults {
-    /// The pod that they were computed for.
-    model: Arc<CachedObject>,
-    filtered: Filtered,
-    /// Raw scores by plugin, then by node index. Empty for a plugin without a weight.
-    scores: Vec<Vec<i64>>,
-}
-
-/// The best node for a pod.
-pub struct Choice {
-    /// An index into [`Framework::nodes`].
-    pub node: usize,
-    /// How many nodes passed all filters.
-    pub feasible: usize,
-}
-
-/// The scheduler's state during one round.
-pub struct Framework {
-    nodes: Vec<NodeInfo>,
-    /// The plugins that cache per template, and the others; each with its weight.
-    per_template: Vec<(Box<dyn RoundPlugin>, i64)>,
-    per_pod: Vec<(Box<dyn RoundPlugin>, i64)>,
-    /// The latest results for each owner.
-    templates: BTreeMap<Uuid, Arc<TemplateResults>>,
+pub struct Unschedulable {
+    /// For the pod's condition.
+    pub message: String,
+    pub waiting: Waiting,
 }
 
 impl Framework {
-    pub fn new(world: &World, plugins: impl Iterator<Item = (Box<dyn RoundPlugin>, i64)>) -> Self {
-        let (per_template, per_pod) =
-            plugins.partition(|(plugin, _)| matches!(plugin.caching(), Caching::PerTemplate(_)));
+    pub fn new(world: &World, table: &Profile) -> Self {
         Self {
-            nodes: NodeInfo::all(world),
-            per_template,
-            per_pod,
-            templates: BTreeMap::new(),
+            cluster: Cluster::new(world),
+            pipeline: Pipeline::new(table.instantiate()),
+            profiles: Settings::all(world, &table.weights()),
+            failures: Failures::default(),
+            preemptions: Preemptions::default(),
+            start: None,
+            gangs: Gangs::default(),
+            traced: None,
         }
     }
 
-    /// In the order of their names.
-    pub fn nodes(&self) -> &[NodeInfo] {
-        &self.nodes
-    }
-
-    pub fn choose(&mut self, cycle: &Cycle<'_>) -> Result<Choice, Reasons> {
-        let template = self.template_results(cycle);
-        let mut filtered = template.filtered.clone();
-        for (plugin, _) in &mut self.per_pod {
-            plugin.filter_nodes(cycle, &self.nodes, &mut filtered);
-        }
-        let Filtered { feasible, reasons } = filtered;
-        let totals = self.total_scores(cycle, &template, &feasible);
-        let ranked = feasible
-            .iter()
-            .zip(totals)
-            .map(|(index, total)| (total, self.nodes[*index].tie_break(cycle.cached), *index));
-        let (_, _, node) = ranked.max().ok_or(reasons)?;
-        Ok(Choice {
-            node,
-            feasible: feasible.len(),
-        })
-    }
-
-    /// Whether one node passes all filters.
-    pub fn fits(&mut self, cycle: &Cycle<'_>, node: usize) -> bool {
-        let mut filtered = Filtered::of([node]);
-        for (plugin, _) in self.per_template.iter_mut().chain(&mut self.per_pod) {
-            plugin.filter_nodes(cycle, &self.nodes, &mut filtered);
-        }
-        !filtered.feasible.is_empty()
-    }
-
-    /// Counts the pod on this node for the rest of the round.
-    pub fn reserve(&mut self, cycle: &Cycle<'_>, node: usize) {
-        let node = &mut self.nodes[node];
-        node.add_pod(cycle.cached, cycle.pod);
-        for (plugin, _) in self.per_template.iter_mut().chain(&mut self.per_pod) {
-            plugin.reserve(cycle, node);
-        }
-    }
-
-    fn total_scores(
+    /// None unless the pod needs a node, has no scheduling gate, and names one of the profiles.
+    pub fn request<'a>(
         &self,
-        cycle: &Cycle<'_>,
-        template: &TemplateResults,
-        feasible: &[usize],
-    ) -> Vec<i64> {
-        let mut totals = vec![0; feasible.len()];
-        let mut add = |plugin: &dyn RoundPlugin, weight: i64, mut scores: Vec<i64>| {
-            plugin.normalize(&mut scores);
-            for (total, score) in totals.iter_mut().zip(scores) {
-                *total += weight * score;
-            }
-        };
-        for ((plugin, weight), scores) in self.per_template.iter().zip(&template.scores) {
-            if *weight > 0 {
-                add(
-                    &**plugin,
-                    *weight,
-                    feasible.iter().map(|index| scores[*index]).collect(),
-                );
-            }
-        }
-        for (plugin, weight) in &self.per_pod {
-            if *weight > 0 {
-                add(
-                    &**plugin,
-                    *weight,
-                    plugin.score_nodes(cycle, &self.nodes, feasible),
-                );
-            }
-        }
-        totals
-    }
-
-    fn template_results(&mut self, cycle: &Cycle<'_>) -> Arc<TemplateResults> {
-        let Some(owner) = cycle.cached.meta.controller_uid() else {
-            return self.run_per_template(cycle);
-        };
-        if let Some(known) = self.templates.get(&owner)
-            && self.same_template(&known.model, cycle)
-        {
-            return known.clone();
-        }
-        let results = self.run_per_template(cycle);
-        self.templates.insert(owner, results.clone());
-        results
-    }
-
-    fn same_template(&self, model: &CachedObject, cycle: &Cycle<'_>) -> bool {
-        model.pod().is_some_and(|model| {
-            self.per_template.iter().all(|(plugin, _)| {
-                matches!(plugin.caching(), Caching::PerTemplate(same) if same(model, cycle.pod))
-            })
+        world: &'a World,
+        cached: &'a Arc<CachedObject>,
+        now: Time,
+    ) -> Option<Request<'a>> {
+        let pod = super::indexes::unbound(cached).filter(|pod| pod.gates.is_empty())?;
+        Some(Request {
+            settings: self.profiles.get(&pod.scheduler)?.clone(),
+            world,
+            cached,
+            pod,
+            now,
         })
     }
 
-    fn run_per_template(&mut self, cycle: &Cycle<'_>) -> Arc<TemplateResults> {
-        let mut filtered = Filtered::of(0..self.nodes.len());
-        for (plugin, _) in &mut self.per_template {
-            plugin.filter_nodes(cycle, &self.nodes, &mut filtered);
+    pub fn node_count(&self) -> usize {
+        self.cluster.nodes().len()
+    }
+
+    /// How many nodes have been filtered.
+    pub fn visits(&self) -> usize {
+        self.pipeline.visits
+    }
+
+    pub fn schedule(&mut self, request: &Request<'_>, may_preempt: bool) -> Outcome {
+        let cycle = request.cycle(&self.cluster);
+        let prepared = self.pipeline.prepare(&cycle);
+        let nominated = self.cluster.nominated_node(request.cached);
+        let preferred = nominated.filter(|node| self.pipeline.fits(&cycle, &prepared, *node));
+        let start = self.start.unwrap_or_else(|| pod_seed(request.cached));
+        let start = (start % self.node_count().max(1) as u64) as usize;
+        if let Some((key, trace)) = &mut self.traced
+            && *key == request.cached.object.key
+        {
+            *trace = Some(self.pipeline.trace(&cycle, &prepared, start, preferred));
         }
-        let scores = self.per_template.iter().map(|(plugin, weight)| {
-            if *weight == 0 {
-                return Vec::new();
+        if let Some(node) = preferred {
+            let why = "the nominated node fits";
+            return Outcome::Placed(self.reserve(request, prepared, node, why));
+        }
+        // A shared failure counts this pod's nomination, and the pod itself does not. So that node is filtered again before and after.
+        nominated.inspect(|node| self.cluster.touch(*node));
+        let cycle = request.cycle(&self.cluster);
+        let mut failure = match self.failures.take(&mut self.pipeline, &cycle, &prepared) {
+            Some(known) => known,
+            None => match self.choose(request, &prepared, start) {
+                Some((node, why)) => {
+                    return Outcome::Placed(self.reserve(request, prepared, node, &why));
+                }
+                None => Failure::new(&mut self.pipeline, &request.cycle(&self.cluster), &prepared),
+            },
+        };
+        let outcome = self.post_filter(request, &prepared, &mut failure, may_preempt);
+        self.failures.keep(&self.pipeline, &prepared, failure);
+        match outcome {
+            Outcome::Unschedulable(_) => self.cluster.nominate(request.cached, None),
+            _ => drop(nominated.inspect(|node| self.cluster.touch(*node))),
+        }
+        outcome
+    }
+
+    /// Reserves the named node if the pod passes all filters there.
+    pub fn try_reserve(&mut self, request: &Request<'_>, node: &str) -> Option<Placement> {
+        let cycle = request.cycle(&self.cluster);
+        let prepared = self.pipeline.prepare(&cycle);
+        let node = self.cluster.find(node)?;
+        let fits = self.pipeline.fits(&cycle, &prepared, node);
+        fits.then(|| self.reserve(request, prepared, node, "it still fits"))
+    }
+
+    pub fn unreserve(&mut self, request: &Request<'_>, placement: &Placement) {
+        self.cluster.unplace(request.cached, placement.index);
+        let cycle = request.cycle(&self.cluster);
+        let node = &self.cluster.nodes()[placement.index];
+        for number in placement.plugins.iter().rev() {
+            self.pipeline.plugin_mut(*number).unreserve(&cycle, node);
+        }
+    }
+
+    /// The best node, and how many were feasible in words.
+    fn choose(
+        &mut self,
+        request: &Request<'_>,
+        prepared: &Prepared,
+        start: usize,
+    ) -> Option<(usize, String)> {
+        let (cycle, nodes) = (request.cycle(&self.cluster), self.cluster.nodes());
+        let search = self.pipeline.search(&cycle, prepared, start);
+        let feasible = Vec::from_iter(search.feasible.iter().map(|index| &nodes[*index]));
+        let totals = match feasible.len() {
+            0 | 1 => vec![0],
+            _ => self.pipeline.score(&cycle, &feasible, |_| {}),
+        };
+        let seed = pod_seed(request.cached);
+        let ranked = feasible.iter().zip(totals);
+        let (_, _, best) = ranked
+            .map(|(node, total)| (total, node.tie_break(seed), node.index))
+            .max()?;
+        self.start = Some((start + search.examined) as u64);
+        let (fitting, examined) = (feasible.len(), search.examined);
+        let why = match nodes.len() {
+            all if all == examined => format!("{fitting} of {all} nodes fit"),
+            all => format!("{fitting} of {examined} nodes fit, in a sample of all {all}"),
+        };
+        Some((best, why))
+    }
+
+    fn reserve(
+        &mut self,
+        request: &Request<'_>,
+        prepared: Prepared,
+        index: usize,
+        why: &str,
+    ) -> Placement {
+        let node = &self.cluster.nodes()[index];
+        let why = format!("{why}; {}", node.load_with(request.pod));
+        let cycle = request.cycle(&self.cluster);
+        let pre_bind = self.pipeline.pre_bind(&cycle, &prepared, node);
+        self.cluster.place(request.cached, index);
+        let (cycle, node) = (request.cycle(&self.cluster), &self.cluster.nodes()[index]);
+        for number in &prepared.active {
+            self.pipeline.plugin_mut(*number).reserve(&cycle, node);
+        }
+        Placement {
+            pod: request.cached.clone(),
+            node: node.cached.clone(),
+            why,
+            pre_bind,
+            index,
+            plugins: prepared.active,
+        }
+    }
+
+    /// Preempts for a pod that fits nowhere, or says why that does not help.
+    fn post_filter(
+        &mut self,
+        request: &Request<'_>,
+        prepared: &Prepared,
+        failure: &mut Failure,
+        may_preempt: bool,
+    ) -> Outcome {
+        let (cycle, nodes) = (request.cycle(&self.cluster), self.node_count());
+        let reasons = failure.reasons(prepared, nodes);
+        let message = match &prepared.rejected {
+            _ if nodes == 0 => "no nodes available to schedule pods".to_owned(),
+            Some(unfit) => format!(
+                "0/{nodes} nodes are available: {}.",
+                unfit.reasons.join(", ")
+            ),
+            None => describe(nodes, &reasons),
+        };
+        let unschedulable = |message| {
+            let reasons = reasons
+                .iter()
+                .map(|(text, nodes)| (text.to_string(), *nodes));
+            let reasons = reasons.collect();
+            let waiting = Waiting::Unschedulable { nodes, reasons };
+            Outcome::Unschedulable(Unschedulable { message, waiting })
+        };
+        if nodes == 0 || !may_preempt || !request.settings.preempts {
+            return unschedulable(message);
+        }
+        if request.pod.never_preempts {
+            let why = "not eligible due to preemptionPolicy=Never.";
+            return unschedulable(format!("{message} preemption: {why}"));
+        }
+        let nominated = self.cluster.nominated_node(request.cached);
+        if let Some(node) = nominated.filter(|node| failure.is_resolvable(*node))
+            && let node = &self.cluster.nodes()[node]
+            && let victims @ 1.. = self.preemptions.leaving(&cycle, node)
+        {
+            let node = node.name.to_string();
+            return Outcome::Awaits(Waiting::Preemption { node, victims });
+        }
+        let attempt = Attempt {
+            pipeline: &self.pipeline,
+            cycle: &cycle,
+            prepared,
+        };
+        let (node, victims) = match self.preemptions.choose(attempt, failure) {
+            Ok(chosen) => chosen,
+            Err(why) => {
+                return unschedulable(format!("{message} preemption: {}", describe(nodes, &why)));
             }
-            let mut by_node = vec![0; self.nodes.len()];
-            let scores = plugin.score_nodes(cycle, &self.nodes, &filtered.feasible);
-            for (index, score) in filtered.feasible.iter().zip(scores) {
-                by_node[*index] = score;
-            }
-            by_node
-        });
-        Arc::new(TemplateResults {
-            model: cycle.cached.clone(),
-            scores: scores.collect(),
-            filtered,
+        };
+        self.preemptions.doom(request.world, &victims);
+        let leaving = (self.preemptions).leaving(&cycle, &self.cluster.nodes()[node]);
+        self.cluster.nominate(request.cached, Some(node));
+        Outcome::Preempts(Preemption {
+            displaced: self.cluster.displace_nominated(node, request.pod.priority),
+            node: self.cluster.nodes()[node].name.clone(),
+            victims,
+            leaving,
+            message,
         })
     }
 }

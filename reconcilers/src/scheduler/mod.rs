@@ -1,39 +1,44 @@
-//! The scheduler: binds each pending pod to a node. `profile` lists the `plugins`, and `framework` runs them for one round.
+//! The scheduler: binds each pending pod to a node. `profile` lists the `plugins`, `settings` selects from them, and `framework` runs them.
 //!
-//! A bind is one proposal that sets `spec.nodeName` and the PodScheduled condition. A pod that fits nowhere gets the reasons in that
-//! condition, and is retried when a node or a bound pod changes, not on a timer.
+//! A bind is one proposal that sets `spec.nodeName` and the PodScheduled condition. A pod that fits nowhere preempts others, or gets the
+//! reasons in that condition and is parked until `wake` finds that a change helps it.
 //!
 //! A bind cannot overcommit a node, because only binds take capacity. The scheduler's earlier binds are in the world (a round waits until
 //! the previous one is folded, and apply rejects other terms), and those of this round are reserved. Binds through the API write the node's
 //! `~binds` key. Each bind expects that key, the Node and the pod to be unchanged.
 
+mod cluster;
+mod drafts;
 mod explain;
 mod framework;
 mod indexes;
 mod node_info;
 mod plugin;
 mod plugins;
+mod pod_group;
 mod profile;
+mod settings;
+mod wake;
 
-use crate::runtime::change::{self, absent, expect, unchanged, update_status};
-use crate::runtime::events::record_event;
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Delta, Index, Pod, TypedView, World, resource};
-use eventstore::{Expected, Intent, Key, Time};
-use framework::{Framework, Reasons};
-use serde_json::{Value, json};
-use std::sync::Arc;
-use types::conditions::{self, Condition};
-use types::events::{EventSpec, Severity};
+use crate::runtime::{Decision, Draft, Expansion, Reconciler, RoundState, Triggers, Waiting};
+use crate::world::{CachedObject, Index, World};
+use eventstore::{Key, Time};
+use framework::{Framework, GangOutcome, Membership, Outcome, Request};
+use indexes::queue_order;
+use types::json::text;
+use types::write::Operation;
 
 pub use framework::{Candidate, Rejection, Trace};
-pub use node_info::{BASIC_RESOURCES, NodeInfo};
-pub use plugin::{Caching, Cycle, MAX_SCORE, Plugin, PreFilter, Unfit};
-pub(crate) use plugins::first_toleration;
+pub use node_info::NodeInfo;
+pub use plugin::{Caching, Cycle, Helped, MAX_SCORE, Plugin, PreBind, PreFilter, Unfit, Wake};
 pub use profile::Profile;
+pub use settings::handles;
 
-/// Pods that name another scheduler are not ours.
-pub const NAME: &str = "default-scheduler";
+/// The reconciler's name, and the name of the default profile.
+pub const NAME: &str = types::scheduler_config::DEFAULT_SCHEDULER;
+
+/// A pod that another pod's draft binds is decided again after this time, in case that draft is rejected and its pod is gone.
+const GROUP_RECHECK_MS: i64 = 1_000;
 
 #[derive(Debug, Default)]
 pub struct Scheduler {
@@ -45,46 +50,31 @@ impl Scheduler {
         Self { profile }
     }
 
-    /// Rechecks a bind that was decided in an earlier round. If the pod is still pending and the node passes all filters, reserves the
-    /// node for the rest of this round and returns true.
+    /// Rechecks binds that were decided in an earlier round. If all pods are still pending and their nodes pass all filters, reserves the
+    /// nodes for the rest of this round and returns true.
     pub fn try_reserve(
         &self,
         world: &World,
         round: &mut RoundState,
-        pod: &Key,
-        node: &str,
+        binds: &[(&Key, &str)],
+        now: Time,
     ) -> bool {
-        let Some((cached, pod)) = world.pod(pod).filter(|(cached, _)| pending(cached)) else {
-            return false;
-        };
-        let cycle = Cycle { world, cached, pod };
         let framework = self.framework(world, round);
-        let Ok(node) = framework
-            .nodes()
-            .binary_search_by(|info| info.name.as_str().cmp(node))
-        else {
-            return false;
-        };
-        let fits = framework.fits(&cycle, node);
-        if fits {
-            framework.reserve(&cycle, node);
+        let reserved = Vec::from_iter(binds.iter().map_while(|(pod, node)| {
+            let request = framework.request(world, world.get(pod)?, now)?;
+            Some((framework.try_reserve(&request, node)?, request))
+        }));
+        if reserved.len() < binds.len() {
+            for (placement, request) in reserved.iter().rev() {
+                framework.unreserve(request, placement);
+            }
         }
-        fits
+        reserved.len() == binds.len()
     }
 
     fn framework<'a>(&self, world: &World, round: &'a mut RoundState) -> &'a mut Framework {
-        round.get_or_insert_with(|| Framework::new(world, self.profile.instantiate()))
+        round.get_or_insert_with(|| Framework::new(world, &self.profile))
     }
-}
-
-/// Stands for every pod that waits for a node.
-fn all_pending() -> Key {
-    Key::new(resource::PODS, "", "*")
-}
-
-/// Stands for those of them that have pod affinity, anti-affinity or spread constraints.
-fn all_constrained() -> Key {
-    Key::new(resource::PODS, "", "*constrained")
 }
 
 impl Reconciler for Scheduler {
@@ -93,239 +83,83 @@ impl Reconciler for Scheduler {
     }
 
     fn triggers(&self) -> Triggers {
-        Triggers::for_resource(resource::PODS)
-            .only(|cached, _| pending(cached))
-            .watches(resource::PODS, |delta, _| {
-                Vec::from_iter(helped_by_pod(delta))
-            })
-            .watches(resource::NODES, |_, _| vec![all_pending()])
-            .when(|delta, _| !same_node(delta.before.as_ref(), delta.after.as_ref()))
-            // Affinity terms select namespaces by label.
-            .watches(resource::NAMESPACES, |_, _| vec![all_pending()])
-            .when(|delta, _| delta.labels_changed())
+        self.wake_triggers()
     }
 
     fn indexes(&self) -> Vec<Index> {
-        indexes::ALL.into()
+        let declared = self.profile.instantiate().flat_map(|each| each.indexes());
+        indexes::ALL.into_iter().chain(declared).collect()
     }
 
-    fn expand(&self, world: &World, key: &Key) -> Option<Vec<Key>> {
-        let all = *key == all_pending();
-        (all || *key == all_constrained()).then(|| {
-            indexes::unbound(world)
-                .filter(|(cached, pod)| pending(cached) && (all || pod.topology.is_some()))
-                .map(|(cached, _)| cached.object.key.clone())
-                .collect()
-        })
+    fn expand_and_pause(&self, world: &World, key: &Key) -> Option<Expansion> {
+        self.wake(world, key)
     }
 
-    /// Higher priority first, then the older one.
     fn order(&self, world: &World, key: &Key) -> (i64, i64) {
-        world.pod(key).map_or((0, 0), |(cached, pod)| {
-            (-pod.priority, cached.object.stamps.created.ms())
-        })
+        world.get(key).map_or((0, 0), |cached| queue_order(cached))
     }
 
     fn confirm(
         &self,
         world: &World,
-        key: &Key,
+        _: &Key,
         drafts: &[Draft],
         round: &mut RoundState,
-        _: Time,
+        now: Time,
     ) -> bool {
-        drafts.iter().all(|draft| match &draft.intent {
-            Intent::Bind { node, .. } => self.try_reserve(world, round, key, node),
-            _ => true,
-        })
+        let writes = drafts.iter().flat_map(|draft| &draft.writes);
+        let binds = Vec::from_iter(writes.filter_map(|(key, operation)| match operation {
+            Operation::Bind(pod) => Some((key, text(&pod["spec"]["nodeName"]))),
+            _ => None,
+        }));
+        binds.is_empty() || self.try_reserve(world, round, &binds, now)
     }
 
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
-        let Some((cached, pod)) = world.pod(key) else {
+        let Some((cached, pod)) = world.pod(key).filter(|(pod, _)| is_pending(pod, world)) else {
             return Decision::nothing();
         };
-        if !pending(cached) {
-            return Decision::nothing();
-        }
         if !pod.gates.is_empty() {
             return Decision::wait(Waiting::Gated {
                 gates: pod.gates.iter().map(ToString::to_string).collect(),
             });
         }
-        let cycle = Cycle { world, cached, pod };
         let framework = self.framework(world, round);
-        let nodes = framework.nodes().len();
-        match framework.choose(&cycle) {
-            Ok(choice) => {
-                let node = &framework.nodes()[choice.node];
-                let why = node.why(pod, choice.feasible, nodes);
-                let draft = bind(world, cached, node, why, now);
-                framework.reserve(&cycle, choice.node);
-                Decision::propose(draft)
-            }
-            Err(reasons) => unschedulable(world, cached, pod, nodes, reasons, now),
+        let Some(request) = framework.request(world, cached, now) else {
+            return Decision::nothing();
+        };
+        if let Some(outcome) = framework.schedule_group(&request) {
+            return decide_member(&request, outcome);
+        }
+        match framework.schedule(&request, true) {
+            Outcome::Placed(placement) => drafts::place(&request, vec![placement], None),
+            Outcome::Preempts(preemption) => drafts::preempt(&request, preemption),
+            Outcome::Awaits(waiting) => Decision::wait(waiting),
+            Outcome::Unschedulable(failed) => drafts::unschedulable(&request, failed),
         }
     }
 }
 
-/// Whether it is this scheduler's to place: unbound, living, not finished.
-fn pending(cached: &CachedObject) -> bool {
-    match &cached.view {
-        TypedView::Pod(pod) => pod.node.is_none() && pod.active(cached) && &*pod.scheduler == NAME,
-        _ => false,
-    }
-}
-
-/// Whether a node's change could not make a difference to any pod: its status is reported far more often than it changes.
-fn same_node(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObject>>) -> bool {
-    match (
-        before.map(|cached| (&cached.view, &cached.meta.labels)),
-        after.map(|cached| (&cached.view, &cached.meta.labels)),
-    ) {
-        (
-            Some((TypedView::Node(before), labels_before)),
-            Some((TypedView::Node(after), labels)),
-        ) => {
-            before.allocatable == after.allocatable
-                && before.unschedulable == after.unschedulable
-                && before.taints == after.taints
-                && labels_before == labels
+fn decide_member(request: &Request<'_>, outcome: GangOutcome) -> Decision {
+    let is_first = !outcome.placements.is_empty();
+    let mut decision = drafts::place(
+        request,
+        outcome.placements,
+        pod_group::group_of(request.cached),
+    );
+    match outcome.membership {
+        Membership::Placed if is_first => decision,
+        Membership::Placed => decision.requeue(request.now.plus_ms(GROUP_RECHECK_MS)),
+        Membership::Unschedulable(failed) => {
+            let own = drafts::unschedulable(request, failed);
+            decision.drafts.extend(own.drafts);
+            decision.waiting = own.waiting;
+            decision
         }
-        _ => false,
     }
 }
 
-/// The group of pending pods that another pod's change may make schedulable.
-fn helped_by_pod(delta: &Delta) -> Option<Key> {
-    let (before, after) = (delta.before.as_ref(), delta.after.as_ref());
-    let relabelled = delta.labels_changed();
-    // Anti-affinity terms compare with the labels of their own pod, and keep away pods that have no constraints themselves.
-    let mut pods = delta.versions().filter_map(|cached| cached.pod());
-    if leaves_room(before, after) || (relabelled && pods.any(|pod| !pod.anti_affinity().is_empty()))
-    {
-        return Some(all_pending());
-    }
-    (relabelled || placement(before) != placement(after)).then(all_constrained)
-}
-
-/// A bound pod went, finished, or asks for less than it did.
-fn leaves_room(before: Option<&Arc<CachedObject>>, after: Option<&Arc<CachedObject>>) -> bool {
-    let taken = |cached: Option<&Arc<CachedObject>>| match cached.map(|cached| &cached.view) {
-        Some(TypedView::Pod(pod)) if pod.node.is_some() && !pod.finished() => {
-            Some((pod.requests.clone(), pod.host_ports.clone()))
-        }
-        _ => None,
-    };
-    match (taken(before), taken(after)) {
-        (Some(before), after) => after.as_ref() != Some(&before),
-        (None, _) => false,
-    }
-}
-
-/// The node of a bound pod, and whether it is living: what other pods' constraints count.
-fn placement(cached: Option<&Arc<CachedObject>>) -> Option<(&str, bool)> {
-    let cached = cached?;
-    Some((
-        cached.pod()?.node.as_deref()?,
-        !cached.object.is_terminating(),
-    ))
-}
-
-fn bind(world: &World, cached: &CachedObject, node: &NodeInfo, why: String, now: Time) -> Draft {
-    let mut object = cached.object.to_value();
-    object["spec"]["nodeName"] = json!(&*node.name);
-    let bound = Condition::new("PodScheduled", "True", "", "");
-    conditions::set(
-        &mut object["status"],
-        &bound,
-        &json!({ "lastProbeTime": Value::Null }),
-        now,
-    );
-    let binds = World::binds_key(&node.name);
-    let binds = world.binds(&node.name).map_or_else(
-        || absent(&binds),
-        |revision| expect(binds.clone(), Expected::Revision(revision)),
-    );
-    let key = &cached.object.key;
-    let message = format!(
-        "Successfully assigned {}/{} to {}",
-        key.namespace, key.name, node.name
-    );
-    let event = EventSpec {
-        component: NAME,
-        severity: Severity::Normal,
-        reason: "Scheduled",
-        message,
-    };
-    let mut writes = vec![change::bind(cached, object)];
-    writes.extend(record_event(world, cached, &event, now));
-    Draft {
-        intent: Intent::Bind {
-            node: node.name.clone(),
-            reason: why.into(),
-        },
-        expectations: vec![
-            unchanged(cached),
-            expect(
-                Key::new(resource::NODES, "", node.name.clone()),
-                Expected::Revision(node.revision),
-            ),
-            binds,
-        ],
-        writes,
-    }
-}
-
-fn unschedulable(
-    world: &World,
-    cached: &CachedObject,
-    pod: &Pod,
-    nodes: usize,
-    reasons: Reasons,
-    now: Time,
-) -> Decision {
-    let mut listed: Vec<String> = reasons
-        .iter()
-        .map(|(reason, count)| format!("{count} {reason}"))
-        .collect();
-    listed.sort();
-    let message = match nodes {
-        0 => "no nodes available to schedule pods".to_owned(),
-        nodes => format!("0/{nodes} nodes are available: {}.", listed.join(", ")),
-    };
-    let waiting = Waiting::Unschedulable {
-        nodes,
-        reasons: reasons
-            .into_iter()
-            .map(|(reason, count)| (reason.into_owned(), count))
-            .collect(),
-    };
-    let said = pod
-        .scheduled
-        .as_ref()
-        .map(|(status, reason, message)| (status.as_str(), reason.as_str(), message.as_str()));
-    if said == Some(("False", "Unschedulable", message.as_str())) {
-        return Decision::wait(waiting);
-    }
-    let mut object = cached.object.to_value();
-    let mut more = json!({ "lastProbeTime": Value::Null });
-    if cached.meta.generation > 0 {
-        more["observedGeneration"] = json!(cached.meta.generation);
-    }
-    let condition = Condition::new("PodScheduled", "False", "Unschedulable", message.clone());
-    conditions::set(&mut object["status"], &condition, &more, now);
-    let event = EventSpec {
-        component: NAME,
-        severity: Severity::Warning,
-        reason: "FailedScheduling",
-        message,
-    };
-    let mut writes = vec![update_status(cached, object)];
-    writes.extend(record_event(world, cached, &event, now));
-    Decision::propose(Draft {
-        intent: Intent::Status,
-        expectations: vec![unchanged(cached)],
-        writes,
-    })
-    .waiting(waiting)
+/// Whether the pod needs a node from this scheduler.
+fn is_pending(cached: &CachedObject, world: &World) -> bool {
+    indexes::unbound(cached).is_some_and(|pod| handles(world, &pod.scheduler))
 }

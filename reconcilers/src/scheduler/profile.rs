@@ -1,10 +1,9 @@
-//! A profile: the table of plugins and weights that the scheduler runs.
+//! The table of plugins with their default order and weights. A stored configuration selects from it: see `settings`.
 
-use super::framework::RoundPlugin;
 use super::plugin::Plugin;
 use super::plugins::{
-    InterPodAffinity, NodeAffinity, NodePorts, NodeResourcesFit, NodeUnschedulable,
-    PodTopologySpread, SelectorSpread, TaintToleration,
+    BalancedAllocation, ImageLocality, InterPodAffinity, NodeAffinity, NodePorts, NodeResourcesFit,
+    NodeUnschedulable, PodTopologySpread, TaintToleration,
 };
 use std::fmt;
 
@@ -16,10 +15,11 @@ pub struct Profile {
 struct Row {
     name: &'static str,
     weight: u16,
-    instantiate: Box<dyn Fn() -> Box<dyn RoundPlugin> + Send + Sync>,
+    instantiate: Box<dyn Fn() -> Box<dyn Plugin> + Send + Sync>,
 }
 
-/// Kubernetes' order and weights.
+/// Kubernetes' order and weights. Its plugins SchedulingGates, PrioritySort, DefaultPreemption and DefaultBinder are parts of the
+/// scheduler itself, and NodeName has nothing to do, because a pod that names a node is already bound.
 impl Default for Profile {
     fn default() -> Self {
         Self::empty()
@@ -27,10 +27,12 @@ impl Default for Profile {
             .with(TaintToleration, 3)
             .with(NodeAffinity, 2)
             .with(NodePorts, 0)
-            .with(NodeResourcesFit::default(), 1)
-            .with(PodTopologySpread::default(), 0)
-            .with(InterPodAffinity::default(), 0)
-            .with(SelectorSpread::default(), 2)
+            .with(NodeResourcesFit, 1)
+            // Volumes.
+            .with(PodTopologySpread::default(), 2)
+            .with(InterPodAffinity::default(), 2)
+            .with(BalancedAllocation, 1)
+            .with(ImageLocality::default(), 1)
     }
 }
 
@@ -58,18 +60,19 @@ impl Profile {
         self
     }
 
-    /// Fresh plugins for one round, with their weights.
-    pub(super) fn instantiate(&self) -> impl Iterator<Item = (Box<dyn RoundPlugin>, i64)> {
-        self.rows
-            .iter()
-            .map(|row| ((row.instantiate)(), i64::from(row.weight)))
+    /// Fresh plugins, in the order of the rows.
+    pub(super) fn instantiate(&self) -> impl Iterator<Item = Box<dyn Plugin>> {
+        self.rows.iter().map(|row| (row.instantiate)())
+    }
+
+    pub(super) fn weights(&self) -> Vec<(&'static str, i64)> {
+        let rows = self.rows.iter();
+        rows.map(|row| (row.name, row.weight.into())).collect()
     }
 }
 
 impl fmt::Debug for Profile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map()
-            .entries(self.rows.iter().map(|row| (row.name, row.weight)))
-            .finish()
+        f.debug_map().entries(self.weights()).finish()
     }
 }

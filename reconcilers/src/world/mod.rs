@@ -8,13 +8,17 @@ mod delta;
 mod index;
 mod json;
 mod meta;
+mod name_hash;
 mod node;
+mod node_images;
 mod node_match;
 mod node_readiness;
 mod node_use;
+mod placements;
 mod pod;
 mod pod_volumes;
 pub mod resource;
+pub mod selector_index;
 mod topology;
 
 pub use cached_object::{CachedObject, TypedView};
@@ -22,13 +26,16 @@ pub use delta::{Delta, WorldChange};
 pub use index::Index;
 pub use json::rfc3339;
 pub use meta::{Meta, Owner};
+pub use name_hash::name_hash;
 pub use node::{Node, Taint};
+pub use node_images::{ImageCounts, ImageId, NodeImages};
 pub use node_match::term_holds;
 pub use node_readiness::NodeReadiness;
 pub use node_use::{NodeUse, PortUse, weight_of};
+pub use placements::{NodeCount, Placements};
 pub use pod::{HostPort, Pod, PodTemplate};
 pub use pod_volumes::{DiskKind, InlineDisk, PODS_BY_CLAIM, PodClaim};
-pub use topology::{PodTerm, Spread, Topology};
+pub use topology::{PodSelector, PodTerm, TermKind, Topology};
 pub use types::pod::{NodeTerm, PodPhase, PreferredTerm};
 pub use types::resources::Resources;
 pub use types::toleration::Toleration;
@@ -58,7 +65,9 @@ pub struct World {
     /// (node, pod): bound pods, finished ones too.
     bound: OrdSet<(Text, Key)>,
     /// What the pods bound to a node ask of it.
-    uses: OrdMap<Text, NodeUse>,
+    uses: OrdMap<Text, Arc<NodeUse>>,
+    placements: Placements,
+    images: ImageCounts,
     /// The revision of a node's `~binds` key: see `binds_key`.
     binds: OrdMap<Text, u64>,
     /// The reconcilers' stored configuration: see `config_key`.
@@ -323,8 +332,16 @@ impl World {
     }
 
     /// What the pods bound to a node ask of it; None when there are none.
-    pub fn node_use(&self, node: &str) -> Option<&NodeUse> {
+    pub fn node_use(&self, node: &str) -> Option<&Arc<NodeUse>> {
         self.uses.get(node)
+    }
+
+    pub fn placements(&self) -> &Placements {
+        &self.placements
+    }
+
+    pub fn images(&self) -> &ImageCounts {
+        &self.images
     }
 
     pub fn pod(&self, key: &Key) -> Option<(&Arc<CachedObject>, &Pod)> {
@@ -396,6 +413,8 @@ impl World {
             }
         }
         self.declared.update(key, after.as_deref());
+        self.placements.update(before.as_deref(), after.as_deref());
+        self.images.update(before.as_deref(), after.as_deref());
         if &*key.resource == resource::NODES {
             self.update_readiness(&key.name);
         }
@@ -434,7 +453,7 @@ impl World {
         {
             self.bound.insert((node.clone(), key.clone()));
             if !pod.finished() {
-                self.uses.entry(node.clone()).or_default().add(cached, pod);
+                Arc::make_mut(self.uses.entry(node.clone()).or_default()).add(pod);
             }
         }
     }
@@ -454,7 +473,7 @@ impl World {
                 .get_mut(node)
                 .filter(|_| !pod.finished())
                 .map(|used| {
-                    used.subtract(cached, pod);
+                    Arc::make_mut(used).subtract(pod);
                     used.pods
                 });
             if left == Some(0) {

@@ -2,6 +2,7 @@
 
 use super::Resources;
 use super::json::{ConditionJson, time};
+use super::node_images::{ImageJson, NodeImages};
 use eventstore::{Text, Time};
 use ipnet::IpNet;
 use serde::Deserialize;
@@ -21,6 +22,7 @@ pub struct Node {
     pub pod_cidrs: Vec<IpNet>,
     pub internal_ips: Vec<IpAddr>,
     pub external_ips: Vec<IpAddr>,
+    pub images: NodeImages,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -73,6 +75,8 @@ struct StatusJson {
     conditions: Vec<ConditionJson>,
     #[serde(deserialize_with = "or_default")]
     addresses: Vec<AddressJson>,
+    #[serde(deserialize_with = "or_default")]
+    images: Vec<ImageJson>,
 }
 
 impl Node {
@@ -104,6 +108,7 @@ impl Node {
                 .collect(),
             internal_ips: addresses("InternalIP"),
             external_ips: addresses("ExternalIP"),
+            images: NodeImages::of(&json.status.images),
             unschedulable: json.spec.unschedulable,
             taints: json.spec.taints,
             // The API fills allocatable from capacity; a node written before that has only one of them.

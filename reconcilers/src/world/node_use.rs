@@ -1,8 +1,7 @@
 //! What the pods bound to a node ask of it, kept up pod by pod so that a round never counts them again.
 
-use super::{CachedObject, HostPort, Pod, Resources};
+use super::{HostPort, Pod, Resources};
 use std::collections::BTreeMap;
-use uuid::Uuid;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeUse {
@@ -13,8 +12,8 @@ pub struct NodeUse {
     pub weighed_cpu: i64,
     pub weighed_memory: i64,
     pub ports: PortUse,
-    /// How many pods of each controller: what spreading looks at.
-    pub of_owner: BTreeMap<Uuid, u32>,
+    /// How many pods have each priority, so that preemption skips a node without victims at once.
+    priorities: BTreeMap<i64, u32>,
 }
 
 /// (cpu in thousandths, memory in bytes) that a pod counts for in scoring where it asks for none, so that such pods spread too. As in Kubernetes.
@@ -34,7 +33,7 @@ pub fn weight_of(pod: &Pod) -> (i64, i64) {
 pub struct PortUse(BTreeMap<(String, i64, String), u32>);
 
 impl NodeUse {
-    pub fn add(&mut self, cached: &CachedObject, pod: &Pod) {
+    pub fn add(&mut self, pod: &Pod) {
         self.pods += 1;
         self.requested.add(&pod.requests);
         let (cpu, memory) = weight_of(pod);
@@ -43,12 +42,10 @@ impl NodeUse {
         for port in &pod.host_ports {
             *self.ports.0.entry(PortUse::key(port)).or_insert(0) += 1;
         }
-        if let Some(owner) = cached.meta.controller_uid() {
-            *self.of_owner.entry(owner).or_insert(0) += 1;
-        }
+        *self.priorities.entry(pod.priority).or_insert(0) += 1;
     }
 
-    pub fn subtract(&mut self, cached: &CachedObject, pod: &Pod) {
+    pub fn subtract(&mut self, pod: &Pod) {
         self.pods -= 1;
         self.requested.subtract(&pod.requests);
         let (cpu, memory) = weight_of(pod);
@@ -57,9 +54,11 @@ impl NodeUse {
         for port in &pod.host_ports {
             less(&mut self.ports.0, &PortUse::key(port));
         }
-        if let Some(owner) = cached.meta.controller_uid() {
-            less(&mut self.of_owner, &owner);
-        }
+        less(&mut self.priorities, &pod.priority);
+    }
+
+    pub fn has_priority_below(&self, priority: i64) -> bool {
+        self.priorities.range(..priority).next().is_some()
     }
 }
 

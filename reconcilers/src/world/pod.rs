@@ -1,7 +1,7 @@
 //! The summary of a Pod that the world keeps. It is computed from `types::pod::Pod`, which is too large to keep for every pod.
 
 use super::pod_volumes::{self, InlineDisk, PodClaim};
-use super::{CachedObject, PodTerm, Topology};
+use super::{CachedObject, ImageId, TermKind, Topology};
 use eventstore::{Text, Time};
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -13,6 +13,8 @@ use types::toleration::Toleration;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pod {
     pub node: Option<Text>,
+    /// `status.nominatedNodeName`.
+    pub nominated: Option<Text>,
     pub phase: PodPhase,
     /// Its condition Ready is True, since when.
     pub ready: bool,
@@ -43,7 +45,11 @@ pub struct PodTemplate {
     pub disks: Vec<InlineDisk>,
     /// Named container ports: name, protocol -> number, the first of a name.
     pub named_ports: BTreeMap<(Text, Text), i64>,
+    /// One for each container and init container.
+    pub images: Vec<ImageId>,
     pub priority: i64,
+    /// `preemptionPolicy: Never`.
+    pub never_preempts: bool,
     pub scheduler: Text,
     pub gates: Vec<Text>,
     pub node_selector: BTreeMap<Text, Text>,
@@ -76,11 +82,10 @@ impl Pod {
         matches!(self.phase, PodPhase::Succeeded | PodPhase::Failed)
     }
 
-    /// Its required pod anti-affinity.
-    pub fn anti_affinity(&self) -> &[PodTerm] {
-        self.topology
-            .as_ref()
-            .map_or(&[], |topology| &topology.anti_affinity)
+    /// Whether it has a pod affinity term of this kind.
+    pub fn has_term(&self, kind: TermKind) -> bool {
+        let mut terms = self.topology.iter().flat_map(|topology| &topology.terms);
+        terms.any(|(each, _)| *each == kind)
     }
 
     /// Counts as a replica: neither finished nor being deleted.
@@ -120,6 +125,7 @@ impl Pod {
             .map(|container| container.restart_count);
         Ok(Self {
             node: non_empty(&spec.node_name),
+            nominated: non_empty(&status.nominated_node_name),
             phase: status.phase,
             ready: ready.is_some(),
             ready_since: ready.and_then(since),
@@ -157,7 +163,11 @@ impl PodTemplate {
             host_ports: host_ports(&spec),
             disks: pod_volumes::disks(&spec),
             named_ports: named_ports(&spec),
+            images: (spec.containers.iter().chain(&spec.init_containers))
+                .map(|container| ImageId::of(&container.image))
+                .collect(),
             priority: spec.priority,
+            never_preempts: spec.preemption_policy == "Never",
             scheduler: spec
                 .scheduler_name
                 .unwrap_or_else(|| "default-scheduler".into()),
@@ -236,7 +246,7 @@ mod tests {
             "spec": {
                 "nodeName": "n1", "hostNetwork": true, "hostname": "h", "priority": 7, "tolerations": null,
                 "containers": [{
-                    "resources": {"requests": {"cpu": "500m"}},
+                    "image": "web", "resources": {"requests": {"cpu": "500m"}},
                     "ports": [{"name": "web", "containerPort": 80}],
                     "livenessProbe": {"periodSeconds": "often"},
                 }],
@@ -263,6 +273,7 @@ mod tests {
                     port: 80,
                 }],
                 named_ports: [(("web".into(), "TCP".into()), 80)].into(),
+                images: vec![ImageId::of("web:latest")],
                 priority: 7,
                 scheduler: "default-scheduler".into(),
                 ..PodTemplate::default()

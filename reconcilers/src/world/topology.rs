@@ -1,116 +1,167 @@
-//! A pod's hard constraints on where other pods are: required pod affinity and anti-affinity, and `DoNotSchedule` topology spread.
+//! A pod's constraints on where other pods are: pod affinity and anti-affinity, and topology spread.
 
 use super::{CachedObject, World};
 use eventstore::{Key, Text};
-use std::ops::Deref;
+use std::collections::BTreeMap;
 use types::pod::{PodAffinity, PodAffinityTerm, TopologySpreadConstraint};
-use types::selector::LabelSelector;
+use types::selector::{LabelSelector, Operator, Requirement};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topology {
-    pub affinity: Vec<PodTerm>,
-    pub anti_affinity: Vec<PodTerm>,
-    pub spread: Vec<Spread>,
+    pub terms: Vec<(TermKind, PodAffinityTerm)>,
+    pub spread: Vec<TopologySpreadConstraint>,
 }
 
-/// A pod affinity term that can be evaluated against the world.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PodTerm(PodAffinityTerm);
-
-/// A topology spread constraint that can be evaluated against the world.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spread(TopologySpreadConstraint);
-
-impl Deref for PodTerm {
-    type Target = PodAffinityTerm;
-
-    fn deref(&self) -> &PodAffinityTerm {
-        &self.0
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TermKind {
+    Affinity,
+    AntiAffinity,
+    /// With its weight, which is negative for anti-affinity.
+    Preferred(i64),
 }
 
-impl Deref for Spread {
-    type Target = TopologySpreadConstraint;
+/// An affinity term with its own pod's namespace and labels filled in, so that equal terms select the same pods.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PodTerm {
+    pub kind: TermKind,
+    pub topology_key: Text,
+    pub selector: PodSelector,
+}
 
-    fn deref(&self) -> &TopologySpreadConstraint {
-        &self.0
-    }
+/// Selects pods by namespace and labels. The default selects none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PodSelector {
+    pub namespaces: Vec<Text>,
+    /// Selects further namespaces.
+    pub namespace_selector: Option<Vec<Requirement>>,
+    pub labels: Vec<Requirement>,
 }
 
 impl Topology {
-    /// None for a pod without hard constraints, which is the usual case.
+    /// None for a pod without constraints, which is the usual case.
     pub(super) fn of(
         affinity: PodAffinity,
         anti_affinity: PodAffinity,
-        mut spread: Vec<TopologySpreadConstraint>,
+        spread: Vec<TopologySpreadConstraint>,
     ) -> Option<Box<Self>> {
-        spread.retain(|spread| spread.when_unsatisfiable.as_deref() != Some("ScheduleAnyway"));
-        let topology = Self {
-            affinity: affinity.required.into_iter().map(PodTerm).collect(),
-            anti_affinity: anti_affinity.required.into_iter().map(PodTerm).collect(),
-            spread: spread.into_iter().map(Spread).collect(),
-        };
+        let mut terms = Vec::new();
+        for (listed, kind, sign) in [
+            (affinity, TermKind::Affinity, 1),
+            (anti_affinity, TermKind::AntiAffinity, -1),
+        ] {
+            terms.extend(listed.required.into_iter().map(|term| (kind, term)));
+            terms.extend(listed.preferred.into_iter().map(|weighted| {
+                let weight = sign * weighted.weight.clamp(0, 100);
+                (TermKind::Preferred(weight), weighted.pod_affinity_term)
+            }));
+        }
+        let topology = Self { terms, spread };
         (topology != Self::default()).then(|| Box::new(topology))
     }
 }
 
 impl PodTerm {
-    /// Whether this term of the pod `own` selects the pod `other`.
-    pub fn selects(&self, world: &World, own: &CachedObject, other: &CachedObject) -> bool {
-        let namespace = &other.object.key.namespace;
-        labels_match(
-            self.label_selector.as_ref(),
-            &self.match_label_keys,
-            own,
-            other,
-        ) && self
-            .mismatch_label_keys
-            .iter()
-            .all(|key| same_label(key, own, other) != Some(true))
-            && match &self.namespace_selector {
-                None if self.namespaces.is_empty() => *namespace == own.object.key.namespace,
-                _ if self.namespaces.contains(namespace) => true,
-                None => false,
-                Some(selector) => world
-                    .get(&Key::namespace_object(namespace.clone()))
-                    .is_some_and(|namespace| selector.matches(&namespace.meta.labels)),
-            }
+    /// All affinity and anti-affinity terms of a pod.
+    pub fn of(pod: &CachedObject) -> impl Iterator<Item = Self> {
+        terms_of(pod).map(move |(kind, term)| Self {
+            kind: *kind,
+            topology_key: term.topology_key.clone(),
+            selector: PodSelector::of_term(term, pod),
+        })
     }
 
-    /// Whether it may select pods outside its own pod's namespace.
-    pub fn crosses_namespaces(&self) -> bool {
-        self.namespace_selector.is_some() || !self.namespaces.is_empty()
+    /// How many of a pod's terms equal this one.
+    pub fn count_in(&self, pod: &CachedObject) -> usize {
+        let equal = terms_of(pod).filter(|(kind, term)| {
+            // The third test only saves the allocations of the last.
+            *kind == self.kind
+                && term.topology_key == self.topology_key
+                && (term.label_selector.iter())
+                    .all(|labels| self.selector.labels.starts_with(labels.requirements()))
+                && self.selector == PodSelector::of_term(term, pod)
+        });
+        equal.count()
     }
 }
 
-impl Spread {
-    /// Whether this constraint of the pod `own` counts the pod `other`.
-    pub fn counts(&self, own: &CachedObject, other: &CachedObject) -> bool {
-        !other.object.is_terminating()
-            && other.object.key.namespace == own.object.key.namespace
-            && labels_match(
-                self.label_selector.as_ref(),
-                &self.match_label_keys,
-                own,
-                other,
-            )
+fn terms_of(pod: &CachedObject) -> impl Iterator<Item = &(TermKind, PodAffinityTerm)> {
+    let topology = pod.pod().and_then(|pod| pod.topology.as_ref());
+    topology.into_iter().flat_map(|topology| &topology.terms)
+}
+
+impl PodSelector {
+    /// The pods in `own`'s namespace that meet these requirements.
+    pub fn beside(own: &CachedObject, labels: Vec<Requirement>) -> Self {
+        Self {
+            namespaces: vec![own.object.key.namespace.clone()],
+            namespace_selector: None,
+            labels,
+        }
+    }
+
+    /// The pods that a spread constraint of the pod `own` counts.
+    pub fn of_spread(spread: &TopologySpreadConstraint, own: &CachedObject) -> Self {
+        let Some(labels) = &spread.label_selector else {
+            return Self::default();
+        };
+        let mut selector = Self::beside(own, labels.requirements().to_vec());
+        selector.compare_with(own, &spread.match_label_keys, Operator::In);
+        selector
+    }
+
+    fn of_term(term: &PodAffinityTerm, own: &CachedObject) -> Self {
+        let Some(labels) = &term.label_selector else {
+            return Self::default();
+        };
+        let requirements = |selector: &LabelSelector| selector.requirements().to_vec();
+        let mut selector = Self::beside(own, requirements(labels));
+        if term.namespace_selector.is_some() || !term.namespaces.is_empty() {
+            selector.namespaces.clone_from(&term.namespaces);
+            selector.namespace_selector = term.namespace_selector.as_ref().map(requirements);
+        }
+        selector.compare_with(own, &term.match_label_keys, Operator::In);
+        selector.compare_with(own, &term.mismatch_label_keys, Operator::NotIn);
+        selector
+    }
+
+    /// Adds requirements on `own`'s values of these labels. A key that `own` lacks is ignored.
+    fn compare_with(&mut self, own: &CachedObject, keys: &[Text], operator: Operator) {
+        self.labels.extend(keys.iter().filter_map(|key| {
+            Some(Requirement {
+                key: key.clone(),
+                operator,
+                values: vec![own.meta.labels.get(key)?.clone()],
+            })
+        }));
+    }
+
+    pub fn selects(&self, world: &World, pod: &CachedObject) -> bool {
+        self.matches(world, &pod.object.key.namespace, &pod.meta.labels)
+    }
+
+    pub(super) fn matches(
+        &self,
+        world: &World,
+        namespace: &Text,
+        labels: &BTreeMap<Text, Text>,
+    ) -> bool {
+        let by_labels = |selector: &Vec<Requirement>| {
+            let namespace = || world.get(&Key::namespace_object(namespace.clone()));
+            selector.is_empty() || namespace().is_some_and(|it| meets(selector, &it.meta.labels))
+        };
+        meets(&self.labels, labels)
+            && (self.namespaces.contains(namespace)
+                || self.namespace_selector.as_ref().is_some_and(by_labels))
+    }
+
+    /// The requirements that a pod meets only with one of the listed values.
+    pub(super) fn required_values(&self) -> impl Iterator<Item = &Requirement> {
+        let labels = self.labels.iter();
+        labels.filter(|each| matches!(each.operator, Operator::In | Operator::Equals))
     }
 }
 
-fn labels_match(
-    selector: Option<&LabelSelector>,
-    same_keys: &[Text],
-    own: &CachedObject,
-    other: &CachedObject,
-) -> bool {
-    selector.is_some_and(|selector| selector.matches(&other.meta.labels))
-        && same_keys
-            .iter()
-            .all(|key| same_label(key, own, other) != Some(false))
-}
-
-/// None: `own` lacks the label, so the key is ignored.
-fn same_label(key: &Text, own: &CachedObject, other: &CachedObject) -> Option<bool> {
-    let value = own.meta.labels.get(key)?;
-    Some(other.meta.labels.get(key) == Some(value))
+fn meets(requirements: &[Requirement], labels: &BTreeMap<Text, Text>) -> bool {
+    let mut requirements = requirements.iter();
+    requirements.all(|each| each.matches(labels.get(&each.key).map(Text::as_str)))
 }

@@ -51,6 +51,7 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
             bed.put(&Key::new("nodes", "", name), &object);
         }
         ["nodes", ref words @ ..] => crate::nodes::run(bed, words, out),
+        ["scheduler", ref rest @ ..] => crate::scheduling::run(bed, rest, out),
         ["session", name, "open"] => bed.open_session(name),
         ["session", name, "lost"] => bed.lose_session(name),
         ["deployment", name, replicas, image] => {

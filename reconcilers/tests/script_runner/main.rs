@@ -12,6 +12,7 @@ mod batch;
 mod commands;
 mod endpoints;
 mod nodes;
+mod scheduling;
 mod show;
 mod storage;
 #[path = "../testbed/mod.rs"]

@@ -419,6 +419,9 @@ impl Bed {
                 || (matches!(name, "statefulset-controller" | "daemonset-controller")
                     && ["delete pod", "delete the pod"].iter().any(|it| said[0].contains(it)))
                 || said[0].contains("retry index")
+                // A victim without a grace period is gone at once, and a pod that its group left out is then scheduled alone.
+                || said[0].starts_with("evict: preempted")
+                || said[0].contains("(pod group")
                 || matches!(
                     name,
                     "namespace-controller" | "crd-controller" | "generic-garbage-collector"
@@ -568,6 +571,10 @@ impl Bed {
     pub fn settle(&mut self) {
         for _ in 0..MAX_ROUNDS {
             if self.round() == 0 && self.queue.is_empty() {
+                if let Some(end_of_pause) = self.queue.held_until() {
+                    self.now = self.now.max(end_of_pause);
+                    continue;
+                }
                 self.assert_at_rest();
                 return;
             }

@@ -2,7 +2,7 @@
 //!
 //! The recorded causes do not suffice: a new leader wakes every pod anew, and one node's loss wakes the others.
 
-use eventstore::{Event, EventKind, Intent, Key, Object};
+use eventstore::{Actor, Event, EventKind, Intent, Key, Object};
 use eventstore_disk::{ReadError, Store};
 use reconcilers::resource::NODES;
 use seams::Order;
@@ -29,7 +29,8 @@ pub(super) fn previous(
     let (before, first) = (change.before.as_deref(), event.envelope.first);
     let unreachable = |node| count_taints(node, "key", UNREACHABLE);
     match event.envelope.intent {
-        Intent::Evict { .. } => {
+        // A preemption follows from the preemptor, which is the event's cause.
+        Intent::Evict { .. } if !is_scheduler(&event.envelope.actor) => {
             let pod = before.map_or(Value::Null, Object::to_value);
             let node = Key::new(
                 NODES,
@@ -47,6 +48,10 @@ pub(super) fn previous(
         }
         _ => Ok(None),
     }
+}
+
+fn is_scheduler(actor: &Actor) -> bool {
+    matches!(actor, Actor::Reconciler { name, .. } if name == reconcilers::scheduler::NAME)
 }
 
 fn count_taints(node: Option<&Object>, field: &str, value: &str) -> usize {

@@ -114,14 +114,14 @@ fn trace_json(trace: &Trace) -> Value {
 }
 
 /// What a pod waits for outside the reconcilers: (actor, reason, message).
-pub(super) fn waiting(cached: &CachedObject) -> Vec<(Value, String, String)> {
+pub(super) fn waiting(world: &World, cached: &CachedObject) -> Vec<(Value, String, String)> {
     let Some(pod) = cached.pod() else {
         return Vec::new();
     };
     let Some(node) = &pod.node else {
         let message = format!("the scheduler {} has not bound the pod", pod.scheduler);
         let other = (Value::Null, "OtherScheduler".to_owned(), message);
-        return Vec::from_iter((pod.scheduler != scheduler::NAME).then_some(other));
+        return Vec::from_iter((!scheduler::handles(world, &pod.scheduler)).then_some(other));
     };
     let agent = json!({"kind": "agent", "name": node});
     if let Some(deletion) = cached.object.stamps.deletion {

@@ -69,7 +69,7 @@ fn waiting(world: &World, key: &Key, view: &View) -> Vec<Value> {
     };
     let mut items = Vec::from_iter(reasons.iter().map(of_reconciler));
     if let Some(cached) = world.get(key) {
-        let of_pod = pod::waiting(cached).into_iter();
+        let of_pod = pod::waiting(world, cached).into_iter();
         items.extend(of_pod.map(|(actor, name, message)| reason(actor, &name, message)));
         let mut known = reasons.iter();
         if cached.object.is_terminating()

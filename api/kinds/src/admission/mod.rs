@@ -17,6 +17,7 @@ mod policy_version;
 mod priority;
 mod resource_quota;
 mod runtime_class;
+mod scheduler_configuration;
 mod service_account;
 mod signing_requests;
 pub(crate) mod storage_protection;
@@ -49,6 +50,7 @@ impl Chain {
             Arc::new(default_class::INGRESS),
             Arc::new(signing_requests::SigningRequests),
             Arc::new(device_admin_access::DeviceAdminAccess),
+            Arc::new(scheduler_configuration::SchedulerConfiguration),
             Arc::new(node_binds::NodeBinds),
             Arc::new(custom_definition::CustomDefinition),
             Arc::new(policy_version::PolicyVersion),

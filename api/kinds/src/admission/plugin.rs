@@ -93,6 +93,8 @@ pub struct Effects {
     pub changes: Vec<Change>,
     /// New versions of ResourceQuotas, made from those in the overlay. The transaction adds their expectations.
     pub charges: Vec<(Key, Body)>,
+    /// For the client's `Warning` headers.
+    pub warnings: Vec<String>,
 }
 
 impl Effects {

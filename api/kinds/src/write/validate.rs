@@ -29,6 +29,7 @@ impl Pending {
             let checked = plugin.validate(&request, &self.object, cluster, &mut effects);
             checked.map_err(|error| Stage::Admission.refuses(error))?;
         }
+        self.warnings.append(&mut effects.warnings);
         self.effects = effects;
         Ok(())
     }

@@ -18,8 +18,12 @@ const ALL: Fields = Fields(&[]);
 impl Fields {
     /// For the scheduler and the controllers, which read the metadata of all kinds separately.
     pub const CONTROLLERS: Self = {
-        const CONTAINER: Fields =
-            Fields(&[("resources", ALL), ("ports", ALL), ("restartPolicy", ALL)]);
+        const CONTAINER: Fields = Fields(&[
+            ("resources", ALL),
+            ("ports", ALL),
+            ("image", ALL),
+            ("restartPolicy", ALL),
+        ]);
         const VOLUME: Fields = Fields(&[
             ("name", ALL),
             ("persistentVolumeClaim", ALL),
@@ -38,6 +42,7 @@ impl Fields {
             ("resources", ALL),
             ("hostNetwork", ALL),
             ("priority", ALL),
+            ("preemptionPolicy", ALL),
             ("schedulerName", ALL),
             ("schedulingGates", ALL),
             ("nodeSelector", ALL),

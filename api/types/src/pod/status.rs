@@ -9,6 +9,7 @@ use crate::Text;
 pub struct PodStatus {
     pub phase: PodPhase,
     pub qos_class: Text,
+    pub nominated_node_name: Text,
     pub conditions: Vec<PodCondition>,
     #[serde(rename = "podIP")]
     pub pod_ip: Option<Text>,

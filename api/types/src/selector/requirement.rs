@@ -6,7 +6,7 @@ use crate::{Text, names};
 use serde::Deserialize;
 use std::fmt;
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub struct Requirement {
     pub key: Text,
     pub operator: Operator,
@@ -15,7 +15,7 @@ pub struct Requirement {
 }
 
 /// `=`, `==` and `!=` exist only in the text form. `Gt` and `Lt` exist in the text form and in node selectors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub enum Operator {
     In,
     NotIn,

@@ -1,12 +1,13 @@
-//! Runs the plugins for one pod as `Framework::choose` does, and keeps what each said. No decision depends on it.
+//! Runs the plugins for one pod as `Framework::schedule` does, and keeps what each said. No decision depends on it.
 
-use super::Framework;
-use crate::scheduler::plugin::{Cycle, PreFilter};
+use super::pipeline::{Pipeline, Prepared};
+use crate::scheduler::node_info::pod_seed;
+use crate::scheduler::plugin::{Cycle, Unfit};
 use eventstore::Text;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Taints can give each node a reason of its own.
+/// A plugin can give each node a reason of its own.
 const MAX_REJECTIONS: usize = 20;
 /// Nodes that are named for one reason.
 const MAX_NAMED_NODES: usize = 10;
@@ -15,6 +16,7 @@ const MAX_CANDIDATES: usize = 10;
 /// How the scheduler filters and ranks the nodes for a pod. Its size does not depend on the number of nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
+    /// How many nodes were considered. In a large cluster that is a sample.
     pub nodes: usize,
     /// How many nodes passed all filters.
     pub feasible: usize,
@@ -45,74 +47,96 @@ pub struct Candidate {
     pub scores: Vec<i64>,
 }
 
-impl Framework {
-    pub fn trace(&mut self, cycle: &Cycle<'_>) -> Trace {
-        let (feasible, mut rejections) = self.trace_filters(cycle);
+impl Pipeline {
+    /// `preferred` is the nominated node if it fits; no other is then considered.
+    pub fn trace(
+        &mut self,
+        cycle: &Cycle<'_>,
+        prepared: &Prepared,
+        start: usize,
+        preferred: Option<usize>,
+    ) -> Trace {
+        let nodes = cycle.cluster.nodes();
+        let (feasible, examined) = match preferred {
+            Some(node) => (vec![node], vec![node]),
+            None => {
+                let search = self.search(cycle, prepared, start);
+                let circle = (start..nodes.len()).chain(0..start);
+                (search.feasible, circle.take(search.examined).collect())
+            }
+        };
+        let mut rejections = self.trace_filters(cycle, prepared, &examined);
         rejections.sort_by_key(|rejection| Reverse(rejection.count));
         let omitted_rejections = rejections.len().saturating_sub(MAX_REJECTIONS);
         rejections.truncate(MAX_REJECTIONS);
 
-        let candidates = feasible.iter().map(|index| {
-            let node = &self.nodes[*index];
-            let candidate = Candidate {
-                node: node.name.clone(),
-                total: 0,
-                scores: Vec::new(),
-            };
-            (candidate, node.tie_break(cycle.cached), *index)
+        let feasible = Vec::from_iter(feasible.iter().map(|index| &nodes[*index]));
+        let mut columns = Vec::new();
+        let totals = self.score(cycle, &feasible, |scores| columns.push(scores.to_vec()));
+        let (mut ranked, seed) = (Vec::from_iter(0..feasible.len()), pod_seed(cycle.cached));
+        ranked.sort_by_key(|row| {
+            let node = feasible[*row];
+            Reverse((totals[*row], node.tie_break(seed), node.index))
         });
-        let mut ranked = Vec::from_iter(candidates);
-        let mut weights = Vec::new();
-        let plugins = self.per_template.iter().chain(&self.per_pod);
-        for (plugin, weight) in plugins.filter(|(_, weight)| *weight > 0) {
-            weights.push((plugin.name(), *weight));
-            let mut scores = plugin.score_nodes(cycle, &self.nodes, &feasible);
-            plugin.normalize(&mut scores);
-            for ((candidate, _, _), score) in ranked.iter_mut().zip(scores) {
-                candidate.total += weight * score;
-                candidate.scores.push(score);
+        let candidates = ranked.into_iter().take(MAX_CANDIDATES).map(|row| {
+            let scores = columns.iter().map(|column| column.get(row).unwrap_or(&0));
+            Candidate {
+                node: feasible[row].name.clone(),
+                total: totals[row],
+                scores: scores.copied().collect(),
             }
-        }
-        ranked.sort_by_key(|(candidate, tie_break, index)| {
-            Reverse((candidate.total, *tie_break, *index))
         });
-        let best = ranked.into_iter().take(MAX_CANDIDATES);
+        let weights = cycle.settings.scores.iter();
+        let weights = weights.map(|(number, weight)| (self.plugin(*number).name(), *weight));
         Trace {
-            nodes: self.nodes.len(),
+            nodes: examined.len(),
             feasible: feasible.len(),
             rejections,
             omitted_rejections,
-            weights,
-            candidates: best.map(|(candidate, _, _)| candidate).collect(),
+            weights: weights.collect(),
+            candidates: candidates.collect(),
         }
     }
 
-    /// The indexes of the feasible nodes, and why the others are not.
-    fn trace_filters(&mut self, cycle: &Cycle<'_>) -> (Vec<usize>, Vec<Rejection>) {
-        let mut feasible = Vec::from_iter(0..self.nodes.len());
-        let mut rejections = Vec::new();
-        for (plugin, _) in self.per_template.iter_mut().chain(&mut self.per_pod) {
-            if plugin.pre_filter(cycle) == PreFilter::Skip {
-                continue;
-            }
-            let mut by_reason: BTreeMap<_, Vec<&Text>> = BTreeMap::new();
-            feasible.retain(|index| {
-                let node = &self.nodes[*index];
-                let Err(unfit) = plugin.filter(cycle, node) else {
-                    return true;
-                };
-                for reason in unfit.0 {
-                    by_reason.entry(reason).or_default().push(&node.name);
+    /// In the order of the plugins, after those of the pre-filters.
+    fn trace_filters(
+        &self,
+        cycle: &Cycle<'_>,
+        prepared: &Prepared,
+        examined: &[usize],
+    ) -> Vec<Rejection> {
+        let mut by_reason: BTreeMap<_, Vec<Text>> = BTreeMap::new();
+        for index in examined {
+            let node = &cycle.cluster.nodes()[*index];
+            let (plugin, unfit) = match &prepared.only {
+                Some(only) if !only.contains(index) => {
+                    let excluded = || Unfit::unresolvable(prepared.excluded_reason());
+                    (None, prepared.rejected.clone().unwrap_or_else(excluded))
                 }
-                false
-            });
-            rejections.extend(by_reason.into_iter().map(|(reason, nodes)| Rejection {
-                plugin: plugin.name(),
-                reason: reason.into_owned(),
-                count: nodes.len(),
-                nodes: nodes.into_iter().take(MAX_NAMED_NODES).cloned().collect(),
-            }));
+                _ => match self.check(cycle, prepared, node) {
+                    Ok(()) => continue,
+                    Err((number, unfit)) => (Some(number), unfit),
+                },
+            };
+            for reason in unfit.reasons {
+                let nodes = by_reason.entry((plugin, reason)).or_default();
+                nodes.push(node.name.clone());
+            }
         }
-        (feasible, rejections)
+        let rejections = by_reason.into_iter().map(|((plugin, reason), mut nodes)| {
+            let count = nodes.len();
+            nodes.sort();
+            nodes.truncate(MAX_NAMED_NODES);
+            Rejection {
+                plugin: plugin.map_or_else(
+                    || prepared.narrowed_by[0],
+                    |number| self.plugin(number).name(),
+                ),
+                reason: reason.into_owned(),
+                count,
+                nodes,
+            }
+        });
+        rejections.collect()
     }
 }

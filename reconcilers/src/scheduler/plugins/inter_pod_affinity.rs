@@ -1,19 +1,26 @@
 //! InterPodAffinity: enforces the pod's required affinity and anti-affinity, and the required anti-affinity of the pods already placed.
-//! Source: Kubernetes' documentation, "Inter-pod affinity and anti-affinity".
+//! Scores by the preferred terms of both sides. Source: Kubernetes' documentation, "Inter-pod affinity and anti-affinity".
 
-use super::placed_pods::{PlacedPods, Summary, node_of, placed};
-use crate::scheduler::indexes;
+use super::counts::{Counted, Tallies};
 use crate::scheduler::node_info::NodeInfo;
-use crate::scheduler::plugin::{Cycle, Plugin, PreFilter, Unfit};
-use crate::world::{CachedObject, Pod, PodTerm};
-use eventstore::Text;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::scheduler::plugin::{Caching, Cycle, Helped, MAX_SCORE, Plugin, PreFilter, Unfit, Wake};
+use crate::world::{CachedObject, Delta, Placements, Pod, PodTerm, TermKind, World, resource};
+use std::sync::Arc;
 
+/// The lists hold the numbers of the tallies for the pod that is being scheduled.
 #[derive(Clone, Debug, Default)]
 pub struct InterPodAffinity {
-    placed: PlacedPods<Matches>,
-    /// The round has bound a pod with required anti-affinity.
-    reserved_anti_affine: bool,
+    filter_tallies: Tallies,
+    /// For each affinity term, the pods that match all of these terms.
+    wanted: Vec<usize>,
+    matches_itself: bool,
+    /// For each anti-affinity term, the pods that it selects.
+    avoided: Vec<usize>,
+    /// For each anti-affinity term of other pods that selects this one, the pods that have it.
+    barring: Vec<usize>,
+    score_tallies: Tallies,
+    /// (tally, weight of each pod in it).
+    scored: Vec<(usize, i64)>,
 }
 
 impl Plugin for InterPodAffinity {
@@ -21,134 +28,166 @@ impl Plugin for InterPodAffinity {
         "InterPodAffinity"
     }
 
+    fn caching(&self) -> Caching {
+        Caching::PerWorkload
+    }
+
     fn pre_filter(&mut self, cycle: &Cycle<'_>) -> PreFilter {
-        if own_terms(cycle.pod).next().is_none()
-            && !self.reserved_anti_affine
-            && indexes::anti_affine(cycle.world).next().is_none()
-        {
+        let tallies = &mut self.filter_tallies;
+        tallies.begin();
+        let mut select =
+            |counted, term: &PodTerm| tallies.select(cycle, counted, &term.topology_key, None);
+        let own = Vec::from_iter(PodTerm::of(cycle.cached));
+        let of_kind = |kind| own.iter().filter(move |term| term.kind == kind);
+        let all = of_kind(TermKind::Affinity).map(|term| term.selector.clone());
+        let all = Counted::Selected(all.collect());
+        self.matches_itself = all.count(cycle.world, cycle.cached) > 0;
+        self.wanted = of_kind(TermKind::Affinity)
+            .map(|term| select(all.clone(), term))
+            .collect();
+        self.avoided = of_kind(TermKind::AntiAffinity)
+            .map(|term| select(Counted::Selected(vec![term.selector.clone()]), term))
+            .collect();
+        self.barring = (terms_selecting(cycle).iter())
+            .filter(|term| term.kind == TermKind::AntiAffinity)
+            .map(|term| select(Counted::Having(term.clone()), term))
+            .collect();
+        let is_free = self.wanted.is_empty() && self.avoided.is_empty() && self.barring.is_empty();
+        if is_free && !cycle.cluster.has_anti_affine_nominees() {
             return PreFilter::Skip;
         }
-        self.placed.select(cycle);
         PreFilter::Run
     }
 
     fn filter(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> Result<(), Unfit> {
-        let (matches, node) = (self.placed.current(), &*node.cached);
-        let terms = affinity(cycle.pod);
-        let near = terms
-            .iter()
-            .all(|term| matches.wanted.has(&term.topology_key, node));
-        // The first of a group of pods with affinity to each other may go to any domain.
-        let first = || {
-            matches.wanted.0.is_empty()
-                && terms.iter().all(|term| {
-                    node.meta.labels.contains_key(&term.topology_key)
-                        && term.selects(cycle.world, cycle.cached, cycle.cached)
-                })
+        let has_pods = |number: &usize| {
+            let count = self.filter_tallies.get(*number).at(cycle.world, node);
+            count.is_some_and(|count| count > 0)
         };
-        let reason = if !near && !first() {
-            "node(s) didn't match pod affinity rules"
-        } else if matches.avoided.has_any(node) {
-            "node(s) didn't match pod anti-affinity rules"
-        } else if matches.barred.has_any(node) {
-            "node(s) didn't satisfy existing pods anti-affinity rules"
+        if !self.wanted.iter().all(has_pods) && !self.may_be_first(cycle, node) {
+            Err(Unfit::unresolvable(
+                "node(s) didn't match pod affinity rules",
+            ))
+        } else if self.avoided.iter().any(has_pods) {
+            Err(Unfit::because(
+                "node(s) didn't match pod anti-affinity rules",
+            ))
+        } else if self.barring.iter().any(has_pods) || is_barred_by_nominee(cycle, node) {
+            Err(Unfit::because(
+                "node(s) didn't satisfy existing pods anti-affinity rules",
+            ))
         } else {
-            return Ok(());
+            Ok(())
+        }
+    }
+
+    fn pre_score(&mut self, cycle: &Cycle<'_>, _: &[&NodeInfo]) -> bool {
+        let args = &cycle.args().inter_pod_affinity;
+        self.score_tallies.begin();
+        self.scored.clear();
+        let mut add = |counted, term: &PodTerm, weight| {
+            let number = (self.score_tallies).select(cycle, counted, &term.topology_key, None);
+            self.scored.push((number, weight));
         };
-        Err(Unfit::because(reason))
+        let mut has_preferred = false;
+        for term in PodTerm::of(cycle.cached) {
+            if let TermKind::Preferred(weight) = term.kind {
+                has_preferred = true;
+                add(
+                    Counted::Selected(vec![term.selector.clone()]),
+                    &term,
+                    weight,
+                );
+            }
+        }
+        if args.ignore_preferred_terms_of_existing_pods && !has_preferred {
+            return false;
+        }
+        for term in terms_selecting(cycle) {
+            let weight = match term.kind {
+                TermKind::Preferred(weight) => weight,
+                TermKind::Affinity => args.hard_pod_affinity_weight,
+                TermKind::AntiAffinity => continue,
+            };
+            add(Counted::Having(term.clone()), &term, weight);
+        }
+        !self.scored.is_empty()
     }
 
-    fn reserve(&mut self, cycle: &Cycle<'_>, node: &NodeInfo) {
-        self.reserved_anti_affine |= !cycle.pod.anti_affinity().is_empty();
-        self.placed.reserve(cycle, node);
+    fn score(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> i64 {
+        let scores = self.scored.iter().filter_map(|(number, weight)| {
+            Some(weight * self.score_tallies.get(*number).at(cycle.world, node)?)
+        });
+        scores.sum()
+    }
+
+    fn normalize(&self, scores: &mut [i64]) {
+        let lowest = scores.iter().copied().min().unwrap_or(0);
+        let range = scores.iter().copied().max().unwrap_or(0) - lowest;
+        for score in scores {
+            *score = MAX_SCORE * (*score - lowest) / range.max(1);
+        }
+    }
+
+    fn wakes(&self) -> Vec<Wake> {
+        vec![
+            Wake {
+                resource: resource::PODS,
+                helps: helped_by_pod,
+            },
+            // Terms select namespaces by label.
+            Wake {
+                resource: resource::NAMESPACES,
+                helps: |delta, _| match delta.labels_changed() {
+                    true => Helped::All,
+                    false => Helped::Nobody,
+                },
+            },
+        ]
+    }
+
+    fn concerns(&self, pod: &Pod) -> bool {
+        pod.has_term(TermKind::Affinity) || pod.has_term(TermKind::AntiAffinity)
     }
 }
 
-/// The topology domains that matter to the pod being scheduled.
-#[derive(Clone, Debug, Default)]
-struct Matches {
-    /// Domains with a pod that matches all of its affinity terms.
-    wanted: Domains,
-    /// Domains with a pod that one of its anti-affinity terms selects.
-    avoided: Domains,
-    /// Domains with a pod whose anti-affinity selects it.
-    barred: Domains,
-}
-
-impl Summary for Matches {
-    fn read(cycle: &Cycle<'_>) -> Self {
-        let mut matches = Self::default();
-        for (other, _) in indexes::anti_affine(cycle.world) {
-            if let Some(node) = node_of(cycle.world, other) {
-                matches.add(cycle, other, node);
-            }
-        }
-        if own_terms(cycle.pod).next().is_some() {
-            let crosses = own_terms(cycle.pod).any(PodTerm::crosses_namespaces);
-            let namespace = (!crosses).then_some(&*cycle.cached.object.key.namespace);
-            for (other, node) in placed(cycle.world, namespace) {
-                matches.add(cycle, other, node);
-            }
-        }
-        matches
-    }
-
-    /// Adding a pod twice changes nothing.
-    fn add(&mut self, cycle: &Cycle<'_>, other: &CachedObject, node: &CachedObject) {
-        let Cycle {
-            world,
-            cached: own,
-            pod,
-        } = *cycle;
-        if affinity(pod)
-            .iter()
-            .all(|term| term.selects(world, own, other))
-        {
-            for term in affinity(pod) {
-                self.wanted.add(term, node);
-            }
-        }
-        for term in pod.anti_affinity() {
-            if term.selects(world, own, other) {
-                self.avoided.add(term, node);
-            }
-        }
-        for term in other.pod().into_iter().flat_map(Pod::anti_affinity) {
-            if term.selects(world, other, own) {
-                self.barred.add(term, node);
-            }
-        }
+impl InterPodAffinity {
+    /// The first of a group of pods with affinity to each other may go to any node that has the topology labels.
+    fn may_be_first(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> bool {
+        self.matches_itself
+            && self.wanted.iter().all(|number| {
+                let tally = self.filter_tallies.get(*number);
+                tally.counting_domain(node.index).is_some()
+                    && tally.total + tally.assumed(cycle.world, node) == 0
+            })
     }
 }
 
-/// Topology domains: values of node labels, by label.
-#[derive(Clone, Debug, Default)]
-struct Domains(BTreeMap<Text, BTreeSet<Text>>);
-
-impl Domains {
-    fn add(&mut self, term: &PodTerm, node: &CachedObject) {
-        if let Some(value) = node.meta.labels.get(&term.topology_key) {
-            let values = self.0.entry(term.topology_key.clone()).or_default();
-            values.insert(value.clone());
-        }
-    }
-
-    fn has(&self, key: &Text, node: &CachedObject) -> bool {
-        let values = self.0.get(key).zip(node.meta.labels.get(key));
-        values.is_some_and(|(values, value)| values.contains(value))
-    }
-
-    fn has_any(&self, node: &CachedObject) -> bool {
-        self.0.keys().any(|key| self.has(key, node))
-    }
+fn terms_selecting(cycle: &Cycle<'_>) -> Vec<Arc<PodTerm>> {
+    let placements = cycle.cluster.placements();
+    placements.terms_selecting(cycle.world, cycle.cached)
 }
 
-fn affinity(pod: &Pod) -> &[PodTerm] {
-    pod.topology
-        .as_ref()
-        .map_or(&[], |topology| &topology.affinity)
+/// A nominated pod may have a term that no placed pod has, and so no tally counts.
+fn is_barred_by_nominee(cycle: &Cycle<'_>, node: &NodeInfo) -> bool {
+    let added = node.assumed().iter().filter(|(_, sign)| *sign > 0);
+    added.flat_map(|(pod, _)| PodTerm::of(pod)).any(|term| {
+        term.kind == TermKind::AntiAffinity
+            && node.cached.meta.labels.contains_key(&term.topology_key)
+            && term.selector.selects(cycle.world, cycle.cached)
+    })
 }
 
-fn own_terms(pod: &Pod) -> impl Iterator<Item = &PodTerm> {
-    affinity(pod).iter().chain(pod.anti_affinity())
+fn helped_by_pod(delta: &Delta, _: &World) -> Helped {
+    let is_anti_affine = |cached: &Arc<CachedObject>| {
+        (cached.pod()).is_some_and(|pod| pod.has_term(TermKind::AntiAffinity))
+    };
+    if Placements::alike(delta.before.as_deref(), delta.after.as_deref()) {
+        Helped::Nobody
+    } else if delta.labels_changed() && delta.versions().any(is_anti_affine) {
+        // Its terms compare with its own labels, and keep away pods that have no terms themselves.
+        Helped::All
+    } else {
+        Helped::Concerned
+    }
 }

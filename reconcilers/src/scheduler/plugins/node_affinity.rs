@@ -2,9 +2,11 @@
 
 use super::normalize;
 use crate::scheduler::node_info::NodeInfo;
-use crate::scheduler::plugin::{Caching, Cycle, Plugin, Unfit};
-use crate::world::{CachedObject, NodeTerm, Pod};
-use types::selector::Labels;
+use crate::scheduler::plugin::{Caching, Cycle, Plugin, PreFilter, Unfit};
+use crate::world::{NodeTerm, PreferredTerm, term_holds};
+use eventstore::Text;
+use std::collections::BTreeSet;
+use types::selector::Operator;
 
 #[derive(Clone, Debug)]
 pub struct NodeAffinity;
@@ -22,18 +24,50 @@ impl Plugin for NodeAffinity {
         })
     }
 
-    fn filter(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> Result<(), Unfit> {
-        if matches_required(&node.cached, cycle.pod) {
-            return Ok(());
+    fn pre_filter(&mut self, cycle: &Cycle<'_>) -> PreFilter {
+        let (pod, added) = (cycle.pod, &cycle.args().node_affinity.added_affinity);
+        let terms = pod.required_terms.as_deref();
+        if terms.is_none() && pod.node_selector.is_empty() && added.required.is_none() {
+            return PreFilter::Skip;
         }
-        Err(Unfit::because(
-            "node(s) didn't match Pod's node affinity/selector",
-        ))
+        let mut names = BTreeSet::new();
+        for term in terms.unwrap_or_default() {
+            match named_nodes(term) {
+                Some(named) => names.extend(named),
+                None => return PreFilter::Run,
+            }
+        }
+        match terms {
+            None | Some([]) => PreFilter::Run,
+            Some(_) if names.is_empty() => {
+                PreFilter::Reject(Unfit::unresolvable("pod affinity terms conflict"))
+            }
+            Some(_) => PreFilter::Only(names),
+        }
+    }
+
+    fn filter(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> Result<(), Unfit> {
+        let holds = |term| term_holds(term, &node.cached);
+        let added = cycle.args().node_affinity.added_affinity.required.as_ref();
+        if added.is_some_and(|added| !added.node_selector_terms.iter().any(holds)) {
+            Err(Unfit::unresolvable(
+                "node(s) didn't match scheduler-enforced node affinity",
+            ))
+        } else if !cycle.pod.matches_node(&node.cached) {
+            Err(Unfit::unresolvable(
+                "node(s) didn't match Pod's node affinity/selector",
+            ))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn pre_score(&mut self, cycle: &Cycle<'_>, _: &[&NodeInfo]) -> bool {
+        preferred(cycle).next().is_some()
     }
 
     fn score(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> i64 {
-        let terms = cycle.pod.preferred_terms.iter();
-        terms
+        preferred(cycle)
             .filter(|term| term_holds(&term.preference, &node.cached))
             .map(|term| term.weight.clamp(0, 100))
             .sum()
@@ -44,29 +78,17 @@ impl Plugin for NodeAffinity {
     }
 }
 
-/// Whether the node matches the pod's `nodeSelector` and its required node affinity.
-pub fn matches_required(node: &CachedObject, pod: &Pod) -> bool {
-    let selected = pod
-        .node_selector
-        .iter()
-        .all(|(name, value)| node.meta.labels.get(name) == Some(value));
-    selected
-        && pod
-            .required_terms
-            .as_ref()
-            .is_none_or(|terms| terms.iter().any(|term| term_holds(term, node)))
+/// The pod's preferred terms, and those that its profile adds.
+fn preferred<'a>(cycle: &Cycle<'a>) -> impl Iterator<Item = &'a PreferredTerm> + use<'a> {
+    let added = &cycle.args().node_affinity.added_affinity.preferred;
+    cycle.pod.preferred_terms.iter().chain(added)
 }
 
-/// Whether all requirements of a term hold. An empty term matches no node.
-fn term_holds(term: &NodeTerm, node: &CachedObject) -> bool {
-    if term.match_expressions.is_empty() && term.match_fields.is_empty() {
-        return false;
-    }
-    term.match_expressions
-        .iter()
-        .all(|requirement| requirement.matches(node.meta.labels.label(&requirement.key)))
-        && term.match_fields.iter().all(|requirement| {
-            let field = (&*requirement.key == "metadata.name").then_some(&node.object.key.name);
-            requirement.matches(field.map(|name| name.as_str()))
-        })
+/// The only nodes that a term can match, if it lists them by name, as that of a DaemonSet's pod does.
+fn named_nodes(term: &NodeTerm) -> Option<BTreeSet<Text>> {
+    let fields = term.match_fields.iter();
+    fields
+        .filter(|field| field.key == "metadata.name" && field.operator == Operator::In)
+        .map(|field| BTreeSet::from_iter(field.values.iter().cloned()))
+        .reduce(|names, more| &names & &more)
 }

@@ -1,7 +1,7 @@
 //! NodePorts: a host port can be used by only one pod on a node.
 
 use crate::scheduler::node_info::NodeInfo;
-use crate::scheduler::plugin::{Cycle, Plugin, PreFilter, Unfit};
+use crate::scheduler::plugin::{Caching, Cycle, Plugin, PreFilter, Unfit};
 
 #[derive(Clone, Debug)]
 pub struct NodePorts;
@@ -9,6 +9,10 @@ pub struct NodePorts;
 impl Plugin for NodePorts {
     fn name(&self) -> &'static str {
         "NodePorts"
+    }
+
+    fn caching(&self) -> Caching {
+        Caching::PerNode(|a, b| a.host_ports == b.host_ports)
     }
 
     fn pre_filter(&mut self, cycle: &Cycle<'_>) -> PreFilter {

@@ -1,82 +1,116 @@
 //! NodeResourcesFit: the requests of a node's pods must not exceed its allocatable resources, of which the number of pods is one.
-//! Scores with the LeastAllocated strategy: the share of cpu and memory that stays free with the pod on the node.
+//! Scores by how much of the node is requested with the pod on it: LeastAllocated, MostAllocated or RequestedToCapacityRatio.
 
-use crate::scheduler::node_info::{BASIC_RESOURCES, NodeInfo};
-use crate::scheduler::plugin::{Cycle, MAX_SCORE, Plugin, PreFilter, Unfit};
+use crate::scheduler::node_info::NodeInfo;
+use crate::scheduler::plugin::{Caching, Cycle, MAX_SCORE, Plugin, Unfit};
 use crate::world::{Pod, weight_of};
-use eventstore::Text;
 use std::borrow::Cow;
+use types::scheduler_config::{ResourcesFitArgs, ShapePoint, StrategyKind};
 
-/// The fields describe the pod that is being scheduled.
-#[derive(Clone, Debug, Default)]
-pub struct NodeResourcesFit {
-    basic_requests: [i64; 3],
-    requests_others: bool,
-    /// The cpu and memory that the pod counts for in scoring.
-    scored: (i64, i64),
-}
+#[derive(Clone, Debug)]
+pub struct NodeResourcesFit;
 
 impl Plugin for NodeResourcesFit {
     fn name(&self) -> &'static str {
         "NodeResourcesFit"
     }
 
-    fn pre_filter(&mut self, cycle: &Cycle<'_>) -> PreFilter {
-        let requests = &cycle.pod.requests;
-        *self = Self {
-            basic_requests: BASIC_RESOURCES.map(|name| requests.get(name)),
-            requests_others: requests
-                .0
-                .keys()
-                .any(|name| !BASIC_RESOURCES.contains(&&**name)),
-            scored: weight_of(cycle.pod),
-        };
-        PreFilter::Run
+    fn caching(&self) -> Caching {
+        Caching::PerNode(|a, b| a.requests == b.requests)
     }
 
     fn filter(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> Result<(), Unfit> {
-        let basic_fit = self
-            .basic_requests
-            .iter()
-            .enumerate()
-            .all(|(index, request)| {
-                *request == 0
-                    || node.requested[index].saturating_add(*request) <= node.allocatable[index]
-            });
-        if basic_fit && (!self.requests_others || insufficient(node, cycle.pod).next().is_none()) {
+        let (mut reasons, mut resolvable) = (Vec::new(), true);
+        for (name, request) in &cycle.pod.requests.0 {
+            let allocatable = node.node().allocatable.get(name);
+            if *request > 0
+                && node.used.requested.get(name).saturating_add(*request) > allocatable
+                && !is_ignored(&cycle.args().resources_fit, name)
+            {
+                reasons.push(reason(name));
+                resolvable &= *request <= allocatable;
+            }
+        }
+        if reasons.is_empty() {
             return Ok(());
         }
-        Err(Unfit(insufficient(node, cycle.pod).map(reason).collect()))
+        Err(Unfit {
+            reasons,
+            resolvable,
+        })
     }
 
-    fn score(&self, _: &Cycle<'_>, node: &NodeInfo) -> i64 {
-        let cpu = node.used.weighed_cpu.saturating_add(self.scored.0);
-        let memory = node.used.weighed_memory.saturating_add(self.scored.1);
-        (free_share(cpu, node.allocatable[0]) + free_share(memory, node.allocatable[1])) / 2
+    fn score(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> i64 {
+        let strategy = &cycle.args().resources_fit.scoring_strategy;
+        let is_ratio = strategy.kind == StrategyKind::RequestedToCapacityRatio;
+        let (mut sum, mut weights) = (0, 0);
+        for (name, weight) in strategy.resources.iter() {
+            let Some(allocatable) = scored_allocatable(cycle.pod, node, name) else {
+                continue;
+            };
+            let requested = requested_with(cycle.pod, node, name).clamp(0, allocatable);
+            let percent = |part: i64| part.saturating_mul(MAX_SCORE) / allocatable;
+            let score = match strategy.kind {
+                StrategyKind::LeastAllocated => percent(allocatable - requested),
+                StrategyKind::MostAllocated => percent(requested),
+                StrategyKind::RequestedToCapacityRatio => interpolate(
+                    &strategy.requested_to_capacity_ratio.shape,
+                    percent(requested),
+                ),
+            };
+            if score > 0 || !is_ratio {
+                sum += score * weight;
+                weights += weight;
+            }
+        }
+        let rounding = if is_ratio { weights / 2 } else { 0 };
+        (sum + rounding) / weights.max(1)
     }
 }
 
-/// The resources of which the node has less left than the pod requests.
-fn insufficient<'a>(node: &'a NodeInfo, pod: &'a Pod) -> impl Iterator<Item = &'a Text> {
-    let allocatable = &node.node().allocatable;
-    let exceeding = pod.requests.0.iter().filter(move |(name, amount)| {
-        node.used.requested.get(name).saturating_add(**amount) > allocatable.get(name)
-    });
-    exceeding.map(|(name, _)| name)
+/// None if the resource does not count for scoring: the node has none of it, or it is an extended one that the pod does not request.
+pub fn scored_allocatable(pod: &Pod, node: &NodeInfo, name: &str) -> Option<i64> {
+    let is_basic = matches!(name, "cpu" | "memory" | "ephemeral-storage");
+    let allocatable = node.node().allocatable.get(name);
+    (allocatable > 0 && (is_basic || pod.requests.get(name) > 0)).then_some(allocatable)
 }
 
-fn reason(resource: &Text) -> Cow<'static, str> {
-    if resource == "pods" {
-        "Too many pods".into()
-    } else {
-        format!("Insufficient {resource}").into()
+fn requested_with(pod: &Pod, node: &NodeInfo, name: &str) -> i64 {
+    let (used, request) = match name {
+        "cpu" => (node.used.weighed_cpu, weight_of(pod).0),
+        "memory" => (node.used.weighed_memory, weight_of(pod).1),
+        _ => (node.used.requested.get(name), pod.requests.get(name)),
+    };
+    used.saturating_add(request)
+}
+
+/// The score on the line through the points, which is flat before the first and after the last.
+fn interpolate(shape: &[ShapePoint], utilization: i64) -> i64 {
+    let score = |point: &ShapePoint| point.score * (MAX_SCORE / ShapePoint::MAX_SCORE);
+    let (below, rest) = shape.split_at(shape.partition_point(|it| it.utilization < utilization));
+    match (below.last(), rest.first()) {
+        (Some(left), Some(right)) => {
+            let rise = (score(right) - score(left)) * (utilization - left.utilization);
+            score(left) + rise / (right.utilization - left.utilization)
+        }
+        (left, right) => left.or(right).map_or(0, score),
     }
 }
 
-fn free_share(used: i64, allocatable: i64) -> i64 {
-    if allocatable <= 0 {
-        return 0;
+/// Only extended resources can be ignored.
+fn is_ignored(args: &ResourcesFitArgs, name: &str) -> bool {
+    name.split_once('/').is_some_and(|(domain, _)| {
+        !domain.ends_with("kubernetes.io")
+            && (args.ignored_resources.iter().any(|each| each == name)
+                || args.ignored_resource_groups.iter().any(|it| it == domain))
+    })
+}
+
+fn reason(resource: &str) -> Cow<'static, str> {
+    match resource {
+        "pods" => "Too many pods".into(),
+        "cpu" => "Insufficient cpu".into(),
+        "memory" => "Insufficient memory".into(),
+        other => format!("Insufficient {other}").into(),
     }
-    let free = allocatable.saturating_sub(used).clamp(0, allocatable);
-    free.saturating_mul(MAX_SCORE) / allocatable
 }

@@ -25,6 +25,6 @@ impl Plugin for NodeUnschedulable {
         if tolerations.any(|toleration| toleration.tolerates(TAINT, "", "NoSchedule")) {
             return Ok(());
         }
-        Err(Unfit::because("node(s) were unschedulable"))
+        Err(Unfit::unresolvable("node(s) were unschedulable"))
     }
 }

@@ -1,5 +1,6 @@
-//! The group `scheduling.k8s.io`.
+//! The group `scheduling.k8s.io`, and the definition of the scheduler's configuration.
 
+pub mod configuration;
 pub mod priorityclass;
 
 use crate::kind::KindRow;

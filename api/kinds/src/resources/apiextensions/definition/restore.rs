@@ -28,6 +28,10 @@ impl RestoreHooks for Restore {
         }
     }
 
+    fn is_permanent(&self, name: &str) -> bool {
+        types::definition::resource_of(name) == types::scheduler_config::RESOURCE
+    }
+
     /// Deleting it would delete all of its objects.
     fn may_be_replaced(&self) -> bool {
         false

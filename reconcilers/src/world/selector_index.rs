@@ -3,9 +3,22 @@
 //! The index key spells out the namespace and all required labels in order. A lookup walks these keys as a trie, so it finds the
 //! selectors that an object's labels satisfy without decoding or visiting any other.
 
-use crate::world::{CachedObject, Index, World};
+use super::{CachedObject, Index, World, resource};
 use eventstore::Text;
 use std::sync::Arc;
+
+/// The Services that have a selector.
+pub const SERVICES: Index = Index {
+    resource: resource::SERVICES,
+    name: "pod-selector",
+    keys: |cached| {
+        let service = cached.decode(types::decode::service).ok();
+        let selector = service.and_then(|service| service.spec?.selector);
+        let selector = selector.unwrap_or_default();
+        let labels = selector.iter().map(|(name, value)| (&**name, &**value));
+        Vec::from_iter((!selector.is_empty()).then(|| index_key(cached, labels)))
+    },
+};
 
 /// The index key of `selecting`, whose selector requires these labels.
 pub fn index_key<'a>(
