@@ -4,6 +4,7 @@ mod addresses;
 mod classes;
 mod limit_ranges;
 mod quotas;
+mod replicas;
 mod requests;
 
 use super::*;

@@ -1,6 +1,7 @@
 //! Plans for a new cluster, applied to an in-memory state.
 
 mod keep_workloads;
+mod stateful_sets;
 
 use super::*;
 use crate::test_entry::entry;
