@@ -2,6 +2,7 @@
 
 mod addresses;
 mod classes;
+mod evictions;
 mod limit_ranges;
 mod quotas;
 mod replicas;

@@ -160,6 +160,34 @@ fn a_quota_holds_before_its_first_status_and_against_a_lagging_server() {
 }
 
 #[test]
+fn custom_resources_are_limited() {
+    let mut cluster =
+        Cluster::with_quota(Origin::Client, "{hard: {count/widgets.example.com: '1'}}");
+    let definition = yaml(
+        "{metadata: {name: widgets.example.com}, \
+         spec: {group: example.com, scope: Namespaced, names: {plural: widgets, kind: Widget}, \
+           versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}, \
+         status: {acceptedNames: {plural: widgets, kind: Widget}, conditions: [{type: Established, status: 'True'}]}}",
+    );
+    let definition_key = Key::new(types::definition::DEFINITIONS, "", "widgets.example.com");
+    cluster.store(definition_key.clone(), &definition);
+    let stored = cluster.state.view().get(&definition_key).unwrap().clone();
+    let definitions = crate::catalog::Definitions::fold(&[stored], &[]);
+    let kind = definitions.established().next().unwrap();
+    let [first, second] = ["a", "b"].map(|name| {
+        let widget = patched(&named(name), "{apiVersion: example.com/v1, kind: Widget}");
+        vec![Write::new(
+            kind,
+            key("example.com/widgets", name),
+            Create(widget),
+        )]
+    });
+    cluster.commit(first).unwrap();
+    assert_eq!(cluster.commit(second), Err(Stage::Admission));
+    assert_eq!(cluster.used(), yaml("{count/widgets.example.com: '1'}"));
+}
+
+#[test]
 fn one_proposal_writes_a_quota_once() {
     let mut cluster = Cluster::with_quota(Origin::Client, "{hard: {pods: '2'}}");
     let pods = |names: &[&str]| Vec::from_iter(names.iter().flat_map(|name| create_pod(name)));
