@@ -116,7 +116,8 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(controllers::storage_protection::Protection::Volumes),
         Box::new(controllers::storage_protection::Protection::AttributesClasses),
         // Local volumes.
-
+        Box::new(controllers::local_volume::LocalProvisioner),
+        Box::new(controllers::local_volume::LocalReclaimer),
         // Scheduling.
         Box::new(Scheduler::default()),
         // Policy.

@@ -10,6 +10,7 @@ pub mod deletion;
 pub mod events;
 pub mod field_error;
 pub mod json;
+pub mod local_volume;
 pub mod names;
 pub mod pod;
 pub mod quantity;

@@ -18,6 +18,7 @@ pub mod garbage_collector;
 mod generated_name;
 pub mod job;
 pub mod load_balancer;
+pub mod local_volume;
 pub mod namespace;
 pub mod node_health;
 pub mod node_ipam;

@@ -93,6 +93,8 @@ pub enum Waiting {
     TopologyHints { why: String },
     /// Cluster IPs that no other ServiceCIDR covers.
     AddressesInUse { left: usize, example: String },
+    /// A volume of the built-in provisioner cannot be created, used or deleted.
+    LocalVolume { why: String },
     /// A grace period that ends at `until`.
     Grace { until: Time },
     /// The key's object cannot be decoded as its kind.
@@ -145,6 +147,7 @@ impl Waiting {
             Self::LoadBalancer { .. } => "LoadBalancer",
             Self::TopologyHints { .. } => "TopologyHints",
             Self::AddressesInUse { .. } => "AddressesInUse",
+            Self::LocalVolume { .. } => "LocalVolume",
             Self::Grace { .. } => "Grace",
             Self::Unreadable { .. } => "Unreadable",
             Self::Broken { .. } => "Broken",
@@ -254,6 +257,7 @@ impl fmt::Display for Waiting {
                     "{left} cluster IPs of the range are in use, such as {example}"
                 )
             }
+            Self::LocalVolume { why } => f.write_str(why),
             Self::Grace { until } => write!(f, "until {until}"),
             Self::Unreadable { why } => write!(f, "failed to decode the object: {why}"),
             Self::Broken { why } => write!(f, "the controller panicked: {why}"),
