@@ -1,4 +1,4 @@
-//! The ConfigMaps and Secrets received from the server, for `env` and `volumes`. The node loop bounds their number.
+//! The ConfigMaps, Secrets, claims and PersistentVolumes received from the server, for `env` and `volumes`. The node loop bounds their number.
 //!
 //! A pod waits for an object that has not arrived yet. It fails on one that does not exist, unless the reference is optional.
 
@@ -48,13 +48,35 @@ pub enum Missing {
     NoKey(&'static str, String, String),
 }
 
+const CLAIMS: &str = "persistentvolumeclaims";
+const VOLUMES: &str = "persistentvolumes";
+
+#[derive(Clone)]
+enum Held {
+    Data(Arc<Data>),
+    Whole(Arc<Value>),
+    Absent,
+}
+
 #[derive(Clone, Default)]
-pub struct Objects(Arc<RwLock<BTreeMap<ObjectKey, Option<Arc<Data>>>>>);
+pub struct Objects(Arc<RwLock<BTreeMap<ObjectKey, Held>>>);
+
+fn object_key(resource: &str, namespace: &str, name: &str) -> ObjectKey {
+    ObjectKey {
+        resource: resource.to_owned(),
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    }
+}
 
 impl Objects {
     /// Gives the number of objects held.
     pub fn set(&self, key: ObjectKey, object: Option<&Value>) -> usize {
-        let data = object.map(|object| Arc::new(read(&key.resource, object)));
+        let data = match (object, key.resource.as_str()) {
+            (None, _) => Held::Absent,
+            (Some(object), CLAIMS | VOLUMES) => Held::Whole(Arc::new(object.clone())),
+            (Some(object), resource) => Held::Data(Arc::new(read(resource, object))),
+        };
         let mut held = self
             .0
             .write()
@@ -64,20 +86,50 @@ impl Objects {
     }
 
     pub fn get(&self, source: Source, namespace: &str, name: &str) -> Result<Arc<Data>, Missing> {
-        let key = ObjectKey {
-            resource: source.resource().to_owned(),
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        };
+        match self.held(&object_key(source.resource(), namespace, name)) {
+            None => Err(Missing::NotYet(source.word(), name.to_owned())),
+            Some(Held::Data(data)) => Ok(data),
+            Some(_) => Err(Missing::NotFound(source.word(), name.to_owned())),
+        }
+    }
+
+    pub fn claim(&self, namespace: &str, name: &str) -> Result<Arc<Value>, Missing> {
+        self.whole("persistentvolumeclaim", object_key(CLAIMS, namespace, name))
+    }
+
+    pub fn persistent_volume(&self, name: &str) -> Result<Arc<Value>, Missing> {
+        self.whole("persistentvolume", object_key(VOLUMES, "", name))
+    }
+
+    fn whole(&self, word: &'static str, key: ObjectKey) -> Result<Arc<Value>, Missing> {
+        match self.held(&key) {
+            None => Err(Missing::NotYet(word, key.name)),
+            Some(Held::Whole(object)) => Ok(object),
+            Some(_) => Err(Missing::NotFound(word, key.name)),
+        }
+    }
+
+    fn held(&self, key: &ObjectKey) -> Option<Held> {
         let held = self
             .0
             .read()
             .expect("no holder of this lock can panic: it only moves values");
-        match held.get(&key) {
-            None => Err(Missing::NotYet(source.word(), name.to_owned())),
-            Some(None) => Err(Missing::NotFound(source.word(), name.to_owned())),
-            Some(Some(data)) => Ok(data.clone()),
+        held.get(key).cloned()
+    }
+
+    /// All that a pod needs: its references, its claims, and the volumes that those name.
+    pub fn needed_by(&self, pod: &Pod) -> Vec<ObjectKey> {
+        let (namespace, mut keys) = (&pod.metadata.namespace, references(pod));
+        let volumes = pod.spec.volumes.iter();
+        for name in volumes.filter_map(|volume| volume.claim_name(&pod.metadata.name)) {
+            keys.push(object_key(CLAIMS, namespace, &name));
+            if let Ok(claim) = self.claim(namespace, &name)
+                && let Some(volume) = claim["spec"]["volumeName"].as_str()
+            {
+                keys.push(object_key(VOLUMES, "", volume));
+            }
         }
+        keys
     }
 
     /// As `get`, but `None` where it does not exist and need not.
@@ -105,17 +157,13 @@ impl Objects {
 }
 
 /// The keys of the ConfigMaps and Secrets that a pod refers to.
-pub fn references(pod: &Pod) -> Vec<ObjectKey> {
+fn references(pod: &Pod) -> Vec<ObjectKey> {
     let keys = pod.spec.references().into_iter().map(|reference| {
         let (source, name) = match reference {
             Reference::ConfigMap(name) => (Source::ConfigMap, name),
             Reference::Secret(name) => (Source::Secret, name),
         };
-        ObjectKey {
-            resource: source.resource().to_owned(),
-            namespace: pod.metadata.namespace.clone(),
-            name: name.to_owned(),
-        }
+        object_key(source.resource(), &pod.metadata.namespace, name)
     });
     keys.collect()
 }

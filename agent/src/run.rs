@@ -36,6 +36,7 @@ use crate::session::dial::Dialer;
 use crate::session::jitter::Jitter;
 use crate::session::link::{self, LinkConfig};
 use crate::session::outbox::Outbox;
+use crate::volumes::LocalVolumes;
 use crate::{CloudConfig, WallClock};
 use node_loop::NodeLoop;
 
@@ -105,7 +106,7 @@ impl AgentConfig {
 pub enum StopMode {
     /// They run on, and the next agent adopts them.
     LeavePods,
-    /// Nothing is left running, and no bridge, rule or mount; images and logs of containerd stay on disk.
+    /// Nothing is left running, and no bridge, rule or mount; persistent volumes, and images and logs of containerd, stay on disk.
     RemoveAll,
 }
 
@@ -243,6 +244,7 @@ impl Agent {
             allocatable_cpu_milli: machine.cpu_milli,
             allocatable_memory: machine.memory_bytes,
             pods_dir: data.join("pods"),
+            local_volumes: LocalVolumes::new(&data),
             logs_dir: data.join("logs"),
             wall_clock: config.wall_clock.clone(),
             views: Mutex::default(),

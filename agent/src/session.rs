@@ -65,11 +65,12 @@ pub enum Command {
         namespace: String,
         name: String,
     },
-    /// A ConfigMap, Secret or Service; `None`: it does not exist.
+    /// A ConfigMap, Secret, claim or PersistentVolume; `None`: it does not exist.
     Object {
         key: ObjectKey,
         object: Option<Value>,
     },
+    Volume(proto::VolumeOrder),
     /// All this node's pods were named: these. What else runs may go.
     Complete {
         uids: BTreeSet<String>,
@@ -225,6 +226,7 @@ impl Session {
             (_, Kind::PodAssigned(assigned)) => self.assigned(assigned),
             (_, Kind::PodRemoved(removed)) => Ok(self.removed(removed)),
             (_, Kind::Object(object)) => self.object(object),
+            (_, Kind::VolumeOrder(order)) => Ok(Some(Command::Volume(order))),
             (Phase::Snapshot, Kind::SnapshotEnd(end)) => {
                 self.phase = Phase::Live;
                 self.advance(end.revision);
@@ -447,6 +449,7 @@ fn name_of(kind: &Kind) -> &'static str {
         Kind::PodAssigned(_) => "PodAssigned",
         Kind::PodRemoved(_) => "PodRemoved",
         Kind::Object(_) => "Object",
+        Kind::VolumeOrder(_) => "VolumeOrder",
         Kind::SnapshotEnd(_) => "SnapshotEnd",
         Kind::HeartbeatAck(_) => "HeartbeatAck",
         Kind::StreamOpen(_) => "StreamOpen",

@@ -316,6 +316,12 @@ impl SimulatedNode {
                     ..Default::default()
                 });
             }
+            // It keeps no data, so it has nothing to check.
+            Command::Volume(order) if order.action() == proto::VolumeAction::Check => {}
+            Command::Volume(order) => self.outbox.volume_report(proto::VolumeReport {
+                order: Some(order),
+                ..Default::default()
+            }),
             Command::Welcomed { .. }
             | Command::Object { .. }
             | Command::Stream(_)

@@ -1,13 +1,16 @@
-//! Sets up a pod's volumes (emptyDir, hostPath, configMap, secret, projected, downwardAPI), /etc/hosts and the termination message.
+//! Sets up a pod's volumes (emptyDir, hostPath, configMap, secret, projected, downwardAPI, claims), /etc/hosts and the termination message.
 //!
 //! Each pod has one directory, under a parent that only root can enter; cleanup unmounts and removes it. These functions block on the
 //! disk, so call them off the async threads.
 
 pub mod atomic;
+mod claims;
 mod container_mounts;
 mod disk_usage;
 pub mod hosts;
+mod local;
 mod mount_table;
+mod ownership;
 mod sources;
 mod sub_path;
 
@@ -22,8 +25,10 @@ use types::quantity::Quantity;
 
 use crate::env::{Downward, EnvError};
 use crate::objects::{Missing, Objects};
+pub use claims::prepare_claims;
 pub use container_mounts::{MountSupport, mounts};
 pub use disk_usage::disk_usage;
+pub use local::{LocalVolumes, Orders};
 pub use mount_table::{mounts_below, unmount_below};
 
 #[derive(Debug, Error)]
@@ -36,6 +41,8 @@ pub enum VolumeError {
     HostPath(String),
     #[error("volume {0:?}: this kind of volume is not supported")]
     Unsupported(String),
+    #[error("PersistentVolumeClaim {0:?}: {1}")]
+    Claim(String, String),
     #[error("volume mount {0:?} does not match any volume of the pod")]
     NoVolume(String),
     #[error("path {0:?} is outside its volume")]
@@ -96,7 +103,7 @@ pub fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700))
 }
 
-/// Makes all volumes of the pod, or brings them up to date. A volume that fails does not hold up the others; the first error is returned.
+/// Makes all volumes of the pod but its claims, or brings them up to date. A volume that fails does not hold up the others; the first error is returned.
 /// `in_use`: containers may have the volumes mounted.
 pub fn prepare(
     dirs: &PodDirs,
@@ -134,6 +141,9 @@ fn prepare_one(
     }
     if let Some(host) = &volume.host_path {
         return host_path(host);
+    }
+    if volume.claim_name(&downward.pod.metadata.name).is_some() {
+        return Ok(());
     }
     let files = sources::files(volume, objects, downward)?
         .ok_or_else(|| VolumeError::Unsupported(volume.name.clone()))?;

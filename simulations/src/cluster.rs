@@ -433,6 +433,7 @@ impl SimCluster {
             cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
             pod_facing_ip: None,
             load_balancer: true,
+            default_storage_class: true,
             retention: self.retention,
             snapshots: SNAPSHOTS,
             archive: None,

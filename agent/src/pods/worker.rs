@@ -55,6 +55,7 @@ pub struct NodeContext {
     pub allocatable_cpu_milli: i64,
     pub allocatable_memory: i64,
     pub pods_dir: PathBuf,
+    pub local_volumes: volumes::LocalVolumes,
     pub logs_dir: PathBuf,
     pub wall_clock: WallClock,
     /// What log readers ask: by pod uid.

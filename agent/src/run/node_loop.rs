@@ -14,12 +14,12 @@ use types::pod::Pod;
 use super::Pods;
 use super::background::RuntimeSnapshot;
 use crate::node::{Health, Machine, without_heartbeat};
-use crate::objects;
 use crate::pods::worker::{self, NodeContext};
 use crate::proto;
 use crate::runtime::PodSummary;
 use crate::session::{Command, ObjectKey};
 use crate::streaming::Streams;
+use crate::volumes::Orders;
 
 const NODE_STATUS_INTERVAL: Duration = Duration::from_secs(10);
 /// An unchanged node status is repeated this often (the kubelet's nodeStatusReportFrequency).
@@ -38,6 +38,7 @@ pub(super) struct NodeLoop {
     status_sent: Option<Instant>,
     streams: Streams,
     pods: Pods,
+    volume_orders: Orders,
     /// Pods of which nothing is left, until their object is gone.
     gone: BTreeSet<String>,
     /// Pods that a restore brought back while their workers were stopping them, with their revisions. Each starts again once it has stopped.
@@ -73,6 +74,7 @@ impl NodeLoop {
             status_sent: None,
             streams,
             pods: Pods::new(),
+            volume_orders: Orders::default(),
             gone: BTreeSet::new(),
             revived: BTreeMap::new(),
             complete: false,
@@ -104,6 +106,8 @@ impl NodeLoop {
         match command {
             Command::Welcomed { epoch, cluster_id } => {
                 tracing::info!(epoch, cluster_id, "session opened");
+                // The snapshot repeats the orders that still stand.
+                self.volume_orders = Orders::default();
             }
             Command::Assign { pod, revision } => self.assign(&pod, revision),
             Command::Remove { uid, .. } => self.remove(&uid),
@@ -112,10 +116,14 @@ impl NodeLoop {
                     self.drop_objects(Some(&key));
                 }
                 for (handle, _) in self.pods.values() {
-                    if objects::references(&handle.pod()).contains(&key) {
+                    if self.context.objects.needed_by(&handle.pod()).contains(&key) {
                         handle.refresh();
                     }
                 }
+            }
+            Command::Volume(order) => {
+                let (volumes, outbox) = (&self.context.local_volumes, &self.context.outbox);
+                self.volume_orders.start(volumes, order, outbox);
             }
             Command::Complete { uids } => {
                 self.context.outbox.keep_only(&uids);
@@ -143,7 +151,7 @@ impl NodeLoop {
         let wanted: BTreeSet<_> = self
             .pods
             .values()
-            .flat_map(|(handle, _)| objects::references(&handle.pod()))
+            .flat_map(|(handle, _)| self.context.objects.needed_by(&handle.pod()))
             .collect();
         self.context
             .objects

@@ -21,6 +21,8 @@ pub struct Outbox {
 struct Inner {
     pods: BTreeMap<String, proto::PodStatus>,
     gone: BTreeMap<String, proto::PodGone>,
+    /// By volume id. Each is sent once, because a new session repeats the order.
+    volumes: BTreeMap<String, proto::VolumeReport>,
     node: Option<proto::NodeStatus>,
     /// Uids whose report has not been sent in this session.
     unsent: BTreeSet<String>,
@@ -55,6 +57,12 @@ impl Outbox {
         inner.unsent.insert(report.uid.clone());
         inner.gone.insert(report.uid.clone(), report);
         drop(inner);
+        self.ready.notify_one();
+    }
+
+    pub fn volume_report(&self, report: proto::VolumeReport) {
+        let id = report.order.as_ref().map(|order| order.id.clone());
+        self.lock().volumes.insert(id.unwrap_or_default(), report);
         self.ready.notify_one();
     }
 
@@ -117,6 +125,11 @@ impl Outbox {
                     kind: Some(Kind::NodeStatus(status)),
                 });
             }
+        }
+        if let Some((_, report)) = inner.volumes.pop_first() {
+            return Some(AgentMessage {
+                kind: Some(Kind::VolumeReport(report)),
+            });
         }
         while let Some(uid) = inner.unsent.pop_first() {
             if let Some(gone) = inner.gone.get(&uid) {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use k8s_cri::v1 as cri;
 use types::pod::{Container, Pod};
 
-use super::{PodDirs, VolumeError, at, hosts, remove_tree, sub_path};
+use super::{PodDirs, VolumeError, at, claims, hosts, remove_tree, sub_path};
 
 /// The mount options that this node supports.
 #[derive(Debug, Clone, Copy, Default)]
@@ -37,9 +37,14 @@ pub fn mounts(
             .iter()
             .find(|volume| volume.name == mount.name);
         let volume = volume.ok_or_else(|| VolumeError::NoVolume(mount.name.clone()))?;
-        let mut source = match &volume.host_path {
-            Some(host) => PathBuf::from(&host.path),
-            None => dirs.volume(&volume.name),
+        let (mut source, is_writable, may_relabel) = if let Some(host) = &volume.host_path {
+            (PathBuf::from(&host.path), true, false)
+        } else if volume.claim_name(&pod.metadata.name).is_some() {
+            let claim = claims::prepared(dirs, volume)?;
+            (claim.path, !claims::is_read_only(volume), claim.is_managed)
+        } else {
+            // What a container writes into a ConfigMap would be lost at the next change, so it can't.
+            (dirs.volume(&volume.name), volume.empty_dir.is_some(), true)
         };
         let sub_path = if mount.sub_path_expr.is_empty() {
             mount.sub_path.clone()
@@ -61,10 +66,9 @@ pub fn mounts(
         mounts.push(cri::Mount {
             container_path: mount.mount_path.clone(),
             host_path: source.to_string_lossy().into_owned(),
-            // What a container writes into a ConfigMap would be lost at the next change, so it can't.
-            readonly: mount.read_only || (volume.empty_dir.is_none() && volume.host_path.is_none()),
+            readonly: mount.read_only || !is_writable,
             recursive_read_only: recursive && node.recursive_read_only_mounts,
-            selinux_relabel: node.se_linux && volume.host_path.is_none(),
+            selinux_relabel: node.se_linux && may_relabel,
             propagation: propagation.into(),
             ..Default::default()
         });

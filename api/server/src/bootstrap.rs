@@ -4,6 +4,7 @@
 //! an upgraded cluster gets the objects that its first release lacked, and those that are deleted come back, as in Kubernetes.
 
 mod default_objects;
+mod storage_class;
 
 use crate::config::Config;
 use apiserver::ReadinessCheck;
@@ -94,12 +95,9 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
         }
     }
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
-    match default_objects::ensure(registry, config).await {
-        Err(WriteError::Refused(error)) => tracing::warn!(
-            error = error.message,
-            "failed to create the default objects; retrying"
-        ),
-        result => result?,
+    warn_if_refused(default_objects::ensure(registry, config).await)?;
+    if config.default_storage_class {
+        warn_if_refused(storage_class::ensure(registry).await)?;
     }
     for name in SYSTEM_NAMESPACES {
         let namespace =
@@ -114,6 +112,17 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
     let key = Key::new("services", SERVICE_NAMESPACE, SERVICE);
     ensure(registry, key, service_object(address, port)).await?;
     repair_addresses(registry).await
+}
+
+fn warn_if_refused(result: Result<(), WriteError>) -> Result<(), WriteError> {
+    let Err(WriteError::Refused(error)) = result else {
+        return result;
+    };
+    tracing::warn!(
+        error = error.message,
+        "failed to create the default objects; retrying"
+    );
+    Ok(())
 }
 
 /// Servers of earlier releases allocate and release cluster IPs without writing their IPAddress objects.

@@ -40,6 +40,8 @@ pub struct Config {
     pub pod_facing_ip: Option<IpAddr>,
     /// Whether LoadBalancer Services without a class get the nodes' addresses.
     pub load_balancer: bool,
+    /// Whether the built-in StorageClass is created in a cluster that never had it.
+    pub default_storage_class: bool,
     pub retention: HistoryRetention,
     pub snapshots: Snapshots,
     /// How long the leader may be silent before another stands for election: one of [`Self::ELECTION_TIMEOUTS_MS`].
@@ -153,6 +155,7 @@ impl Config {
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))
             .chain((!self.load_balancer).then(|| "--no-load-balancer".to_owned()))
+            .chain((!self.default_storage_class).then(|| "--no-default-storage-class".to_owned()))
             .collect()
     }
 
@@ -237,6 +240,7 @@ mod tests {
             cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
             pod_facing_ip: None,
             load_balancer: true,
+            default_storage_class: true,
             retention: HistoryRetention::default(),
             snapshots: Snapshots::default(),
             archive: None,

@@ -127,6 +127,7 @@ impl ActionRunner {
                 allocatable_memory: context.allocatable_memory,
             };
             volumes::prepare(&dirs, &context.objects, &downward, in_use)?;
+            volumes::prepare_claims(&dirs, &pod, &context.objects, &context.local_volumes)?;
             // The sandbox of an adopted pod has its address already.
             if ips.is_empty() {
                 Ok(())

@@ -38,6 +38,7 @@ fn bench() -> Bench {
         allocatable_cpu_milli: 1000,
         allocatable_memory: 1 << 30,
         pods_dir: dir.path().join("pods"),
+        local_volumes: volumes::LocalVolumes::new(dir.path()),
         logs_dir: dir.path().join("logs"),
         wall_clock: Arc::new(move || {
             Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()

@@ -14,6 +14,7 @@ mod service;
 mod session;
 mod session_liveness;
 mod streams;
+mod volumes;
 
 pub use identity::AgentIdentity;
 pub use outbound::outbound;

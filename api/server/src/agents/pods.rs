@@ -1,5 +1,6 @@
-//! What the hub needs to route a pod: its node, and the ConfigMaps and Secrets that it refers to.
+//! What the hub needs to route a pod: its node, and the ConfigMaps, Secrets and claims that it refers to.
 
+use super::volumes::{CLAIMS, VOLUMES};
 use eventstore::{Key, Object};
 use std::collections::BTreeSet;
 use types::pod::{Fields, Pod, Reference};
@@ -10,14 +11,14 @@ const SECRETS: &str = "secrets";
 
 /// The resources whose objects pods refer to.
 pub(super) fn referable(resource: &str) -> bool {
-    matches!(resource, CONFIG_MAPS | SECRETS)
+    matches!(resource, CONFIG_MAPS | SECRETS | CLAIMS | VOLUMES)
 }
 
 /// A pod as the hub knows it.
 pub(super) struct Placed {
     /// Empty: not bound.
     pub node: String,
-    /// ConfigMaps and Secrets of its volumes and environment.
+    /// ConfigMaps, Secrets and claims of its volumes and environment.
     pub refers: BTreeSet<Key>,
 }
 
@@ -35,8 +36,12 @@ impl Placed {
             };
             Key::new(resource, object.key.namespace.clone(), name)
         });
+        let claims = spec.volumes.iter().filter_map(|volume| {
+            let name = volume.claim_name(&object.key.name)?;
+            Some(Key::new(CLAIMS, object.key.namespace.clone(), name))
+        });
         Self {
-            refers: refers.collect(),
+            refers: refers.chain(claims).collect(),
             node: spec.node_name,
         }
     }
@@ -57,6 +62,8 @@ mod tests {
                 {"name": "b", "secret": {"secretName": "secret-volume"}},
                 {"name": "c", "projected": {"sources": [{"configMap": {"name": "cm-projected"}}, {"serviceAccountToken": {"path": "token"}}]}},
                 {"name": "d", "emptyDir": {}},
+                {"name": "e", "persistentVolumeClaim": {"claimName": "data"}},
+                {"name": "f", "ephemeral": {"volumeClaimTemplate": {}}},
             ],
             "initContainers": [{"name": "i", "envFrom": [{"secretRef": {"name": "secret-from"}}]}],
             "containers": [{"name": "c", "env": [
@@ -86,6 +93,8 @@ mod tests {
                 "configmaps/n/cm-key",
                 "configmaps/n/cm-projected",
                 "configmaps/n/cm-volume",
+                "persistentvolumeclaims/n/data",
+                "persistentvolumeclaims/n/p-f",
                 "secrets/n/secret-from",
                 "secrets/n/secret-pull",
                 "secrets/n/secret-volume",

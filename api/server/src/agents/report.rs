@@ -1,7 +1,7 @@
 //! Turns an agent's reports into proposals, in its name and under its session's epoch.
 //!
-//! An agent writes only its own Node (`node`, `labels`), the pods bound to it (`pod`), and Events about both (`event`), as
-//! Kubernetes' NodeRestriction has it. `validate` checks what it says, and `queue` holds what waits to be written.
+//! An agent writes only its own Node (`node`, `labels`), the pods bound to it (`pod`), the state of its volumes (`volume`), and Events
+//! about them (`event`), as Kubernetes' NodeRestriction has it. `validate` checks what it says, and `queue` holds what waits to be written.
 
 mod event;
 mod labels;
@@ -9,6 +9,7 @@ mod node;
 mod pod;
 mod queue;
 mod validate;
+mod volume;
 
 pub(super) use node::check_simulated;
 pub(super) use queue::worker;

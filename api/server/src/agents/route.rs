@@ -1,9 +1,10 @@
-//! Sends each node what is its own: its pods and what they refer to, as of a revision, then each change.
+//! Sends each node what is its own: its pods, what they refer to, and the orders for its volumes, as of a revision, then each change.
 //!
 //! One task follows the fold for all sessions of this server, so a thousand nodes cost one reading of each event and not a thousand.
 
 use super::outbound::message;
 use super::pods::{PODS, Placed, referable};
+use super::volumes::{self, CLAIMS, VOLUMES};
 use agent_protocol::proto::{
     Object as ObjectMessage, PodAssigned, PodRemoved, ServerMessage, SnapshotEnd,
     server_message::Kind,
@@ -103,6 +104,9 @@ impl Router {
             refers: BTreeMap::new(),
         };
         self.sessions.insert(node.clone(), session);
+        for order in volumes::orders_of(view, &node) {
+            self.send(&node, Kind::VolumeOrder(order));
+        }
         for pod in view.list(PODS, None) {
             let placed = Placed::of(pod);
             if placed.node == node {
@@ -148,8 +152,31 @@ impl Router {
                         &node,
                         object(&folded.key, folded.after.as_deref(), folded.revision),
                     );
+                    if &*folded.key.resource == CLAIMS {
+                        self.follow_claim(&replica.view(), &node, &folded.key);
+                    }
                 }
             }
+            if &*folded.key.resource == VOLUMES
+                && let Some((node, order)) = volumes::new_order(folded)
+                && self.knows_before(&node, folded.revision)
+            {
+                self.send(&node, Kind::VolumeOrder(order));
+            }
+        }
+    }
+
+    /// A claim has changed, so its pods may refer to another volume.
+    fn follow_claim(&mut self, view: &View, node: &str, claim: &Key) {
+        let session = self.sessions.get(node);
+        let pods = session.into_iter().flat_map(|session| &session.pods);
+        let users = pods.filter(|(_, refers)| refers.contains(claim));
+        let users: Vec<_> = users
+            .map(|(pod, refers)| (pod.clone(), refers.clone()))
+            .collect();
+        for (pod, mut refers) in users {
+            refers.retain(|key| &*key.resource != VOLUMES);
+            self.refer(view, node, pod, refers);
         }
     }
 
@@ -161,22 +188,36 @@ impl Router {
     }
 
     fn assign(&mut self, view: &View, node: &str, pod: &Object, placed: Placed) {
+        self.refer(view, node, pod.key.clone(), placed.refers);
+        self.send(
+            node,
+            Kind::PodAssigned(PodAssigned {
+                pod: pod.shallow_bytes().to_vec(),
+                revision: pod.revision(),
+            }),
+        );
+    }
+
+    /// Records what a pod refers to, with the volumes of its claims, and sends what the node does not have yet.
+    fn refer(&mut self, view: &View, node: &str, pod: Key, mut refers: BTreeSet<Key>) {
         let Some(session) = self.sessions.get_mut(node) else {
             return;
         };
+        let bound = refers
+            .iter()
+            .filter_map(|key| volumes::bound_volume(view, key));
+        let bound: Vec<Key> = bound.collect();
+        refers.extend(bound);
         let mut fresh = Vec::new();
         // What it refers to now is counted before what it referred to is let go, so that what stays is not sent again.
-        for key in &placed.refers {
+        for key in &refers {
             let count = session.refers.entry(key.clone()).or_default();
             *count += 1;
             if *count == 1 {
                 fresh.push(key.clone());
             }
         }
-        let before = session
-            .pods
-            .insert(pod.key.clone(), placed.refers)
-            .unwrap_or_default();
+        let before = session.pods.insert(pod, refers).unwrap_or_default();
         self.let_go(node, before);
         for key in fresh {
             self.referrers
@@ -190,13 +231,6 @@ impl Router {
                 object(&key, current.map(|object| &**object), revision),
             );
         }
-        self.send(
-            node,
-            Kind::PodAssigned(PodAssigned {
-                pod: pod.shallow_bytes().to_vec(),
-                revision: pod.revision(),
-            }),
-        );
     }
 
     fn unassign(&mut self, node: &str, pod: &Key) {

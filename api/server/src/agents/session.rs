@@ -235,6 +235,7 @@ impl Hub {
                 agent_message::Kind::PodGone(gone) => reports.pod_gone(gone),
                 agent_message::Kind::NodeStatus(status) => reports.node_status(status),
                 agent_message::Kind::PodEvent(event) => reports.pod_event(event),
+                agent_message::Kind::VolumeReport(report) => reports.volume(report),
             }
             if let Some(reason) = reports.fenced() {
                 let fenced = Fenced {

@@ -94,6 +94,8 @@ fn server_flags(
     if let Some(range) = &forked.cluster_cidr {
         flags.push(format!("--cluster-cidr={range}").into());
     }
+    // A fork has the classes of its source, and no others.
+    flags.push("--no-default-storage-class".into());
     if !forked.load_balancer {
         flags.push("--no-load-balancer".into());
     }

@@ -85,6 +85,7 @@ pub async fn config(args: Args) -> Result<Config> {
         cluster_cidr,
         pod_facing_ip: args.pod_facing_ip,
         load_balancer: !tunables.no_load_balancer,
+        default_storage_class: !tunables.no_default_storage_class,
         retention: HistoryRetention {
             all: tunables.history_retention,
             ephemeral: tunables.ephemeral_history_retention,

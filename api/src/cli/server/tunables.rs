@@ -56,6 +56,9 @@ pub struct TunableArgs {
     /// Do not assign node addresses to LoadBalancer Services; leave them to another controller
     #[arg(long)]
     pub no_load_balancer: bool,
+    /// Do not create the default StorageClass 'local', whose volumes are directories on the nodes
+    #[arg(long)]
+    pub no_default_storage_class: bool,
     /// For tests: the highest log format version (level) to support
     #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MAX_SUPPORTED_VERSION)))]
     pub max_level: Option<u32>,
@@ -96,7 +99,10 @@ impl TunableArgs {
         let switch = self
             .no_load_balancer
             .then_some(("--no-load-balancer", None));
-        flags.chain(switch).collect()
+        let no_class = self
+            .no_default_storage_class
+            .then_some(("--no-default-storage-class", None));
+        flags.chain(switch).chain(no_class).collect()
     }
 }
 

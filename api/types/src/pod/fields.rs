@@ -57,7 +57,7 @@ impl Fields {
         Self(&[("metadata", NAME), ("spec", SPEC), ("status", ALL)])
     };
 
-    /// `spec.nodeName`, and the input of `PodSpec::references`.
+    /// `spec.nodeName`, and the input of `PodSpec::references` and `Volume::claim_name`.
     pub const REFERENCES: Self = {
         const NAME: Fields = Fields(&[("name", ALL), ("secretName", ALL)]);
         const SOURCE: Fields = Fields(&[("configMap", NAME), ("secret", NAME)]);
@@ -65,6 +65,9 @@ impl Fields {
             ("configMap", NAME),
             ("secret", NAME),
             ("projected", Fields(&[("sources", SOURCE)])),
+            ("name", ALL),
+            ("persistentVolumeClaim", ALL),
+            ("ephemeral", ALL),
         ]);
         const KEY_REFS: Fields = Fields(&[("configMapKeyRef", NAME), ("secretKeyRef", NAME)]);
         const CONTAINER: Fields = Fields(&[

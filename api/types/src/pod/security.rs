@@ -34,6 +34,7 @@ pub struct PodSecurityContext {
     pub run_as_group: Option<i64>,
     pub run_as_non_root: Option<bool>,
     pub fs_group: Option<i64>,
+    pub fs_group_change_policy: String,
     pub supplemental_groups: Vec<i64>,
     pub supplemental_groups_policy: String,
     pub sysctls: Vec<Sysctl>,

@@ -6,7 +6,7 @@
 use super::{ReportError, Writer};
 use crate::agents::outbound::message;
 use agent_protocol::proto::{
-    NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage,
+    NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage, VolumeReport,
     server_message::Kind,
 };
 use std::collections::{BTreeMap, VecDeque};
@@ -26,6 +26,8 @@ struct Pending {
     order: VecDeque<String>,
     pods: BTreeMap<String, PodReport>,
     node: Option<NodeStatus>,
+    /// By volume id.
+    volumes: BTreeMap<String, VolumeReport>,
     events: VecDeque<PodEvent>,
     fenced: Option<String>,
 }
@@ -38,6 +40,7 @@ enum PodReport {
 enum Next {
     Node(NodeStatus),
     Pod(PodReport),
+    Volume(String, VolumeReport),
     Event(PodEvent),
 }
 
@@ -89,6 +92,15 @@ impl Reports {
         });
     }
 
+    /// Only answers to standing orders wait, which bounds them.
+    pub fn volume(&self, report: VolumeReport) {
+        let order = report.order.as_ref();
+        if let Some(order) = order.filter(|order| self.writer.has_order(order)) {
+            let id = order.id.clone();
+            self.add(|pending| drop(pending.volumes.insert(id, report)));
+        }
+    }
+
     /// Why this session may write no more.
     pub fn fenced(&self) -> Option<String> {
         self.lock().fenced.clone()
@@ -103,6 +115,9 @@ impl Reports {
         let mut pending = self.lock();
         if let Some(status) = pending.node.take() {
             return Some(Next::Node(status));
+        }
+        if let Some((id, report)) = pending.volumes.pop_first() {
+            return Some(Next::Volume(id, report));
         }
         if let Some(uid) = pending.order.pop_front() {
             return pending.pods.remove(&uid).map(Next::Pod);
@@ -126,6 +141,9 @@ impl Reports {
                     pending.order.push_back(uid.clone());
                     pending.pods.insert(uid, report);
                 }
+            }
+            Next::Volume(id, report) => {
+                pending.volumes.entry(id).or_insert(report);
             }
             Next::Event(event) => pending.events.push_front(event),
         }
@@ -160,6 +178,7 @@ pub(in crate::agents) fn worker(
                     writer.write_pod_status(status, &outbound).await
                 }
                 Next::Pod(PodReport::Gone(gone)) => writer.write_pod_gone(gone).await,
+                Next::Volume(_, report) => writer.write_volume_report(report).await,
                 Next::Event(event) => writer.write_pod_event(event).await,
             };
             match result {

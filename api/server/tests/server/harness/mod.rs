@@ -171,6 +171,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         cluster_cidr: Config::CLUSTER_CIDR.into(),
         pod_facing_ip: None,
         load_balancer: true,
+        default_storage_class: true,
         retention: setup.retention,
         snapshots: server::config::Snapshots::default(),
         archive: setup.archive,
