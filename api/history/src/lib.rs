@@ -1,5 +1,6 @@
 //! The cluster's history: reading it (`audit`), explaining an object (`why`), replaying its rounds (`replay`), restoring from it (`restore`), backing it up (`archive`), and working on
-//! the data directory of a stopped server (`offline`). Only `why` names kinds: in a restore, kinds take part through `kinds::restore::RestoreHooks`.
+//! the data directory of a stopped server (`offline`). In a restore, kinds take part through `kinds::restore::RestoreHooks`; only the rules that protect
+//! the data of volumes span several kinds.
 
 pub mod archive;
 pub mod audit;

@@ -33,7 +33,8 @@ Without an object, -n or -A, the whole cluster is restored, unless the kubeconfi
 Objects that changed since that moment are reverted, deleted objects are recreated with what they owned, and newer objects are deleted. \
 An object whose immutable fields differ is deleted and recreated. On a terminal, deletions are listed and need your confirmation. \
 Status, Nodes, Leases and Events are not restored, and what a built-in controller recreates is left to it. A terminating namespace or \
-object is waited for, up to 30 s. If any object is skipped, the exit code is 1. A restore is an ordinary change: 'reckon history' shows \
+object is waited for, up to 30 s. If any object is skipped, the exit code is 1. The data of volumes is neither restored nor, without \
+--delete-volume-data, deleted. A restore is an ordinary change: 'reckon history' shows \
 who ran it, and restoring the revision before it undoes it.
 
 A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id, each \

@@ -28,7 +28,7 @@ use kinds::write::Origin;
 use replica::ProposeError;
 use seams::blocking;
 use serde_json::{Value, json};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -88,6 +88,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         scope,
         catalog,
         dry_run: body.dry_run,
+        delete_volume_data: body.delete_volume_data,
         restored: Restored::new(),
         wait: Wait::new(body.wait_seconds),
         warnings: Vec::new(),
@@ -126,6 +127,7 @@ struct Restore {
     scope: Scope,
     catalog: RestoreCatalog,
     dry_run: bool,
+    delete_volume_data: bool,
     sink: Sink,
     restored: Restored,
     wait: Wait,
@@ -196,8 +198,9 @@ impl Restore {
                 Sink::DryRun(state, _) => state.view().clone(),
             };
             self.catch_up()?;
-            let plan = blocking(|| self.plan(&view))?;
+            let mut plan = blocking(|| self.plan(&view))?;
             self.plans += 1;
+            self.notify(std::mem::take(&mut plan.notices));
             if plan.steps.is_empty() {
                 if !plan.terminating.is_empty() && !self.wait.is_over() {
                     self.wait_for(plan.terminating, &view).await?;
@@ -224,6 +227,13 @@ impl Restore {
         Err(StatusError::internal(&format!(
             "the restore did not finish within {MAX_EVENTS} events"
         )))
+    }
+
+    /// Adds those notices to the warnings that an earlier plan has not given.
+    fn notify(&mut self, mut notices: Vec<Note>) {
+        let given: BTreeSet<_> = self.warnings.iter().map(|it| (&it.key, &it.why)).collect();
+        notices.retain(|it| !given.contains(&(&it.key, &it.why)));
+        self.warnings.extend(notices);
     }
 
     /// Waits until it is worth planning again. A dry run goes on as if the objects were gone.
@@ -263,6 +273,7 @@ impl Restore {
             store: self.call.replica().store(),
             scope: &self.scope,
             restored: &self.restored,
+            delete_volume_data: self.delete_volume_data,
         })
     }
 

@@ -20,3 +20,4 @@ mod sink;
 mod step;
 mod terminating;
 pub mod upload;
+mod volumes;

@@ -20,6 +20,9 @@ pub(super) struct RestoreRequest {
     pub name: Option<String>,
     #[serde(default)]
     pub dry_run: bool,
+    /// Lets the reclaim policies delete the data of volumes whose claims the restore removes.
+    #[serde(default)]
+    pub delete_volume_data: bool,
     /// How long to wait for terminating objects.
     #[serde(default = "max_wait_s")]
     pub wait_seconds: u64,

@@ -19,6 +19,8 @@ pub(super) struct Plan {
     pub terminating: Vec<Note>,
     /// Differences from the past that a restore makes by design. Those of the last plan are reported.
     pub warnings: Vec<Note>,
+    /// Warnings that a later plan may not repeat. Those of every plan are reported.
+    pub notices: Vec<Note>,
 }
 
 /// The write of one object, as the write path admitted it.

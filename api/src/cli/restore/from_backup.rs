@@ -163,7 +163,7 @@ async fn create(
                     " after the base at revision {base} (--full-history loads what precedes it)"
                 )
             }),
-            workloads(options),
+            workloads(options).to_owned() + &volumes(&restored),
             ca.describe(),
             shell_quote(&up_directory(data_dir).to_string_lossy()),
         )
@@ -185,11 +185,14 @@ async fn try_out(
     let scratch = tempfile::Builder::new().prefix("reckon-restore-").tempdir();
     let scratch = scratch.context("failed to create a temporary directory; check $TMPDIR")?;
     let restored = restore(&archive, scratch.path(), options).await?;
-    let answer = json!({
+    let mut answer = json!({
         "dryRun": true, "from": restored.from, "before": restored.before, "beforeRevision": restored.before_revision,
         "archiveRevision": restored.archive_revision, "at": restored.at, "atTime": restored.at_time, "gap": restored.gap,
         "objects": restored.objects, "resources": restored.resources, "includesCa": matches!(ca, Ca::Decrypted(_)),
     });
+    if !restored.retained_volumes.is_empty() {
+        answer["retainedVolumes"] = json!(restored.retained_volumes);
+    }
     output::print(format, &answer, || {
         let counts = restored.resources.iter();
         let counts: Vec<_> = counts
@@ -199,7 +202,7 @@ async fn try_out(
             "Would restore {}:\n{}\n{}\n{}\nNothing was written (dry run).\n",
             summary(&restored),
             counts.join("\n"),
-            workloads(options),
+            workloads(options).to_owned() + &volumes(&restored),
             ca.describe(),
         )
     })
@@ -235,6 +238,15 @@ fn workloads(options: &RestoreOptions) -> &'static str {
         false => {
             "Nodes and running pods are not kept: agents that rejoin replace all their containers. --keep-workloads avoids that."
         }
+    }
+}
+
+fn volumes(restored: &Restored) -> String {
+    match restored.retained_volumes.join(", ").as_str() {
+        "" => String::new(),
+        names => format!(
+            "\nThese PersistentVolumes have no claim in the new cluster, and keep their data under the reclaim policy Retain: {names}."
+        ),
     }
 }
 

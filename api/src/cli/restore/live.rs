@@ -24,6 +24,9 @@ pub struct Flags {
     /// Print the values of Secrets instead of masking them
     #[arg(long)]
     show_secrets: bool,
+    /// Let the restore delete the data of volumes, through their reclaim policy. Without it, such volumes are retained
+    #[arg(long, conflicts_with = "data_dir")]
+    delete_volume_data: bool,
 }
 
 /// `request` is the body for `POST /reckon/v1/restore`.
@@ -35,6 +38,10 @@ pub async fn run(
 ) -> Result<ExitCode> {
     if let Some(hint) = namespace_hint(&request) {
         output::eprint_line(&hint);
+    }
+    // Servers of earlier releases refuse the field.
+    if flags.delete_volume_data {
+        request["deleteVolumeData"] = true.into();
     }
     let must_ask = !flags.yes && request["dryRun"] != true && confirm::is_interactive();
     let mut stop = std::pin::pin!(shutdown_signal()?);

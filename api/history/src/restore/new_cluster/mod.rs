@@ -10,6 +10,7 @@ pub mod lineage;
 mod past;
 mod plan;
 mod sessions;
+mod volume_data;
 mod writer;
 
 pub use first_start::{FirstStartError, Stage, begin, relocate, stage};
@@ -82,6 +83,9 @@ pub struct Restored {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base: Option<u64>,
     pub objects: usize,
+    /// The PersistentVolumes whose claims the new cluster lacks. Their reclaim policy is Retain.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub retained_volumes: Vec<String>,
     /// The number of objects of each resource.
     #[serde(skip)]
     pub resources: BTreeMap<String, usize>,
@@ -204,6 +208,7 @@ async fn restore_from_chains(
         events_loaded: loaded.events,
         base: base.filter(|_| chains.omits_earlier_files),
         objects: resources.values().sum(),
+        retained_volumes: volume_data::unclaimed(&now),
         resources,
     };
     let marker = serde_json::to_vec_pretty(&restored).unwrap_or_default();

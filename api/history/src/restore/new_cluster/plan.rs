@@ -7,9 +7,11 @@
 #[cfg(test)]
 mod tests;
 
+use super::volume_data;
 use crate::restore::definitions::kind_for;
 use crate::restore::desired::{recreated, rolled_back};
 use crate::restore::owners::{self, Owner, has_controller, is_owned};
+use crate::restore::volumes::VOLUMES;
 use eventstore::{Body, Change, Digest, Key, Mutation, Object, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
@@ -60,8 +62,12 @@ pub(super) fn plan(
         }
         kept.insert(&object.key);
     }
-    let removed = view.objects().filter(|object| !kept.contains(&object.key));
-    steps.extend(removed.map(|object| vec![change(&object.key, Mutation::Remove)]));
+    for object in view.objects().filter(|object| !kept.contains(&object.key)) {
+        match volume_data::newer(view, object) {
+            Some(volume) => steps.extend(planner.changes(&object.key, body_of(&volume)?, None)),
+            None => steps.push(vec![change(&object.key, Mutation::Remove)]),
+        }
+    }
     Ok(steps)
 }
 
@@ -113,12 +119,18 @@ impl Planner<'_> {
             let current = kind.from_storage(current.to_value())?;
             let mut kept = rolled_back(kind, &was, &current, owners);
             kind.strategy.restore().restart_timers(&mut kept);
+            if object.key.resource == VOLUMES {
+                volume_data::settle(self.view, &was, &mut kept);
+            }
             return Ok(match kept == current {
                 true => Target::Unchanged,
                 false => Target::Update(body_of(&kept)?),
             });
         }
         let mut new = recreated(kind, was.clone(), owners);
+        if object.key.resource == VOLUMES {
+            volume_data::settle(self.view, &was, &mut new);
+        }
         let uid = kind.strategy.needs_uid().then(|| self.future_uid(object));
         if let Some(uid) = uid {
             new["metadata"]["uid"] = uid.to_string().into();

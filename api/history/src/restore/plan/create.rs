@@ -1,5 +1,6 @@
 //! Plans the restore of an object that no longer exists.
 
+use super::volume_data::drop_stateful_set_owner;
 use super::{CONTROLLED, NAMESPACE_TERMINATING, Planner};
 use crate::restore::definitions::definition_key;
 use crate::restore::desired::recreated;
@@ -72,7 +73,7 @@ impl Planner<'_> {
     }
 
     /// None: the object is not created by this plan, which records the reason.
-    fn object_to_create(&mut self, kind: &Kind, key: &Key, was: Value) -> Option<Value> {
+    fn object_to_create(&mut self, kind: &Kind, key: &Key, mut was: Value) -> Option<Value> {
         if self.inputs.restored.get(key) == Some(&Action::Create) {
             self.skip(key, "the object was deleted again during the restore");
             return None;
@@ -97,6 +98,7 @@ impl Planner<'_> {
             );
             return None;
         }
+        drop_stateful_set_owner(key, &mut was);
         let owners = self.owners(key, &was)?;
         // Without an owner, nothing would ever delete it.
         if is_owned(&was) && owners.is_empty() {
@@ -106,7 +108,9 @@ impl Planner<'_> {
             );
             return None;
         }
-        Some(recreated(kind, was, owners))
+        let mut new = recreated(kind, was.clone(), owners);
+        self.recreate_storage(key, &was, &mut new);
+        Some(new)
     }
 
     /// Why the namespace of this key takes no new objects, if it does not.

@@ -6,9 +6,11 @@
 
 mod claims;
 mod create;
+mod doomed;
 mod managed;
 mod progress;
 mod update;
+mod volume_data;
 
 use super::definitions::{definition_key, kind_for};
 use super::owners::{self, Owner};
@@ -40,6 +42,7 @@ pub(super) struct Inputs<'a> {
     pub scope: &'a Scope,
     /// What earlier plans did. Later changes to those objects, by a controller for example, are not rolled back again.
     pub restored: &'a Restored,
+    pub delete_volume_data: bool,
 }
 
 pub(super) fn plan(inputs: &Inputs) -> Result<Plan, StatusError> {
@@ -58,11 +61,14 @@ pub(super) fn plan(inputs: &Inputs) -> Result<Plan, StatusError> {
     for kind in kinds {
         planner.plan_kind(kind)?;
     }
-    let mut plan = planner.plan;
+    let mut steps = std::mem::take(&mut planner.plan.steps);
     // These go first and alone. Otherwise a dependent could be given the uid of an owner that is about to be deleted.
     if !planner.replacements.is_empty() {
-        plan.steps = planner.replacements;
+        steps = std::mem::take(&mut planner.replacements);
     }
+    let first = planner.volume_steps(&steps)?;
+    let mut plan = planner.plan;
+    plan.steps = if first.is_empty() { steps } else { first };
     reallocate::mark_swaps(&mut plan);
     plan.steps.sort_by_key(Step::rank);
     Ok(plan)
@@ -157,7 +163,7 @@ impl Planner<'_> {
                 key,
                 "the object is built in, and a restore never deletes it",
             );
-        } else {
+        } else if !self.keeps_volume(current) {
             let delete = Operation::Delete(with_dependents(kind));
             self.write_or_skip(Action::Delete, Write::new(kind, key.clone(), delete));
         }

@@ -54,6 +54,7 @@ impl Planner<'_> {
             return Ok(None);
         };
         let mut new = rolled_back(kind, &was, &old, owners.clone());
+        self.update_storage(key, &was, &old, &mut new);
         if new == old {
             return Ok(None);
         }

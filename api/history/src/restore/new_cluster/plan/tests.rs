@@ -2,6 +2,7 @@
 
 mod keep_workloads;
 mod stateful_sets;
+mod volumes;
 
 use super::*;
 use crate::test_entry::entry;

@@ -13,6 +13,7 @@ use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use types::json::{items, object_at, set_default, set_default_zero, take_from, text};
+use types::local_volume::{self, LocalVolume};
 
 /// The annotation that named the class before there was `spec.storageClassName`.
 pub const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
@@ -229,8 +230,11 @@ fn warnings(_: Option<&Value>, volume: &Value) -> Vec<String> {
 struct VolumeRestore;
 
 impl RestoreHooks for VolumeRestore {
-    /// A restore neither takes a volume from its claim nor undoes its expansion.
+    /// A restore neither takes a volume from its claim nor undoes its expansion, and the state of a built-in volume's directory stays.
     fn keep_assigned(&self, current: &Value, restored: &mut Value) {
+        if let Some(local) = LocalVolume::read(current) {
+            local.state.write_to(restored);
+        }
         let (current, restored) = (&current["spec"], &mut restored["spec"]);
         if !current["claimRef"].is_null() {
             take_from(current, restored, "claimRef");
@@ -242,6 +246,7 @@ impl RestoreHooks for VolumeRestore {
 
     /// The volume stays reserved for the claim's name. With the old claim's uid it would count as released, and be reclaimed.
     fn prepare_recreate(&self, volume: &mut Value) {
+        local_volume::cancel_deletion(volume);
         if let Some(Value::Object(claim)) = volume.pointer_mut("/spec/claimRef") {
             claim.shift_remove("uid");
             claim.shift_remove("resourceVersion");

@@ -1,7 +1,7 @@
 //! How a Pod is restored: a live pod stays on its node, a re-created pod is scheduled again, and a finished pod does not run twice.
 
 use super::TOKEN_VOLUME_PREFIX;
-use crate::restore::RestoreHooks;
+use crate::restore::{Dependents, RestoreHooks};
 use serde_json::{Value, json};
 use types::json::{items, take_from, text};
 
@@ -22,6 +22,14 @@ impl RestoreHooks for PodRestore {
         if let Some(spec) = pod.get_mut("spec").and_then(Value::as_object_mut) {
             spec.shift_remove("nodeName");
             spec.shift_remove("ephemeralContainers");
+        }
+    }
+
+    /// The claim of a generic ephemeral volume lives and dies with its pod.
+    fn dependents(&self, resource: &str) -> Dependents {
+        match resource {
+            "persistentvolumeclaims" => Dependents::Managed,
+            _ => Dependents::Restored,
         }
     }
 
