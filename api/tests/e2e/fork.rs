@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, Options, reckon, said_by};
 use crate::wait;
 
-struct Fork<'a> {
+pub struct Fork<'a> {
     source: &'a Cluster,
     child: Child,
     /// What it printed once it was ready.
@@ -20,7 +20,7 @@ struct Fork<'a> {
 }
 
 impl<'a> Fork<'a> {
-    fn start(source: &'a Cluster, arguments: &[&str]) -> Self {
+    pub fn start(source: &'a Cluster, arguments: &[&str]) -> Self {
         let (out, err) = (source.path("fork.out"), source.path("fork-stderr.log"));
         fs::create_dir_all(source.path("tmp")).unwrap();
         let child = Command::new(reckon())
@@ -45,7 +45,7 @@ impl<'a> Fork<'a> {
         fork
     }
 
-    fn kubectl(&self, arguments: &[&str]) -> String {
+    pub fn kubectl(&self, arguments: &[&str]) -> String {
         let kubeconfig = ["--kubeconfig", self.ready["kubeconfig"].as_str().unwrap()];
         self.source.kubectl(&[&kubeconfig, arguments].concat())
     }
@@ -63,7 +63,7 @@ impl<'a> Fork<'a> {
         pods
     }
 
-    fn stop(mut self, signal: Signal) {
+    pub fn stop(mut self, signal: Signal) {
         kill(Pid::from_raw(self.child.id() as i32), signal).unwrap();
         let ended = || self.child.try_wait().unwrap().ok_or("running");
         assert!(wait::until("the fork to stop", 60, ended).success());

@@ -61,6 +61,8 @@ mod typed_input;
 mod unwell;
 mod up_command;
 mod upgrade;
+mod volumes;
 mod wait;
 mod why;
+mod workloads;
 mod writes;
