@@ -136,6 +136,9 @@ pub struct Endpoint {
     pub terminating: bool,
     pub hostname: Option<Box<str>>,
     pub node_name: Option<Box<str>>,
+    /// Topology hints: the zones and the nodes that should prefer this endpoint.
+    pub for_zones: Box<[Box<str>]>,
+    pub for_nodes: Box<[Box<str>]>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -145,6 +148,7 @@ pub struct Node {
     pub pod_cidrs: Vec<IpNet>,
     pub internal_ips: Vec<IpAddr>,
     pub external_ips: Vec<IpAddr>,
+    pub zone: Option<String>,
     /// Has no machine behind it.
     pub simulated: bool,
 }

@@ -12,6 +12,7 @@ use super::{
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 const PROXY_NAME_LABEL: &str = "service.kubernetes.io/service-proxy-name";
+const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 const SIMULATED_LABEL: &str = "reckon.dev/simulated";
 /// Kubernetes' default for `sessionAffinityConfig.clientIP.timeoutSeconds`.
 const AFFINITY_TIMEOUT_S: u32 = 10_800;
@@ -125,6 +126,24 @@ struct SliceEndpoint {
     conditions: Conditions,
     hostname: Option<Box<str>>,
     node_name: Option<Box<str>>,
+    hints: Option<Hints>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Hints {
+    for_zones: Option<Vec<Hint>>,
+    for_nodes: Option<Vec<Hint>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Hint {
+    name: Box<str>,
+}
+
+fn names(hints: Option<Vec<Hint>>) -> Box<[Box<str>]> {
+    hints.into_iter().flatten().map(|hint| hint.name).collect()
 }
 
 #[derive(Default, Deserialize)]
@@ -147,6 +166,7 @@ pub(super) fn slice(json: &[u8]) -> serde_json::Result<(Option<String>, Endpoint
     });
     let endpoints = object.endpoints.into_iter().flatten();
     let endpoints = endpoints.filter_map(|endpoint| {
+        let hints = endpoint.hints.unwrap_or_default();
         Some(Endpoint {
             // Kubernetes defines no meaning for further addresses.
             address: endpoint.addresses.first()?.parse().ok()?,
@@ -155,6 +175,8 @@ pub(super) fn slice(json: &[u8]) -> serde_json::Result<(Option<String>, Endpoint
             terminating: endpoint.conditions.terminating.unwrap_or(false),
             hostname: endpoint.hostname,
             node_name: endpoint.node_name,
+            for_zones: names(hints.for_zones),
+            for_nodes: names(hints.for_nodes),
         })
     });
     let slice = EndpointSlice {
@@ -202,6 +224,7 @@ pub(super) fn node(json: &[u8]) -> serde_json::Result<Node> {
         pod_cidrs: parse_all(&object.spec.pod_cidrs),
         internal_ips: addresses("InternalIP"),
         external_ips: addresses("ExternalIP"),
+        zone: object.metadata.labels.remove(ZONE_LABEL),
         simulated: object.metadata.labels.contains_key(SIMULATED_LABEL),
     })
 }

@@ -14,6 +14,7 @@ use crate::cluster::{Cluster, Node};
 pub struct Host {
     pub node_name: String,
     pub node_ip: Ipv4Addr,
+    pub zone: Option<String>,
     pub pod_cidrs: Vec<Ipv4Net>,
     pub siblings: BTreeSet<String>,
     pub sibling_pod_cidrs: Vec<Ipv4Net>,
@@ -39,6 +40,7 @@ impl Host {
         Self {
             node_name: config.node_name.clone(),
             node_ip: config.node_ip,
+            zone: node.and_then(|node| node.zone.clone()),
             sibling_pod_cidrs: sibling_cidrs.filter(|cidr| !overlaps(cidr)).collect(),
             siblings: siblings.iter().map(|(name, _)| (*name).clone()).collect(),
             pod_cidrs,

@@ -70,7 +70,7 @@ pub struct PortRules<'a> {
 impl PortRules<'_> {
     /// Adds the items for the frontends that this port owns.
     pub fn add(&mut self, frontends: &[(Frontend, FrontendKind)]) {
-        let all = self.endpoints.select(|_| true);
+        let all = self.endpoints.preferred(self.host);
         let clients = self.endpoints.possible_clients(self.host);
         let hairpin = clients.iter().map(|client| Item::Hairpin(*client.ip()));
         self.items.extend(hairpin);

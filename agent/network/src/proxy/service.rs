@@ -130,6 +130,20 @@ impl<'a> Endpoints<'a> {
         self.matching(|e| e.serving && e.terminating && on_node(e.node_name.as_deref()))
     }
 
+    /// Like `select` on all nodes, narrowed by topology hints. As in kube-proxy, a kind of hint counts only if every ready endpoint has
+    /// one and some endpoint is for this node or zone.
+    pub fn preferred(&self, host: &Host) -> Vec<SocketAddrV4> {
+        let hinted = |hints: fn(&Endpoint) -> &[Box<str>], own: Option<&str>| {
+            let mut ready = self.usable.iter().filter(|(_, endpoint)| endpoint.ready);
+            let own = own.filter(|_| ready.all(|(_, endpoint)| !hints(endpoint).is_empty()))?;
+            let near = self.matching(|e| e.ready && hints(e).iter().any(|name| **name == *own));
+            (!near.is_empty()).then_some(near)
+        };
+        hinted(|endpoint| &endpoint.for_nodes, Some(&host.node_name))
+            .or_else(|| hinted(|endpoint| &endpoint.for_zones, host.zone.as_deref()))
+            .unwrap_or_else(|| self.select(|_| true))
+    }
+
     /// The endpoints that existing flows may stay with.
     pub fn serving(&self) -> Vec<SocketAddrV4> {
         self.matching(|endpoint| endpoint.ready || endpoint.serving)

@@ -71,6 +71,47 @@ fn describe(items: &[Item]) -> Vec<String> {
     lines
 }
 
+/// The Service has an address outside the default range, as one of an added ServiceCIDR has.
+#[test]
+fn topology_hints_narrow_the_endpoints() {
+    // The hints of 10.244.2.1, .2 and .3 as `zone/node`, and which of them this node in zone a uses.
+    let rows = [
+        (["a/", "b/", "a/"], "1 3"),
+        (["a/", "b/", "/"], "1 2 3"),
+        (["b/", "b/", "c/"], "1 2 3"),
+        (["a/there", "a/here", "b/there"], "2"),
+        (["a/there", "a/there", "b/there"], "1 2"),
+        (["a/", "a/here", "b/there"], "1 2"),
+        (["a/ unready", "b/", "b/"], "2 3"),
+        (["/ unready", "a/", "b/"], "2"),
+    ];
+    for (hints, expected) in rows {
+        let endpoints = hints.iter().zip(1..).map(|(hint, number)| {
+            let mut endpoint = on("there", &format!("10.244.2.{number}"));
+            endpoint["conditions"] = json!({"ready": !hint.ends_with("unready")});
+            let (zone, node) = hint.trim_end_matches(" unready").split_once('/').unwrap();
+            for (field, name) in [("forZones", zone), ("forNodes", node)] {
+                if !name.is_empty() {
+                    endpoint["hints"][field] = json!([{"name": name}]);
+                }
+            }
+            endpoint
+        });
+        let mut cluster = Cluster::default();
+        let node = json!({"metadata": {"labels": {"topology.kubernetes.io/zone": "a"}}});
+        set(&mut cluster, NODES, "here", &node);
+        let service = json!({"spec": {"clusterIP": "172.20.0.5"}});
+        set_service(&mut cluster, "web", service, &Vec::from_iter(endpoints));
+        let (_, change) = Ruleset::new(host(&cluster), &cluster);
+        let lines = describe(&change.added);
+        let used = lines.iter().filter_map(|line| {
+            let (frontend, endpoint) = line.split_once(" : 10.244.2.")?;
+            frontend.contains("172.20.0.5").then_some(&endpoint[..1])
+        });
+        assert_eq!(Vec::from_iter(used).join(" "), expected, "{hints:?}");
+    }
+}
+
 #[test]
 fn services_become_rules() {
     let (near, far) = (on("here", "10.244.1.5"), on("there", "10.244.2.5"));
