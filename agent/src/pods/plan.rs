@@ -171,7 +171,7 @@ impl<'a> Input<'a> {
         }
         let again = match policy {
             RestartPolicy::Always => true,
-            RestartPolicy::OnFailure => latest.exit_code != 0,
+            RestartPolicy::OnFailure => latest.exit_code != 0 || self.failed_probe(name),
             RestartPolicy::Never => false,
         };
         if !again {
@@ -194,6 +194,12 @@ impl<'a> Input<'a> {
             attempt: latest.attempt + 1,
             backoff_s,
         }
+    }
+
+    /// Whether the container's last attempt failed its startup or liveness probe. That is a failure even if it then exits with 0.
+    pub fn failed_probe(&self, name: &str) -> bool {
+        let verdict = self.latest(name).and_then(|last| self.verdict(&last.id));
+        verdict.is_some_and(|verdict| verdict.failed.is_some())
     }
 
     fn verdict(&self, id: &str) -> Option<&'a Verdict> {

@@ -141,11 +141,14 @@ fn phase(input: &Input<'_>, inits: &[Value], mains: &[Value], before: &Value) ->
         input.target_state,
         crate::pods::plan::TargetState::Stop { .. }
     );
+    let mut containers = input.pod.spec.containers.iter();
+    let restarts_hung = input.pod.spec.restart_policy == RestartPolicy::OnFailure
+        && containers.any(|spec| input.failed_probe(&spec.name));
     match (waiting, running) {
         (1.., _) if input.memory.ended => "Failed",
         (1.., _) => "Pending",
         (0, 1..) => "Running",
-        _ if input.pod.spec.restart_policy == RestartPolicy::Always
+        _ if (input.pod.spec.restart_policy == RestartPolicy::Always || restarts_hung)
             && !stopping
             && !input.memory.ended =>
         {

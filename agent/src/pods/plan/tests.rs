@@ -383,6 +383,29 @@ fn probes_and_changes_restart() {
 }
 
 #[test]
+fn a_hung_container_that_exits_with_zero_is_restarted_on_failure() {
+    let verdict = Verdict {
+        started: true,
+        ready: false,
+        failed: Some("liveness"),
+    };
+    let memory = Memory {
+        verdicts: [("web/0".to_owned(), verdict)].into(),
+        ..ready_memory()
+    };
+    let shown = "s0+ web/0@s0=x0";
+    for (policy, planned, phase) in [
+        ("OnFailure", "start web/1@s0~10", "Running"),
+        ("Never", "ended", "Succeeded"),
+    ] {
+        let spec = with(web(), "restartPolicy", json!(policy));
+        check_with(spec.clone(), TargetState::Run, &memory, shown, planned);
+        let status = told(spec, TargetState::Run, &memory, shown);
+        assert!(status.starts_with(phase), "{policy}: {status}");
+    }
+}
+
+#[test]
 fn a_lost_sandbox_is_replaced() {
     check(web(), "s0- web/0@s0=run", "stop web/0:0");
     check(web(), "s0- web/0@s0=x137", "stop s0, sandbox 1");
