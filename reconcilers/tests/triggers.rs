@@ -249,7 +249,9 @@ fn a_pod_enqueues_only_the_services_and_replica_sets_that_select_it() {
     for (number, (labels, services, sets)) in rows.into_iter().enumerate() {
         let name = format!("p{number}");
         drain(&mut bed);
-        bed.put(&key("pods", &name), &pod(&name, &labels, "1m"));
+        let mut object = pod(&name, &labels, "1m");
+        object["status"]["podIP"] = json!("10.1.0.1");
+        bed.put(&key("pods", &name), &object);
         assert_eq!(
             woken(&mut bed, "endpointslice-controller"),
             services,

@@ -195,3 +195,39 @@ fn only_labels_and_taints_of_a_node_wake_daemon_sets() {
         );
     }
 }
+
+fn job(name: &str, spec: &Value) -> Value {
+    let mut job = workload("Job", name, spec);
+    let patch = json!({ "apiVersion": "batch/v1", "spec": { "selector": null, "template": { "spec": { "restartPolicy": "Never" } } } });
+    merge(&mut job, &patch);
+    job
+}
+
+#[test]
+fn a_job_stops_at_the_limit_of_unscheduled_pods() {
+    let mut bed = bed();
+    let spec = json!({ "parallelism": i32::MAX, "completions": i32::MAX });
+    bed.create(job("huge", &spec)).unwrap();
+    bed.settle();
+    assert_eq!(pods_of(&bed, "huge").len(), MAX_UNSCHEDULED_PODS);
+    assert_eq!(warnings(&bed), ["Job TooManyUnscheduledPods"]);
+}
+
+#[test]
+fn a_job_counts_more_pods_than_one_draft_holds_exactly_once() {
+    let mut bed = bed();
+    let spec = json!({ "parallelism": 520, "completions": 520 });
+    let key = bed.create(job("wide", &spec)).unwrap();
+    bed.settle();
+    for pod in bed.pod_keys() {
+        bed.patch(&pod, &json!({ "status": { "phase": "Succeeded" } }));
+    }
+    for (succeeded, is_complete) in [(500, false), (520, true)] {
+        bed.round();
+        let status = &bed.get(&key).unwrap()["status"];
+        assert_eq!(status["succeeded"], succeeded);
+        assert_eq!(status["completionTime"].is_string(), is_complete);
+    }
+    bed.settle();
+    assert_eq!(bed.pod_keys().len(), 520);
+}

@@ -418,6 +418,7 @@ impl Bed {
                 // A pod without a grace period is gone at once, and the next decision creates its successor.
                 || (matches!(name, "statefulset-controller" | "daemonset-controller")
                     && ["delete pod", "delete the pod"].iter().any(|it| said[0].contains(it)))
+                // A Job counts an index's failed pod once the replacement exists.
                 || said[0].contains("retry index")
                 // A victim without a grace period is gone at once, and a pod that its group left out is then scheduled alone.
                 || said[0].starts_with("evict: preempted")

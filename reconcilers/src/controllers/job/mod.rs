@@ -132,6 +132,7 @@ fn reconcile(run: &Run, may_scale: bool) -> Decision {
             status.scaled(&scaling);
             decision.drafts = scaling.drafts;
             decision.requeue_at = scaling.retry_at;
+            decision.waiting = scaling.allowance.waiting();
         }
         if progress.has_enough(run) && status.active() == 0 {
             verdict = Some(Verdict::completions_reached());
@@ -145,7 +146,7 @@ fn reconcile(run: &Run, may_scale: bool) -> Decision {
         let left = status.active() + status.terminating();
         decision.waiting = (!is_finished).then_some(Waiting::TerminatingPods { left });
     } else {
-        decision.waiting = Some(match decision.requeue_at {
+        decision.waiting.get_or_insert(match decision.requeue_at {
             _ if run.is_suspended() => Waiting::Suspended,
             Some(until) => Waiting::PodFailureDelay { until },
             None => Waiting::Completions {

@@ -4,6 +4,7 @@ use super::pod::JobPod;
 use super::progress::Progress;
 use super::run::Run;
 use super::{NAME, backoff, template, tracking};
+use crate::controllers::owned_pods::limit::Allowance;
 use crate::controllers::owned_pods::{self, BURST, OwnedPod, rank};
 use crate::runtime::Draft;
 use crate::runtime::change::unchanged;
@@ -18,6 +19,7 @@ pub struct Scaling<'a> {
     pub created: i64,
     /// When the earliest back-off delay ends.
     pub retry_at: Option<Time>,
+    pub allowance: Allowance,
 }
 
 impl<'a> Scaling<'a> {
@@ -43,7 +45,8 @@ impl<'a> Scaling<'a> {
         ));
         let missing = wanted - occupying.len() as i64;
         if missing > 0 && run.may_create_pods() {
-            scaling.create(run, progress, &occupying, BURST.min(missing as usize));
+            scaling.allowance = Allowance::new(active.iter().map(|pod| pod.owned()), missing);
+            scaling.create(run, progress, &occupying);
         }
         scaling
     }
@@ -65,7 +68,8 @@ impl<'a> Scaling<'a> {
         self.deleted = pods;
     }
 
-    fn create(&mut self, run: &Run, progress: &Progress, occupying: &[&JobPod], count: usize) {
+    fn create(&mut self, run: &Run, progress: &Progress, occupying: &[&JobPod]) {
+        let count = self.allowance.pods;
         if progress.failed_indexes.is_none() && self.is_delayed(run, backoff::of_job(run)) {
             return;
         }
@@ -97,6 +101,10 @@ impl<'a> Scaling<'a> {
             drafts.push(draft);
         }
         owned_pods::record_events(NAME, run.world, run.job, &mut drafts, run.now);
+        if let Some(last) = drafts.last_mut() {
+            let limited = self.allowance.event(NAME, run.world, run.job, run.now);
+            last.writes.extend(limited);
+        }
         self.created = drafts.len() as i64;
         self.drafts.extend(drafts);
     }
