@@ -36,6 +36,7 @@ pub fn installs_upgrades_and_rolls_back(cluster: &Cluster, program: &str) {
     assert_state("banner web web north", "1", "10");
     assert_eq!(get("configmap/banner", "{.data.discovered}"), "true");
     assert_eq!(names("configmaps", "hook"), "post-install pre-install");
+    assert_eq!(get("job/migrate", "{.status.succeeded}"), "1");
 
     succeed("upgrade harbor chart --set replicas=2,length=20,banner=false --wait --timeout 60s");
     assert_state("web web north", "2", "20");

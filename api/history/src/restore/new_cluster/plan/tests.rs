@@ -1,5 +1,6 @@
 //! Plans for a new cluster, applied to an in-memory state.
 
+mod jobs;
 mod keep_workloads;
 mod stateful_sets;
 mod volumes;

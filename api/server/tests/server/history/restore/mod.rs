@@ -3,6 +3,7 @@
 mod batches;
 mod definitions;
 mod hooks;
+mod jobs;
 mod owned;
 mod reallocate;
 mod replace;

@@ -1,4 +1,4 @@
-# Each hook leaves a ConfigMap of its name, which needs no controller to complete.
+# Each hook leaves a ConfigMap of its name.
 {{- range list "pre-install" "post-install" "pre-upgrade" "post-upgrade" "pre-rollback" "post-rollback" "pre-delete" "post-delete" }}
 ---
 apiVersion: v1
@@ -17,3 +17,19 @@ metadata:
   annotations:
     helm.sh/hook: pre-install
     helm.sh/hook-delete-policy: hook-succeeded
+---
+# helm waits until this Job is complete. The annotation makes its pod end on a simulated node.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: migrate
+  labels: {hook: job}
+  annotations: {helm.sh/hook: pre-install}
+spec:
+  template:
+    metadata:
+      annotations: {reckon.dev/simulated-seconds: "0"}
+    spec:
+      restartPolicy: Never
+      containers:
+      - {name: migrate, image: "reckon.local/web:1"}
