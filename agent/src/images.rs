@@ -6,6 +6,7 @@
 mod archive;
 pub mod credentials;
 mod import;
+pub(crate) mod report;
 
 use std::fs;
 use std::io;

@@ -87,6 +87,13 @@ pub struct RuntimeStatus {
     pub supplemental_groups_policy: bool,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredImage {
+    /// Its tags and digests, each with the repository.
+    pub names: Vec<String>,
+    pub size_bytes: u64,
+}
+
 /// The disk space that a running container's root file system takes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WritableLayer {
@@ -130,6 +137,7 @@ pub trait ContainerRuntime: Send + Sync {
     /// The log file was renamed: write to a new one under the old name.
     async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError>;
     async fn image(&self, reference: &str) -> Result<Option<Image>, RuntimeError>;
+    async fn list_images(&self) -> Result<Vec<StoredImage>, RuntimeError>;
     async fn pull(
         &self,
         reference: &str,

@@ -13,6 +13,7 @@ use types::pod::Pod;
 
 use super::Pods;
 use super::background::RuntimeSnapshot;
+use crate::images;
 use crate::node::{Health, Machine, without_heartbeat};
 use crate::pods::worker::{self, NodeContext};
 use crate::proto;
@@ -36,6 +37,8 @@ pub(super) struct NodeLoop {
     /// The node's status as last reported.
     status: Arc<Mutex<Value>>,
     status_sent: Option<Instant>,
+    /// For `status.images`.
+    images: Vec<Value>,
     streams: Streams,
     pods: Pods,
     volume_orders: Orders,
@@ -72,6 +75,7 @@ impl NodeLoop {
             health,
             status,
             status_sent: None,
+            images: Vec::new(),
             streams,
             pods: Pods::new(),
             volume_orders: Orders::default(),
@@ -90,6 +94,9 @@ impl NodeLoop {
     ) {
         let mut report = interval(NODE_STATUS_INTERVAL);
         report.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let runtime = self.context.runtime.clone();
+        let list_images = |delay| Box::pin(images::report::list_after(delay, runtime.clone()));
+        let mut listing = list_images(Duration::ZERO);
         loop {
             tokio::select! {
                 command = commands.recv() => match command {
@@ -98,6 +105,13 @@ impl NodeLoop {
                 },
                 Some(look) = looks.recv() => self.looked(look),
                 _ = report.tick() => self.report(),
+                listed = &mut listing => {
+                    listing = list_images(NODE_STATUS_INTERVAL);
+                    if let Some(images) = listed.filter(|images| *images != self.images) {
+                        self.images = images;
+                        self.report();
+                    }
+                }
             }
         }
     }
@@ -278,9 +292,12 @@ impl NodeLoop {
         const MOVES: &str = "no holder of this lock can panic: it only moves values";
         let health = self.health.lock().expect(MOVES).clone();
         let mut held = self.status.lock().expect(MOVES);
-        let status = self
+        let mut status = self
             .machine
             .status(&self.data_dir, &health, self.context.now(), &held);
+        if !self.images.is_empty() {
+            status["images"] = self.images.clone().into();
+        }
         let stale = self
             .status_sent
             .is_none_or(|sent| sent.elapsed() >= NODE_STATUS_REPEAT);

@@ -421,6 +421,17 @@ impl ContainerRuntime for CriRuntime {
         Ok(responses::image(answer.into_inner()))
     }
 
+    async fn list_images(&self) -> Result<Vec<StoredImage>, RuntimeError> {
+        let request = within(cri::ListImagesRequest::default(), CALL_TIMEOUT);
+        let answer = self.images.clone().list_images(request).await;
+        let images = answer.map_err(error)?.into_inner().images.into_iter();
+        let images = images.map(|image| StoredImage {
+            names: [image.repo_tags, image.repo_digests].concat(),
+            size_bytes: image.size,
+        });
+        Ok(images.collect())
+    }
+
     async fn pull(
         &self,
         reference: &str,

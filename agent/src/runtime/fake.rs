@@ -241,6 +241,10 @@ impl ContainerRuntime for FakeRuntime {
         Ok(())
     }
 
+    async fn list_images(&self) -> Result<Vec<StoredImage>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     async fn image(&self, reference: &str) -> Result<Option<Image>, RuntimeError> {
         let missing = self
             .inner

@@ -340,6 +340,8 @@ async fn a_web_server_with_everything(server: &Server) {
             .starts_with("containerd://"),
         "{node:#}"
     );
+    let images = node["status"]["images"].to_string();
+    assert!(images.contains(images::PAUSE_IMAGE), "{node:#}");
 }
 
 async fn failures_are_told(server: &Server) {
