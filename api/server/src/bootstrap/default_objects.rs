@@ -8,6 +8,7 @@ use kinds::error::StatusError;
 use kinds::resources::apiregistration;
 use kinds::resources::flowcontrol;
 use kinds::resources::networking::servicecidr;
+use kinds::resources::scheduling::configuration;
 use kinds::resources::scheduling::priorityclass::{SYSTEM_CLASSES, SystemClass};
 use kinds::write::Write;
 use serde_json::{Value, json};
@@ -20,6 +21,7 @@ const SOURCES: &[fn(&Config) -> Vec<Value>] = &[
     |config| vec![service_cidr(&config.service_cidr)],
     |_| flowcontrol::defaults::objects(),
     |_| apiregistration::local::objects(),
+    |_| vec![configuration::definition()],
 ];
 
 pub(super) async fn ensure(registry: &Registry, config: &Config) -> Result<(), WriteError> {

@@ -60,3 +60,56 @@ async fn default_objects_and_ip_addresses_exist_and_come_back() {
         "kubernetes"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_scheduler_reads_a_stored_configuration_and_why_names_a_preemptor() {
+    const CONFIGURATIONS: &str = "/apis/kubescheduler.config.k8s.io/v1/kubeschedulerconfigurations";
+    const PODS: &str = "/api/v1/namespaces/default/pods";
+    const WHY_LOW: &str = "/reckon/v1/why?resource=pods&namespace=default&name=low&state=true";
+    let server = server().await;
+    wait_for(&server, CONFIGURATIONS).await;
+    let configuration = |plugin: &str| {
+        json!({
+            "apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration", "metadata": {"name": "default"},
+            "profiles": [{"schedulerName": "packer", "plugins": {"score": {"disabled": [{"name": plugin}]}}}],
+        })
+    };
+    let (code, refusal) = (server.json("POST", CONFIGURATIONS, configuration("Nothing"))).await;
+    assert_eq!(code, 422, "{refusal}");
+    let (code, created) = (server.json("POST", CONFIGURATIONS, configuration("*"))).await;
+    assert_eq!(code, 201, "{created}");
+
+    let ready = json!([{"type": "Ready", "status": "True"}]);
+    let node = json!({"metadata": {"name": "n1"}, "status": {"capacity": {"pods": "1"}, "conditions": ready}});
+    assert_eq!(server.json("POST", "/api/v1/nodes", node).await.0, 201);
+    wait_for(
+        &server,
+        "/api/v1/namespaces/default/serviceaccounts/default",
+    )
+    .await;
+    for (name, field, value) in [
+        ("low", "nodeName", "n1"),
+        ("high", "priorityClassName", "system-node-critical"),
+    ] {
+        let spec = json!({
+            "schedulerName": "packer", field: value, "tolerations": [{"operator": "Exists"}],
+            "containers": [{"name": "main", "image": "image"}],
+        });
+        let pod = json!({"metadata": {"name": name}, "spec": spec});
+        let (code, created) = server.json("POST", PODS, pod).await;
+        assert_eq!(code, 201, "{created}");
+    }
+    let mut answer = Value::Null;
+    for _ in 0..300 {
+        answer = server.get(WHY_LOW).await.1;
+        if !answer["state"]["deletion"].is_null() {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let deletion = answer["state"]["deletion"].to_string();
+    assert!(
+        deletion.contains("preempted by pod default/high"),
+        "{answer}"
+    );
+}

@@ -268,12 +268,13 @@ async fn discovery_and_openapi_follow_the_catalog() {
 
     let (_, group) = server.get("/apis/example.com").await;
     assert_eq!(group["preferredVersion"]["version"], "v2");
+    let versions_in = |groups: &Value, name: &str| {
+        let mut groups = groups.as_array().unwrap().iter();
+        let found = groups.find(|group| group.pointer(name).is_some_and(|it| it == "example.com"));
+        found.unwrap()["versions"].clone()
+    };
     assert_eq!(
-        server.get("/apis").await.1["groups"]
-            .as_array()
-            .unwrap()
-            .last()
-            .unwrap()["versions"],
+        versions_in(&server.get("/apis").await.1["groups"], "/name"),
         group["versions"]
     );
     let aggregated = accepting(
@@ -282,7 +283,7 @@ async fn discovery_and_openapi_follow_the_catalog() {
         "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList",
     )
     .await;
-    let versions = &aggregated["items"].as_array().unwrap().last().unwrap()["versions"];
+    let versions = versions_in(&aggregated["items"], "/metadata/name");
     let (_, index) = server.get("/openapi/v3").await;
     let (_, swagger) = server.get("/openapi/v2").await;
     for (position, (version, field)) in [("v2", "scale"), ("v1", "size")].into_iter().enumerate() {
