@@ -65,6 +65,21 @@ fn a_trace_follows_the_round_and_is_bounded() {
 }
 
 #[test]
+fn a_trace_omits_the_reasons_beyond_its_limit() {
+    let mut bed = Bed::new();
+    bed.put(&Key::new("nodes", "", "n1"), &node("n1", "4"));
+    let (key, mut object) = (Key::new("pods", "default", "a"), pod("a", &json!({}), "1"));
+    let requests = &mut object["spec"]["containers"][0]["resources"]["requests"];
+    for number in 0..31 {
+        requests[format!("example.com/device-{number}")] = json!("1");
+    }
+    bed.put(&key, &object);
+    let trace = Scheduler::default().trace_pending(&bed.world, &key, bed.now);
+    let trace = trace.unwrap();
+    assert_eq!((trace.rejections.len(), trace.omitted_rejections), (20, 11));
+}
+
+#[test]
 fn only_a_pending_pod_waits_and_has_a_trace() {
     let mut bed = Bed::new();
     bed.put(&Key::new("nodes", "", "n1"), &node("n1", "4"));

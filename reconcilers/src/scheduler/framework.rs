@@ -28,6 +28,9 @@ use preemption::{Attempt, Preemptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Considering a pod as a victim costs about as much as filtering this many nodes.
+const VISITS_PER_VICTIM: usize = 20;
+
 pub struct Framework {
     cluster: Cluster,
     pipeline: Pipeline,
@@ -135,9 +138,9 @@ impl Framework {
         self.cluster.nodes().len()
     }
 
-    /// How many nodes have been filtered.
+    /// The work done, as a number of filtered nodes.
     pub fn visits(&self) -> usize {
-        self.pipeline.visits
+        self.pipeline.visits + self.preemptions.considered * VISITS_PER_VICTIM
     }
 
     pub fn schedule(&mut self, request: &Request<'_>, may_preempt: bool) -> Outcome {

@@ -497,8 +497,11 @@ impl Bed {
             self.waiting
                 .insert(((*name).to_owned(), key.clone()), waiting.to_string());
         }
-        self.waiting
-            .retain(|(_, key), _| self.world.get(key).is_some());
+        // The decision about one pod of a group binds the others too.
+        self.waiting.retain(|(name, key), _| {
+            let is_bound = (self.world.pod(key)).is_some_and(|(_, pod)| pod.node.is_some());
+            self.world.get(key).is_some() && !(is_bound && name == reconcilers::scheduler::NAME)
+        });
         let drafts = outcome.drafts.len();
         let world = self.world.clone();
         for decided in outcome.drafts {

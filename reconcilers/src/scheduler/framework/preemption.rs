@@ -24,6 +24,8 @@ pub struct Preemptions {
     doomed: BTreeSet<Uuid>,
     /// Where the next search for candidates starts. It moves by one node at a time, so that most dry runs are reused.
     start: Option<usize>,
+    /// How many pods the dry runs have considered: a measure of the work done.
+    pub considered: usize,
 }
 
 /// The pods that must leave one node.
@@ -147,6 +149,7 @@ impl Preemptions {
         let cycle = attempt.cycle;
         let real = &cycle.cluster.nodes()[node];
         let mut lower = Vec::from_iter(lower_priority(cycle, real));
+        self.considered += lower.len();
         if lower.is_empty() {
             return Err(Unfit::unresolvable(NO_VICTIMS));
         }
