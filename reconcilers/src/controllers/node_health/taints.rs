@@ -49,13 +49,11 @@ fn wanted(
         let holds = condition.is_some_and(|condition| condition["status"] == "True");
         (key, NO_SCHEDULE, holds)
     }));
-    // Until a node reports the condition Ready, it keeps the taint that it got when it was created.
-    if conditions::find(&object["status"], "Ready").is_some() {
-        let status = unready(object);
-        for (effect, allowed) in [(NO_SCHEDULE, true), (NO_EXECUTE, evicts)] {
-            taints.push((NOT_READY, effect, allowed && status == Some("False")));
-            taints.push((UNREACHABLE, effect, allowed && status == Some("Unknown")));
-        }
+    // A node without the condition Ready gets none of these, and so loses the taint that it was created with.
+    let status = unready(object);
+    for (effect, allowed) in [(NO_SCHEDULE, true), (NO_EXECUTE, evicts)] {
+        taints.push((NOT_READY, effect, allowed && status == Some("False")));
+        taints.push((UNREACHABLE, effect, allowed && status == Some("Unknown")));
     }
     taints
 }
