@@ -147,7 +147,9 @@ impl Framework {
         let cycle = request.cycle(&self.cluster);
         let prepared = self.pipeline.prepare(&cycle);
         let nominated = self.cluster.nominated_node(request.cached);
-        let preferred = nominated.filter(|node| self.pipeline.fits(&cycle, &prepared, *node));
+        let avoided = nominated.filter(|_| self.pipeline.nomination_failed(&prepared));
+        let preferred = nominated
+            .filter(|node| avoided.is_none() && self.pipeline.fits(&cycle, &prepared, *node));
         let start = self.start.unwrap_or_else(|| pod_seed(request.cached));
         let start = (start % self.node_count().max(1) as u64) as usize;
         if let Some((key, trace)) = &mut self.traced
@@ -164,7 +166,7 @@ impl Framework {
         let cycle = request.cycle(&self.cluster);
         let mut failure = match self.failures.take(&mut self.pipeline, &cycle, &prepared) {
             Some(known) => known,
-            None => match self.choose(request, &prepared, start) {
+            None => match self.choose(request, &prepared, start, avoided) {
                 Some((node, why)) => {
                     return Outcome::Placed(self.reserve(request, prepared, node, &why));
                 }
@@ -198,12 +200,13 @@ impl Framework {
         }
     }
 
-    /// The best node, and how many were feasible in words.
+    /// The best node, and how many were feasible in words. The avoided node ranks last.
     fn choose(
         &mut self,
         request: &Request<'_>,
         prepared: &Prepared,
         start: usize,
+        avoided: Option<usize>,
     ) -> Option<(usize, String)> {
         let (cycle, nodes) = (request.cycle(&self.cluster), self.cluster.nodes());
         let search = self.pipeline.search(&cycle, prepared, start);
@@ -214,8 +217,15 @@ impl Framework {
         };
         let seed = pod_seed(request.cached);
         let ranked = feasible.iter().zip(totals);
-        let (_, _, best) = ranked
-            .map(|(node, total)| (total, node.tie_break(seed), node.index))
+        let (_, _, _, best) = ranked
+            .map(|(node, total)| {
+                (
+                    Some(node.index) != avoided,
+                    total,
+                    node.tie_break(seed),
+                    node.index,
+                )
+            })
             .max()?;
         self.start = Some((start + search.examined) as u64);
         let (fitting, examined) = (feasible.len(), search.examined);

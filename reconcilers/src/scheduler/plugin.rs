@@ -39,6 +39,12 @@ pub trait Plugin {
         Ok(())
     }
 
+    /// Whether what the pod waited for on its nominated node has failed. That node is then chosen only if no other fits.
+    /// Not called if `pre_filter` returned `Skip`.
+    fn nomination_failed(&self) -> bool {
+        false
+    }
+
     /// Computes once what `score` needs for the feasible nodes. False gives every node the score 0.
     fn pre_score(&mut self, _cycle: &Cycle<'_>, _feasible: &[&NodeInfo]) -> bool {
         true

@@ -3,7 +3,8 @@
 use super::plugin::Plugin;
 use super::plugins::{
     BalancedAllocation, ImageLocality, InterPodAffinity, NodeAffinity, NodePorts, NodeResourcesFit,
-    NodeUnschedulable, PodTopologySpread, TaintToleration,
+    NodeUnschedulable, NodeVolumeLimits, PodTopologySpread, TaintToleration, VolumeBinding,
+    VolumeRestrictions, VolumeZone,
 };
 use std::fmt;
 
@@ -28,7 +29,10 @@ impl Default for Profile {
             .with(NodeAffinity, 2)
             .with(NodePorts, 0)
             .with(NodeResourcesFit, 1)
-            // Volumes.
+            .with(VolumeRestrictions::default(), 0)
+            .with(NodeVolumeLimits::default(), 0)
+            .with(VolumeBinding::default(), 0)
+            .with(VolumeZone::default(), 0)
             .with(PodTopologySpread::default(), 2)
             .with(InterPodAffinity::default(), 2)
             .with(BalancedAllocation, 1)

@@ -201,6 +201,11 @@ impl Pipeline {
         }
         all
     }
+
+    pub fn nomination_failed(&self, prepared: &Prepared) -> bool {
+        let mut active = prepared.active.iter();
+        active.any(|number| self.plugin(*number).nomination_failed())
+    }
 }
 
 impl Slot {

@@ -1,0 +1,188 @@
+//! NodeVolumeLimits: a node has at most as many volumes of a CSI driver as its CSINode allows.
+
+use crate::scheduler::node_info::NodeInfo;
+use crate::scheduler::plugin::{Cycle, Helped, Plugin, PreFilter, Unfit, Wake};
+use crate::storage::{Claim, Class, Volume};
+use crate::world::{CachedObject, Delta, Index, Pod, World, resource};
+use eventstore::{Key, Text};
+use serde::Deserialize;
+use std::collections::BTreeSet;
+
+const ATTACHMENTS_BY_NODE: Index = Index {
+    resource: resource::VOLUME_ATTACHMENTS,
+    name: "node",
+    keys: |cached| Vec::from_iter(Attachment::read(cached).map(|attachment| attachment.node_name)),
+};
+
+/// A CSI driver, and the handle of one of its volumes.
+type VolumeId = (Text, Text);
+
+#[derive(Clone, Debug, Default)]
+pub struct NodeVolumeLimits {
+    /// The CSI volumes of the current pod.
+    wanted: BTreeSet<VolumeId>,
+}
+
+#[derive(Deserialize)]
+struct WithSpec<T> {
+    spec: T,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct CsiNode {
+    drivers: Option<Vec<Driver>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Driver {
+    name: Text,
+    allocatable: Allocatable,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Allocatable {
+    count: Option<usize>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Attachment {
+    attacher: Text,
+    node_name: Text,
+    source: AttachmentSource,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct AttachmentSource {
+    persistent_volume_name: Text,
+}
+
+impl Attachment {
+    fn read(cached: &CachedObject) -> Option<Self> {
+        let decoded = cached.decode(|json| serde_json::from_slice::<WithSpec<Self>>(json));
+        Some(decoded.ok()?.spec)
+    }
+
+    fn volume(self, world: &World) -> Option<VolumeId> {
+        let key = Key::new(
+            resource::PERSISTENT_VOLUMES,
+            "",
+            self.source.persistent_volume_name,
+        );
+        Some((self.attacher, Volume::get(world, &key)?.csi?.volume_handle))
+    }
+}
+
+impl Plugin for NodeVolumeLimits {
+    fn name(&self) -> &'static str {
+        "NodeVolumeLimits"
+    }
+
+    fn concerns(&self, pod: &Pod) -> bool {
+        !pod.claims.is_empty()
+    }
+
+    fn indexes(&self) -> Vec<Index> {
+        vec![ATTACHMENTS_BY_NODE]
+    }
+
+    fn wakes(&self) -> Vec<Wake> {
+        let wake = |resource, helps: fn(&Delta, &World) -> Helped| Wake { resource, helps };
+        vec![
+            wake(resource::CSI_NODES, |delta, _| {
+                Helped::Node(delta.key.name.clone())
+            }),
+            wake(resource::VOLUME_ATTACHMENTS, detached),
+        ]
+    }
+
+    fn pre_filter(&mut self, cycle: &Cycle<'_>) -> PreFilter {
+        if cycle.pod.claims.is_empty()
+            || cycle.world.list(resource::CSI_NODES, None).next().is_none()
+        {
+            return PreFilter::Skip;
+        }
+        self.wanted = volumes_of(cycle.world, cycle.cached).collect();
+        if self.wanted.is_empty() {
+            PreFilter::Skip
+        } else {
+            PreFilter::Run
+        }
+    }
+
+    fn filter(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> Result<(), Unfit> {
+        let world = cycle.world;
+        let mut limits = limits_of(world, &node.name);
+        limits.retain(|(driver, _)| self.wanted.iter().any(|(wanted, _)| wanted == driver));
+        if limits.is_empty() {
+            return Ok(());
+        }
+        // An upper bound, which saves decoding the claims and volumes of a node that is far from its limits.
+        let attachments = || world.lookup(&ATTACHMENTS_BY_NODE, &node.name);
+        let claims = node
+            .pods(world)
+            .filter_map(|cached| cached.pod())
+            .map(|pod| pod.claims.len());
+        let at_most = claims.sum::<usize>() + attachments().count() + self.wanted.len();
+        if limits.iter().all(|(_, limit)| at_most <= *limit) {
+            return Ok(());
+        }
+        let mut present: BTreeSet<VolumeId> = node
+            .pods(world)
+            .flat_map(|pod| volumes_of(world, pod))
+            .collect();
+        present.extend(attachments().filter_map(|cached| Attachment::read(cached)?.volume(world)));
+        for (driver, limit) in limits {
+            let of_driver = |id: &&VolumeId| id.0 == driver;
+            let new = self.wanted.difference(&present).filter(of_driver).count();
+            if new > 0 && new + present.iter().filter(of_driver).count() > limit {
+                return Err(Unfit::because("node(s) exceed max volume count"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn detached(delta: &Delta, _: &World) -> Helped {
+    let removed = delta.before.as_ref().filter(|_| delta.after.is_none());
+    let attachment = removed.and_then(|cached| Attachment::read(cached));
+    attachment.map_or(Helped::Nobody, |attachment| {
+        Helped::Node(attachment.node_name)
+    })
+}
+
+/// The drivers on a node that have a limit.
+fn limits_of(world: &World, node: &str) -> Vec<(Text, usize)> {
+    let cached = world.get(&Key::new(resource::CSI_NODES, "", node));
+    let decoded = cached.and_then(|cached| {
+        cached
+            .decode(|json| serde_json::from_slice::<WithSpec<CsiNode>>(json))
+            .ok()
+    });
+    let drivers = decoded
+        .and_then(|decoded| decoded.spec.drivers)
+        .into_iter()
+        .flatten();
+    drivers
+        .filter_map(|driver| Some((driver.name, driver.allocatable.count?)))
+        .collect()
+}
+
+/// A claim without a volume counts as one volume of its class's provisioner.
+fn volumes_of<'a>(world: &'a World, pod: &'a CachedObject) -> impl Iterator<Item = VolumeId> + 'a {
+    let claims = pod.pod().into_iter().flat_map(|pod| &pod.claims);
+    claims.filter_map(|named| {
+        let claim = Claim::get(world, &named.key(&pod.object.key))?;
+        match claim.volume_key().and_then(|key| Volume::get(world, &key)) {
+            Some(volume) => volume.csi.map(|csi| (csi.driver, csi.volume_handle)),
+            None => Some((
+                Class::get(world, claim.class_name())?.provisioner,
+                claim.key().to_string().into(),
+            )),
+        }
+    })
+}
