@@ -16,6 +16,7 @@ pub mod session;
 pub mod simulated;
 pub mod streaming;
 pub mod unverified_tls;
+mod usage;
 pub mod volumes;
 
 use std::sync::Arc;

@@ -222,7 +222,7 @@ fn os_image() -> String {
 }
 
 /// A field of /proc/meminfo in bytes.
-fn meminfo(field: &str) -> Option<u64> {
+pub(crate) fn meminfo(field: &str) -> Option<u64> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let rest = text.lines().find_map(|line| line.strip_prefix(field))?;
     rest.trim()

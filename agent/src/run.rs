@@ -300,6 +300,7 @@ impl Agent {
             self.describe(&health, &status),
             self.remember(opened),
         ));
+        tasks.spawn(crate::usage::run(self.context.clone()));
         tasks.spawn(background::import(self.context.clone()));
         tasks.spawn(background::rotate_logs(self.context.clone()));
         let mut node = NodeLoop::new(

@@ -103,12 +103,29 @@ pub struct WritableLayer {
     pub bytes: u64,
 }
 
+/// A running container's counters.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ContainerStats {
+    pub id: String,
+    pub name: String,
+    pub pod_namespace: String,
+    pub pod_name: String,
+    pub pod_uid: String,
+    /// When they were read, in Unix nanoseconds.
+    pub time_ns: i64,
+    /// CPU time since the container's start.
+    pub cpu_ns: u64,
+    pub working_set_bytes: u64,
+}
+
 #[async_trait]
 pub trait ContainerRuntime: Send + Sync {
     /// `containerd://1.6.20`.
     async fn version(&self) -> Result<String, RuntimeError>;
     async fn status(&self) -> Result<RuntimeStatus, RuntimeError>;
     async fn writable_layers(&self, uid: &str) -> Result<Vec<WritableLayer>, RuntimeError>;
+    /// Of every running container of a pod.
+    async fn container_stats(&self) -> Result<Vec<ContainerStats>, RuntimeError>;
     /// Every pod that has a sandbox or container here, by uid.
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError>;
     /// All of one pod.

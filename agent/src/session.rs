@@ -146,6 +146,7 @@ pub struct Session {
     phase: Phase,
     heartbeat_ms: u32,
     session_timeout_ms: u32,
+    usage_period_ms: u32,
     /// Key of a pod (its namespace and name) to (uid, revision).
     pods: BTreeMap<(String, String), (String, u64)>,
     objects: BTreeMap<ObjectKey, u64>,
@@ -161,6 +162,7 @@ impl Session {
             phase: Phase::Opening,
             heartbeat_ms: DEFAULT_HEARTBEAT_MS,
             session_timeout_ms: DEFAULT_SESSION_TIMEOUT_MS,
+            usage_period_ms: 0,
             pods: BTreeMap::new(),
             objects: BTreeMap::new(),
             removed: BTreeMap::new(),
@@ -178,6 +180,11 @@ impl Session {
 
     pub fn session_timeout_ms(&self) -> u32 {
         self.session_timeout_ms
+    }
+
+    /// 0 if the server takes no usage reports.
+    pub fn usage_period_ms(&self) -> u32 {
+        self.usage_period_ms
     }
 
     /// Whether the server has said Welcome.
@@ -315,6 +322,7 @@ impl Session {
         self.heartbeat_ms = or_default(welcome.heartbeat_ms, DEFAULT_HEARTBEAT_MS);
         self.session_timeout_ms =
             or_default(welcome.session_timeout_ms, DEFAULT_SESSION_TIMEOUT_MS);
+        self.usage_period_ms = welcome.usage_period_ms;
         self.phase = Phase::Snapshot;
         self.named.clear();
         Ok(Command::Welcomed {

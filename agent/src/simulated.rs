@@ -5,6 +5,7 @@
 
 mod exit;
 mod stand_in;
+mod usage;
 
 pub use stand_in::run_stand_ins;
 
@@ -273,6 +274,7 @@ struct SimulatedPod {
 
 impl SimulatedNode {
     async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
+        let (outbox, mut usage_due) = (self.outbox.clone(), Instant::now());
         loop {
             let next = self.due.first().map(|(at, _)| *at);
             tokio::select! {
@@ -285,6 +287,13 @@ impl SimulatedNode {
                     if let Some((_, uid)) = self.due.pop_first() {
                         self.proceed(&uid);
                     }
+                }
+                period = async {
+                    sleep_until(usage_due).await;
+                    outbox.usage_period().await
+                } => {
+                    outbox.usage(self.usage(period.as_millis() as u32));
+                    usage_due = Instant::now() + period;
                 }
             }
         }

@@ -107,7 +107,7 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(controllers::job::tracking::AbandonedPods),
         Box::new(controllers::job::ttl::TtlAfterFinished),
         // Autoscaling.
-
+        Box::new(controllers::autoscaler::Autoscalers { kinds: kinds() }),
         // Storage.
         Box::new(controllers::ephemeral_volume::EphemeralVolumes),
         Box::new(controllers::persistent_volume::ClaimBinder),

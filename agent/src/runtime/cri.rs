@@ -216,6 +216,13 @@ impl ContainerRuntime for CriRuntime {
             .collect())
     }
 
+    async fn container_stats(&self) -> Result<Vec<ContainerStats>, RuntimeError> {
+        let request = within(cri::ListContainerStatsRequest::default(), CALL_TIMEOUT);
+        let answer = self.runtime.clone().list_container_stats(request).await;
+        let stats = answer.map_err(error)?.into_inner().stats.into_iter();
+        Ok(stats.filter_map(responses::container_stats).collect())
+    }
+
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError> {
         let (sandboxes, containers) = self.listed(HashMap::new()).await?;
         let mut held: BTreeMap<String, PodSummary> = BTreeMap::new();

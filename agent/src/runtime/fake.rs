@@ -81,6 +81,10 @@ impl ContainerRuntime for FakeRuntime {
         Ok(Vec::new())
     }
 
+    async fn container_stats(&self) -> Result<Vec<ContainerStats>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError> {
         let inner = self.inner.lock().unwrap();
         Ok(inner

@@ -165,6 +165,7 @@ impl Link<'_> {
         if self.commands.send(connected).await.is_err() {
             return "the agent is shutting down".to_owned();
         }
+        self.outbox.set_usage_period(self.session.usage_period_ms());
         self.outbox.resend_all();
         // What is left of streams that the session before carried: their ids mean nothing here.
         while streams.try_recv().is_ok() {}

@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::proto::{self, AgentMessage, agent_message::Kind};
 
@@ -15,6 +16,7 @@ pub const MAX_EVENTS: usize = 512;
 pub struct Outbox {
     inner: Arc<Mutex<Inner>>,
     ready: Arc<Notify>,
+    usage_period_ms: watch::Sender<u32>,
 }
 
 #[derive(Default)]
@@ -28,6 +30,8 @@ struct Inner {
     unsent: BTreeSet<String>,
     node_unsent: bool,
     events: VecDeque<proto::PodEvent>,
+    /// Sent once: a new session soon gets a newer one.
+    usage: Option<proto::Usage>,
 }
 
 impl Outbox {
@@ -82,6 +86,23 @@ impl Outbox {
         inner.events.push_back(event);
         drop(inner);
         self.ready.notify_one();
+    }
+
+    pub fn usage(&self, usage: proto::Usage) {
+        self.lock().usage = Some(usage);
+        self.ready.notify_one();
+    }
+
+    /// 0 if the server takes no usage reports.
+    pub fn set_usage_period(&self, ms: u32) {
+        self.usage_period_ms.send_replace(ms);
+    }
+
+    /// How often the server wants a usage report. Waits until one wants any. Cancel-safe.
+    pub async fn usage_period(&self) -> Duration {
+        let mut period = self.usage_period_ms.subscribe();
+        let ms = period.wait_for(|ms| *ms > 0).await.map(|ms| *ms);
+        Duration::from_millis(ms.expect("the outbox holds the sender").into())
     }
 
     /// The pod's object is gone: there is nothing to report to.
@@ -142,6 +163,11 @@ impl Outbox {
                     kind: Some(Kind::PodStatus(status.clone())),
                 });
             }
+        }
+        if let Some(usage) = inner.usage.take() {
+            return Some(AgentMessage {
+                kind: Some(Kind::Usage(usage)),
+            });
         }
         inner.events.pop_front().map(|event| AgentMessage {
             kind: Some(Kind::PodEvent(event)),

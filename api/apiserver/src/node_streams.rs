@@ -1,10 +1,11 @@
-//! How the API reaches a node, for container logs and for the tunnels of exec, attach, port-forward and proxy.
+//! How the API reaches a node, for its usage, for container logs, and for the tunnels of exec, attach, port-forward and proxy.
 
-use agent_protocol::proto::TunnelRequest;
+use agent_protocol::proto::{TunnelRequest, Usage};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::Stream;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::io::DuplexStream;
@@ -16,6 +17,29 @@ pub trait NodeStreams: Send + Sync {
     async fn logs(&self, request: LogsRequest) -> Result<LogStream, StreamError>;
 
     async fn tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError>;
+
+    /// The latest report of each node that has a recent one, in the order of names.
+    async fn usage(&self, query: &UsageQuery) -> Vec<Usage>;
+}
+
+/// Narrows the usage reports. `None` stands for all.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UsageQuery {
+    pub node: Option<String>,
+    /// Those whose pods are wanted.
+    pub namespaces: Option<BTreeSet<String>>,
+}
+
+impl UsageQuery {
+    pub fn has_node(&self, name: &str) -> bool {
+        self.node.as_ref().is_none_or(|node| node == name)
+    }
+
+    pub fn has_namespace(&self, name: &str) -> bool {
+        self.namespaces
+            .as_ref()
+            .is_none_or(|all| all.contains(name))
+    }
 }
 
 pub type LogStream = Pin<Box<dyn Stream<Item = Result<Bytes, StreamError>> + Send>>;

@@ -8,7 +8,7 @@ use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
     component_status, connect, create, delete, delete_collection, discovery, patch, read,
-    subresources, update, virtual_kinds, watch,
+    resource_metrics, subresources, update, virtual_kinds, watch,
 };
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
@@ -244,6 +244,9 @@ async fn resource(
         .catalog
         .by_plural(&path.group, &path.version, &path.resource)
     else {
+        if resource_metrics::is_for(&call.catalog, &path.group) {
+            return Box::pin(resource_metrics::serve(call, &path)).await;
+        }
         return discovery::unknown(call, &path);
     };
     if path.too_long

@@ -1,7 +1,9 @@
-//! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs and tunnels, leadership,
+//! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs, tunnels, nodes' usage, leadership,
 //! log version, digests, disk usage, backup pins and the archive's position.
 
-use crate::agents::{Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, WeakHub};
+use crate::agents::{
+    Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, METHOD_USAGE, WeakHub,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use history::archive::{self, METHOD_ARCHIVED};
@@ -36,6 +38,7 @@ impl Peers {
             METHOD_SESSION_LIVENESS,
             METHOD_LOGS,
             METHOD_TUNNEL,
+            METHOD_USAGE,
             METHOD_LOG_VERSION,
             METHOD_REPLICATION_STATUS,
             METHOD_TRANSFER_LEADERSHIP,
@@ -97,6 +100,7 @@ impl Handler for Peers {
         body: Bytes,
     ) -> Result<ByteStream, Refusal> {
         match method {
+            METHOD_USAGE => self.hub()?.usage_for_peer(&body),
             METHOD_LOGS => self
                 .hub()?
                 .logs_for_peer(&body)

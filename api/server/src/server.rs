@@ -43,6 +43,8 @@ pub const STACK_BYTES: usize = 8 << 20;
 const CERTIFICATE_WARNING_EVERY: Duration = Duration::from_secs(86_400);
 /// How long a stop waits for leadership to move and the fold to be flushed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// For tests: how often agents report their usage and autoscalers read it.
+const USAGE_PERIOD_VARIABLE: &str = "RECKON_METRICS_PERIOD_MS";
 
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
@@ -142,6 +144,12 @@ pub async fn run_on(
             let damaged = error.is_corrupt();
             error.with_advice(&config.name, damaged)
         })?;
+    if let Ok(period) = std::env::var(USAGE_PERIOD_VARIABLE) {
+        match period.parse() {
+            Ok(ms) => parts.hub.set_usage_period(ms),
+            Err(error) => tracing::warn!(%error, "ignoring {USAGE_PERIOD_VARIABLE}"),
+        }
+    }
     let webhooks = HttpsWebhookClient::new(parts.replica.clone(), Arc::new(parts.hub.clone()));
     parts.api.registry().set_webhook_client(Arc::new(webhooks));
     tokio::spawn(warn_of_certificate_expiry(
@@ -281,7 +289,11 @@ impl Parts {
             let keeping = archive::run(replica.clone(), url, archiving.clone());
             background.push(tokio::spawn(keeping).abort_handle());
         }
-        let leading = tokio::spawn(controller_loop::run(registry, reconcilers, broken.clone()));
+        let leading = tokio::spawn(controller_loop::run(
+            hub.clone(),
+            reconcilers,
+            broken.clone(),
+        ));
         Ok(Self {
             replica,
             hub,

@@ -68,6 +68,10 @@ fn text(target: &str, answer: &Value) -> String {
     let present = &answer["state"];
     let mut state = state::waiting(&present["waiting"]);
     state += &deletion(&present["deletion"], present["exists"] == true);
+    if present["autoscaling"].is_object() {
+        state += "\nLast scaled by its autoscaler:\n";
+        state += &causes(&present["autoscaling"]);
+    }
     state += &state::scheduling(&present["scheduling"]);
     if !state.is_empty() {
         state += match answer["chain"][0]["change"].as_str() {

@@ -10,6 +10,7 @@ mod api;
 mod api_endpoints;
 mod atomic_apply;
 mod audit;
+mod autoscaling;
 mod backup;
 mod bad_input;
 mod clients;

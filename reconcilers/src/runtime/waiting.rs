@@ -79,6 +79,8 @@ pub enum Waiting {
     Content { left: usize },
     /// Dependents that block their owner's deletion.
     Dependents { left: usize },
+    /// The autoscaler cannot give its target the size that the metrics ask for.
+    Autoscaling { why: String },
     /// The cluster CIDR has no free range for the node.
     PodCidr,
     /// The node's Lease and status are not being renewed.
@@ -140,6 +142,7 @@ impl Waiting {
             Self::Released { .. } => "Released",
             Self::Content { .. } => "Content",
             Self::Dependents { .. } => "Dependents",
+            Self::Autoscaling { .. } => "Autoscaling",
             Self::PodCidr => "PodCidr",
             Self::Heartbeat => "Heartbeat",
             Self::EvictionRate { .. } => "EvictionRate",
@@ -240,6 +243,7 @@ impl fmt::Display for Waiting {
             Self::Released { why } => write!(f, "the volume is released: {why}"),
             Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
             Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
+            Self::Autoscaling { why } => f.write_str(why),
             Self::PodCidr => f.write_str("no pod CIDR is available"),
             Self::Heartbeat => f.write_str("the node has stopped sending heartbeats"),
             Self::EvictionRate { ahead } => write!(

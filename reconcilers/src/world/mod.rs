@@ -17,6 +17,7 @@ mod node_use;
 mod placements;
 mod pod;
 mod pod_volumes;
+mod readings;
 pub mod resource;
 pub mod selector_index;
 mod topology;
@@ -72,6 +73,8 @@ pub struct World {
     binds: OrdMap<Text, u64>,
     /// The reconcilers' stored configuration: see `config_key`.
     config: Option<Arc<Object>>,
+    /// By the uid of their autoscaler.
+    readings: OrdMap<Uuid, Arc<Object>>,
     readiness: NodeReadiness,
     declared: Indexes,
 }
@@ -113,7 +116,8 @@ impl World {
 
     /// Whether the world keeps anything of this resource's objects. It ignores most hidden resources.
     pub fn reads(resource: &str) -> bool {
-        !resource.starts_with('~') || [NODE_BINDS, CONFIG_RESOURCE].contains(&resource)
+        !resource.starts_with('~')
+            || [NODE_BINDS, CONFIG_RESOURCE, readings::READINGS].contains(&resource)
     }
 
     /// The key of the reconcilers' configuration, which the leader writes before its first round.
@@ -141,8 +145,10 @@ impl World {
         self.revision = event.revision();
         match &event.envelope.happened {
             EventKind::Objects(_) => {
+                let mut readings = Vec::new();
                 for folded in event.objects.iter().filter(|folded| folded.key.hidden()) {
                     self.set_hidden(&folded.key, folded.after.as_ref());
+                    readings.extend(self.reading_change(folded));
                 }
                 let objects = event.objects.iter().filter(|folded| !folded.key.hidden());
                 let changes = objects.map(|folded| {
@@ -155,7 +161,7 @@ impl World {
                         after,
                     })
                 });
-                changes.collect()
+                changes.chain(readings).collect()
             }
             EventKind::SessionOpened { node, server } => {
                 let session = Session {
@@ -430,6 +436,7 @@ impl World {
     }
 
     fn set_hidden(&mut self, key: &Key, object: Option<&Arc<Object>>) {
+        self.set_reading(key, object);
         if key.resource == CONFIG_RESOURCE {
             self.config = object.cloned();
         }

@@ -138,6 +138,7 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
             ..,
         ] => crate::batch::run(bed, &words, out),
         ["backends" | "published", ..] => crate::endpoints::run(bed, &words, out),
+        ["hpa", ref rest @ ..] => crate::autoscaling::run(bed, rest, out),
         ["gone"] => bed.confirm_gone(),
         ["advance", seconds] => bed.advance(seconds.parse::<i64>().unwrap() * 1000),
         ["round"] => {

@@ -8,6 +8,7 @@
     reason = "tests, whose helpers clippy does not know for such"
 )]
 
+mod autoscaling;
 mod batch;
 mod commands;
 mod endpoints;

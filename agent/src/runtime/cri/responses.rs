@@ -3,13 +3,31 @@
 use k8s_cri::v1 as cri;
 use serde_json::Value;
 
-use crate::runtime::{Image, LABEL_CONTAINER_NAME, RuntimeStatus, WritableLayer};
+use crate::runtime::{
+    ContainerStats, Image, LABEL_CONTAINER_NAME, LABEL_POD_NAME, LABEL_POD_NAMESPACE,
+    LABEL_POD_UID, RuntimeStatus, WritableLayer,
+};
 
 /// The conditions that every runtime must report, with their subjects in messages.
 const REQUIRED_CONDITIONS: [(&str, &str); 2] = [
     ("RuntimeReady", "container runtime"),
     ("NetworkReady", "container runtime network"),
 ];
+
+/// None for a container that has exited, and so has no cgroup, or that belongs to no pod.
+pub(super) fn container_stats(stats: cri::ContainerStats) -> Option<ContainerStats> {
+    let (mut attributes, cpu) = (stats.attributes?, stats.cpu?);
+    Some(ContainerStats {
+        name: attributes.labels.remove(LABEL_CONTAINER_NAME)?,
+        pod_namespace: attributes.labels.remove(LABEL_POD_NAMESPACE)?,
+        pod_name: attributes.labels.remove(LABEL_POD_NAME)?,
+        pod_uid: attributes.labels.remove(LABEL_POD_UID)?,
+        id: attributes.id,
+        time_ns: cpu.timestamp,
+        cpu_ns: cpu.usage_core_nano_seconds?.value,
+        working_set_bytes: stats.memory?.working_set_bytes?.value,
+    })
+}
 
 pub(super) fn status(response: cri::StatusResponse) -> RuntimeStatus {
     let conditions = response.status.unwrap_or_default().conditions;

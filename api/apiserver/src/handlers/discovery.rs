@@ -1,6 +1,7 @@
 //! The non-resource paths: discovery and OpenAPI, from the request's catalog, and version, health and metrics.
 
 use super::openapi;
+use super::resource_metrics::{self, discovery::with_group};
 use crate::request::RequestContext;
 use crate::request::negotiate::{Accept, Encoding};
 use crate::request::request_info::ResourcePath;
@@ -44,13 +45,16 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         ["apis"] => Ok(match Accept::aggregated(&call.accept_header()) {
             Some((encoding, form)) => aggregated(
                 call,
-                catalog.discovery().aggregated_groups(form),
+                &with_group(catalog, catalog.discovery().aggregated_groups(form)),
                 encoding,
                 form,
             ),
-            None => document(call, catalog.discovery().groups())?,
+            None => document(call, &with_group(catalog, catalog.discovery().groups()))?,
         }),
         ["api", version] => found(call, catalog.discovery().resources("", version)),
+        ["apis", group, path @ ..] if resource_metrics::is_for(catalog, group) => {
+            found(call, resource_metrics::discovery::document(path).as_ref())
+        }
         ["apis", group] => catalog
             .discovery()
             .group(group)

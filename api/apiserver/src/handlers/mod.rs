@@ -17,6 +17,7 @@ pub(crate) mod log;
 mod openapi;
 pub(crate) mod patch;
 pub(crate) mod read;
+pub(crate) mod resource_metrics;
 pub(crate) mod subresources;
 pub(crate) mod update;
 pub(crate) mod virtual_kinds;

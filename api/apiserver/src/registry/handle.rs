@@ -117,7 +117,10 @@ impl Registry {
                     .map(|object| object.to_value());
                 let kind = kind.pinned_to(text(&stored.unwrap_or_default()["apiVersion"]));
                 // The object that it replaces is read with today's defaults.
-                if let Operation::Update(object) | Operation::Status(object) = &mut operation {
+                if let Operation::Update(object)
+                | Operation::Status(object)
+                | Operation::Scale(object) = &mut operation
+                {
                     *object = kind.from_storage(object.take())?;
                 }
                 Ok(Write::new(&kind, key, operation))

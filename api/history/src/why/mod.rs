@@ -4,6 +4,7 @@
 //! agent or a server has no cause and ends the chain. If the chain reaches the horizon, the links up to there are returned.
 //! `state` adds the object's present state. docs/debugging.md describes the fields.
 
+mod autoscaling;
 mod deletion;
 mod eviction;
 mod pod;

@@ -1,6 +1,6 @@
 //! The present state of an object: how it came to be deleted, what it waits for, and how it was scheduled.
 
-use super::{deletion, pod};
+use super::{autoscaling, deletion, pod};
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Key, View};
@@ -46,6 +46,9 @@ pub(super) async fn of(
     blocking(|| {
         let world = World::from_view(view, &all_indexes());
         state["waiting"] = Value::Array(waiting(&world, key, view));
+        if let Some(rescale) = autoscaling::last_rescale(call, &world, key)? {
+            state["autoscaling"] = rescale;
+        }
         state["scheduling"] = match pod::pending(&world, key, view.clock) {
             Some(pending) => pending,
             None if pod::is_bound(&world, key) => {

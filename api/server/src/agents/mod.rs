@@ -14,6 +14,7 @@ mod service;
 mod session;
 mod session_liveness;
 mod streams;
+mod usage;
 mod volumes;
 
 pub use identity::AgentIdentity;
@@ -23,12 +24,13 @@ pub use session::SessionEnd;
 pub use session_liveness::METHOD_SESSION_LIVENESS;
 pub use streams::METHOD_LOGS;
 pub use streams::tunnel::METHOD_TUNNEL;
+pub use usage::METHOD_USAGE;
 
 use agent_protocol::proto::ServerMessage;
 use apiserver::registry::Registry;
 use replica::Replica;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -51,6 +53,7 @@ impl WeakHub {
 struct Inner {
     registry: Registry,
     grace: Duration,
+    usage_period_ms: AtomicU32,
     sessions: Mutex<BTreeMap<String, Session>>,
     router: mpsc::Sender<route::Follow>,
     liveness: Mutex<session_liveness::Liveness>,
@@ -67,6 +70,7 @@ struct Session {
     heard: Instant,
     streams: BTreeMap<u64, streams::Open>,
     serves_tunnels: bool,
+    usage: Option<usage::Report>,
     /// Set to true to end the session: superseded, or this server hears no leader.
     end: watch::Sender<bool>,
 }
@@ -79,6 +83,7 @@ impl Hub {
         let hub = Self(Arc::new(Inner {
             registry,
             grace,
+            usage_period_ms: AtomicU32::new(usage::DEFAULT_PERIOD_MS),
             sessions: Mutex::default(),
             router,
             liveness: Mutex::default(),

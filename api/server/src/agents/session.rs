@@ -84,6 +84,7 @@ impl Hub {
             heard: Instant::now(),
             streams: BTreeMap::new(),
             serves_tunnels: hello.serves_tunnels,
+            usage: None,
             end: end.clone(),
         };
         if !self.hold(&node, held) {
@@ -180,6 +181,7 @@ impl Hub {
             cluster_id: replica.view().cluster.to_string(),
             revision: replica.view().revision,
             heartbeat_ms: HEARTBEAT_MS,
+            usage_period_ms: self.usage_period().as_millis() as u32,
             session_timeout_ms: SESSION_TIMEOUT.as_millis() as u32,
             lineage: Some(lineage_of(&replica.view())),
         };
@@ -231,6 +233,7 @@ impl Hub {
                     }
                 }
                 agent_message::Kind::StreamData(data) => self.stream_data(node, data),
+                agent_message::Kind::Usage(usage) => self.keep_usage(node, epoch, usage),
                 agent_message::Kind::PodStatus(status) => reports.pod_status(status),
                 agent_message::Kind::PodGone(gone) => reports.pod_gone(gone),
                 agent_message::Kind::NodeStatus(status) => reports.node_status(status),

@@ -8,10 +8,12 @@ pub(super) mod tunnel;
 use super::Hub;
 use super::outbound::message;
 use agent_protocol::proto::{
-    Logs, StreamClose, StreamCredit, StreamData, StreamOpen, TunnelRequest, server_message::Kind,
-    stream_open,
+    Logs, StreamClose, StreamCredit, StreamData, StreamOpen, TunnelRequest, Usage,
+    server_message::Kind, stream_open,
 };
-use apiserver::node_streams::{LogStream, LogsRequest, NodeStreams, StreamError, Tunnel};
+use apiserver::node_streams::{
+    LogStream, LogsRequest, NodeStreams, StreamError, Tunnel, UsageQuery,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -35,6 +37,10 @@ impl NodeStreams for Hub {
 
     async fn tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError> {
         self.open_tunnel(request).await
+    }
+
+    async fn usage(&self, query: &UsageQuery) -> Vec<Usage> {
+        self.gather_usage(query).await
     }
 }
 

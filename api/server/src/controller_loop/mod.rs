@@ -6,11 +6,12 @@
 mod admission;
 mod broken;
 mod propose;
+mod readings;
 mod term;
 
 pub use broken::BrokenDecisions;
 
-use apiserver::registry::Registry;
+use crate::agents::Hub;
 use eventstore::Event;
 use eventstore_disk::Events;
 use propose::Proposer;
@@ -59,11 +60,9 @@ pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> 
 }
 
 /// Runs until the task is aborted.
-pub async fn run(
-    registry: Registry,
-    mut config: Config,
-    broken: BrokenDecisions,
-) -> Result<(), LeaderError> {
+pub async fn run(hub: Hub, mut config: Config, broken: BrokenDecisions) -> Result<(), LeaderError> {
+    let registry = hub.registry().clone();
+    let mut collector = readings::Collector::new(hub);
     // The reconcilers read the custom kinds from their definitions.
     let catalog = registry.catalogs().base();
     config.kinds = Vec::from_iter(catalog.served().iter().map(|kind| ServedKind {
@@ -92,6 +91,7 @@ pub async fn run(
         this.wait(&mut events).await?;
         this.follow_leadership().await;
         if let Some(term) = &mut this.term {
+            collector.poll(&this.world, &this.wanted.kinds);
             term.step(&this.shared, &this.world).await?;
         }
     }

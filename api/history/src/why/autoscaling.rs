@@ -1,0 +1,45 @@
+//! The last time that an autoscaler scaled an object. Its chain of causes leads to the reading.
+
+use super::chain;
+use apiserver::request::RequestContext;
+use apiserver::response::past_error;
+use eventstore::{Actor, Key, Object};
+use eventstore_disk::ReadError;
+use kinds::error::StatusError;
+use reconcilers::{World, autoscaler};
+use serde_json::Value;
+
+/// Versions that are searched. Most versions of a workload are changes of its status.
+const MAX_VERSIONS: usize = 1_024;
+
+/// `{"chain", "complete"}`. None unless an autoscaler targets the object and has scaled it lately.
+pub(super) fn last_rescale(
+    call: &RequestContext,
+    world: &World,
+    key: &Key,
+) -> Result<Option<Value>, StatusError> {
+    let target = world.get(key);
+    if target.is_none_or(|target| autoscaler::autoscalers_of(world, target).is_empty()) {
+        return Ok(None);
+    }
+    let store = call.replica().store();
+    let generation = |object: &Object| object.to_value()["metadata"]["generation"].take();
+    for version in store.history(key, None, MAX_VERSIONS).map_err(past_error)? {
+        let (Some(before), Some(after)) = (&version.before, &version.after) else {
+            break;
+        };
+        if generation(before) == generation(after) {
+            continue;
+        }
+        let event = match store.event_at(version.revision) {
+            Ok(Some(event)) => event,
+            Ok(None) | Err(ReadError::Compacted { .. }) => break,
+            Err(error) => return Err(past_error(error)),
+        };
+        if matches!(&event.envelope.actor, Actor::Reconciler { name, .. } if *name == autoscaler::NAME)
+        {
+            return chain(call, key.clone(), version.revision).map(Some);
+        }
+    }
+    Ok(None)
+}
