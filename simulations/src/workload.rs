@@ -1,5 +1,7 @@
-//! The client workload: `client` writes and reads, and `informer` lists and watches. This file sends their requests and records the responses.
+//! The client workload: `client` writes and reads, `informer` lists and watches, and `applications` uses the controllers.
+//! This file sends their requests and records the responses.
 
+pub mod applications;
 pub mod client;
 pub mod informer;
 

@@ -1,10 +1,66 @@
-//! Once the faults end, the cluster converges: all servers have the same revision and digest, every Deployment has its replicas
-//! available, every node is ready, and the log format version is the highest that all servers support.
+//! Once the faults end, the cluster converges: all servers have the same revision and digest, every workload has its replicas
+//! available, every Job is finished, every node is ready, and the log format version is the highest that all servers support.
 
 use super::Violation;
-use eventstore::{Object, View};
+use eventstore::{Time, View};
 use serde_json::Value;
-use std::sync::Arc;
+use types::json::{items, text};
+
+/// (resource, whether an object of it is at its desired state).
+type Row = (&'static str, fn(&Value, &View) -> bool);
+
+const ROWS: [Row; 11] = [
+    ("nodes", |node, _| has_condition(node, "Ready")),
+    ("apps/deployments", |set, _| is_rolled_out(set)),
+    ("apps/statefulsets", |set, _| is_rolled_out(set)),
+    ("replicationcontrollers", |set, _| {
+        all_equal(
+            set,
+            &set["spec"]["replicas"],
+            &["replicas", "availableReplicas"],
+        )
+    }),
+    ("apps/daemonsets", |set, view| {
+        let nodes = view.list("nodes", None).count();
+        all_equal(
+            set,
+            &nodes.into(),
+            &["updatedNumberScheduled", "numberAvailable"],
+        )
+    }),
+    ("batch/jobs", |job, _| {
+        has_condition(job, "Complete") || has_condition(job, "Failed")
+    }),
+    // The workload's schedule is every minute.
+    ("batch/cronjobs", |cron, view| {
+        let created = &cron["metadata"]["creationTimestamp"];
+        let times = [created, &cron["status"]["lastScheduleTime"]];
+        let last = times
+            .iter()
+            .filter_map(|time| Time::parse(text(time)))
+            .max();
+        last.is_some_and(|last| view.clock.since_ms(last) <= 60_000)
+    }),
+    ("policy/poddisruptionbudgets", |budget, view| {
+        let pods = view.list("pods", Some(text(&budget["metadata"]["namespace"])));
+        let labels = &budget["spec"]["selector"]["matchLabels"];
+        let pods = pods.filter(|pod| pod.to_value()["metadata"]["labels"]["app"] == labels["app"]);
+        all_equal(budget, &pods.count().into(), &["currentHealthy"])
+    }),
+    ("resourcequotas", |quota, view| {
+        let namespace = Some(text(&quota["metadata"]["namespace"]));
+        let maps = view.list("configmaps", namespace).count();
+        text(&quota["status"]["used"]["configmaps"]) == maps.to_string()
+    }),
+    ("autoscaling/horizontalpodautoscalers", |autoscaler, _| {
+        let status = &autoscaler["status"];
+        has_condition(autoscaler, "AbleToScale")
+            && status["currentReplicas"] == status["desiredReplicas"]
+    }),
+    ("pods", |pod, _| {
+        pod["metadata"]["deletionTimestamp"].is_null() && pod["status"]["phase"] != "Pending"
+    }),
+];
 
 /// Why it has not converged yet; None when it has.
 pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
@@ -23,40 +79,32 @@ pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
     if first.level != eventstore::MAX_SUPPORTED_VERSION {
         return Some(format!("the log format version is still {}", first.level));
     }
-    let deployments = first.list("apps/deployments", None).find_map(deployment);
-    deployments.or_else(|| first.list("nodes", None).find_map(node))
+    ROWS.iter().find_map(|(resource, is_done)| {
+        let mut objects = first
+            .list(resource, None)
+            .map(|object| (&object.key, object.to_value()));
+        let (key, object) = objects.find(|(_, object)| !is_done(object, first))?;
+        Some(format!("{key} has the status {}", object["status"]))
+    })
 }
 
 pub fn violation(missing: String) -> Violation {
     Violation::new("convergence", missing)
 }
 
-fn deployment(object: &Arc<Object>) -> Option<String> {
-    let value = object.to_value();
-    let (spec, status) = (&value["spec"], &value["status"]);
-    let wanted = spec["replicas"].as_i64().unwrap_or(1);
-    let count = |field: &str| status[field].as_i64().unwrap_or(0);
-    let observed = status["observedGeneration"] == value["metadata"]["generation"];
-    let done = observed
-        && count("availableReplicas") == wanted
-        && count("updatedReplicas") == wanted
-        && count("replicas") == wanted;
-    (!done).then(|| {
-        format!(
-            "{} wants {wanted} replicas, but its status is {status}",
-            object.key
-        )
-    })
+fn is_rolled_out(set: &Value) -> bool {
+    let counts = ["replicas", "updatedReplicas", "availableReplicas"];
+    all_equal(set, &set["spec"]["replicas"], &counts)
 }
 
-fn node(object: &Arc<Object>) -> Option<String> {
-    let value = object.to_value();
-    let conditions = value["status"]["conditions"].as_array();
-    let ready = conditions
-        .into_iter()
-        .flatten()
-        .find(|condition| condition["type"] == "Ready")
-        .map(|condition| &condition["status"]);
-    let ready = ready.and_then(Value::as_str) == Some("True");
-    (!ready).then(|| format!("{} is not ready", object.key))
+/// Whether the status is of the current generation, and each of these fields has the wanted count.
+fn all_equal(object: &Value, wanted: &Value, fields: &[&str]) -> bool {
+    let status = &object["status"];
+    let has = |field: &&str| wanted.as_u64() == Some(status[field].as_u64().unwrap_or(0));
+    status["observedGeneration"] == object["metadata"]["generation"] && fields.iter().all(has)
+}
+
+fn has_condition(object: &Value, kind: &str) -> bool {
+    let mut conditions = items(&object["status"]["conditions"]).iter();
+    conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
 }

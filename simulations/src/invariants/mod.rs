@@ -20,6 +20,7 @@ pub mod restored;
 pub mod time_goes_on;
 pub mod unfenced;
 pub mod watched;
+pub mod workloads;
 
 use eventstore::Event;
 
@@ -52,6 +53,7 @@ pub fn of_history() -> Vec<Box<dyn OfHistory>> {
         Box::<fenced::Fenced>::default(),
         Box::<bound_once::BoundOnce>::default(),
         Box::<capacity::Capacity>::default(),
+        Box::<workloads::Workloads>::default(),
         Box::<time_goes_on::TimeGoesOn>::default(),
     ]
 }
