@@ -13,6 +13,7 @@ mod namespace_lifecycle;
 mod node_binds;
 mod overlay;
 mod plugin;
+mod pod_security;
 mod policy_version;
 mod priority;
 mod resource_quota;
@@ -43,6 +44,7 @@ impl Chain {
             )),
             Arc::new(priority::Priority),
             Arc::new(service_account::ServiceAccount),
+            Arc::new(pod_security::PodSecurity),
             Arc::new(default_class::STORAGE),
             Arc::new(storage_protection::StorageProtection),
             Arc::new(claim_resize::ClaimResize),

@@ -4,6 +4,7 @@ mod addresses;
 mod classes;
 mod evictions;
 mod limit_ranges;
+mod pod_security;
 mod quotas;
 mod replicas;
 mod requests;
