@@ -28,7 +28,6 @@ const CONFIG_MAPS: &str = "configmaps";
 pub struct Workloads {
     objects: Objects,
     affinity: affinity::Affinity,
-    budgets: budgets::Budgets,
     cron_once: cron_once::CronOnce,
     job_completions: job_completions::JobCompletions,
 }
@@ -98,7 +97,7 @@ impl Workloads {
             PODS => {
                 stateful_identity::check(objects, &change)?;
                 self.affinity.check(objects, &change)?;
-                self.budgets.check(objects, &change)?;
+                budgets::check(objects, &change)?;
                 self.job_completions.check(objects, &change)
             }
             JOBS => self.cron_once.check(&change),
