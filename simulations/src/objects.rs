@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 pub const NAMESPACE: &str = "default";
 /// Of the ConfigMaps.
 pub const MAPS: &str = "configmaps";
+/// The Deployment whose replicas an autoscaler sets.
+pub const AUTOSCALED: &str = "scaled";
 /// The name of the restore workload's hold on history.
 pub const HOLD: &str = "audit";
 

@@ -5,6 +5,7 @@
 
 use super::Violation;
 use crate::fakes::{SimClock, SimDisks, SimRng};
+use crate::objects::AUTOSCALED;
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
 use history::archive::{Archive, StoreSource, merge, write};
@@ -21,7 +22,9 @@ const OBSERVED: [&str; 4] = [
     "nodes",
 ];
 /// What the cluster makes itself, again where a restore takes it away: resource and name, or all of a resource.
-const MADE_AGAIN: [(&str, Option<&str>); 4] = [
+const MADE_AGAIN: [(&str, Option<&str>); 5] = [
+    // By their StatefulSet.
+    ("persistentvolumeclaims", None),
     ("configmaps", Some("kube-root-ca.crt")),
     ("serviceaccounts", Some("default")),
     ("services", Some("kubernetes")),
@@ -150,7 +153,9 @@ pub fn desired_in(
         .resources()
         .filter(|resource| !resource.starts_with('~') && !OBSERVED.contains(&resource.as_str()))
         // They follow the addresses of Services, which a restore may change.
-        .filter(|resource| *resource != "networking.k8s.io/ipaddresses");
+        .filter(|resource| *resource != "networking.k8s.io/ipaddresses")
+        // A restore keeps them for their data. Convergence shows that the claims have found them again.
+        .filter(|resource| *resource != "persistentvolumes");
     let mut all = Desired::new();
     for resource in resources {
         let page = store.list_at(resource, namespace, revision, .., usize::MAX);
@@ -166,7 +171,9 @@ pub fn desired_in(
 /// None: it was being deleted, which is nobody's wish, or what has made it makes it again.
 fn desired(object: &Object) -> Option<Wish> {
     let mut value = object.to_value();
-    if object.is_terminating() || has_controller(&value) {
+    let is_generated =
+        value["metadata"]["labels"]["endpoints.kubernetes.io/managed-by"].is_string();
+    if object.is_terminating() || has_controller(&value) || is_generated {
         return None;
     }
     let ended = has_ended(object, &value);
@@ -188,12 +195,18 @@ fn desired(object: &Object) -> Option<Wish> {
     if let Some(kept) = kept.as_object_mut() {
         kept.retain(|_, value| !matches!(value, Value::Null) && *value != json!({}));
     }
+    if object.key.resource == "persistentvolumeclaims" {
+        // Its annotations and finalizers record the progress of its binding.
+        kept = json!({"labels": kept["labels"]});
+    }
     value["metadata"] = kept;
     // Where it runs, and under which address it is reached, is of now; whether it is to have one is not.
     let of_now: &[&str] = match &*object.key.resource {
         "pods" => &["nodeName"],
         "services" if value["spec"]["clusterIP"] == "None" => &[],
         "services" => &["clusterIP", "clusterIPs"],
+        "persistentvolumeclaims" => &["volumeName", "storageClassName"],
+        "apps/deployments" if object.key.name == AUTOSCALED => &["replicas"],
         _ => &[],
     };
     if let Some(spec) = value.get_mut("spec").and_then(Value::as_object_mut) {
@@ -201,19 +214,22 @@ fn desired(object: &Object) -> Option<Wish> {
             .iter()
             .for_each(|field| drop(spec.shift_remove(*field)));
     }
-    if &*object.key.resource == "pods" {
-        forget_drawn(&mut value);
+    if matches!(&*object.key.resource, "pods" | "batch/jobs") {
+        forget_drawn(&mut value, &object.uid().to_string());
     }
     let object = value;
     Some(Wish { object, ended })
 }
 
-/// The volume's name, where it is told and where it is mounted: a pod that was made again has another.
-fn forget_drawn(value: &mut Value) {
+/// Removes what differs in an object that was created again: the name of a pod's token volume, and the uid in a Job's labels.
+fn forget_drawn(value: &mut Value, uid: &str) {
     match value {
         Value::String(name) if name.starts_with(TOKEN_VOLUME) => name.truncate(TOKEN_VOLUME.len()),
-        Value::Array(list) => list.iter_mut().for_each(forget_drawn),
-        Value::Object(fields) => fields.values_mut().for_each(forget_drawn),
+        Value::String(text) if text == uid => text.clear(),
+        Value::Array(list) => list.iter_mut().for_each(|item| forget_drawn(item, uid)),
+        Value::Object(fields) => fields
+            .values_mut()
+            .for_each(|field| forget_drawn(field, uid)),
         _ => {}
     }
 }

@@ -8,6 +8,7 @@ use super::Answer;
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::members::Asks;
+use crate::objects::AUTOSCALED;
 use futures::future::join_all;
 use http::{Method, StatusCode};
 use objects::{APPS, LIMITED, path};
@@ -75,7 +76,7 @@ impl Applications {
         let workloads = [
             ("statefulsets", "db"),
             ("daemonsets", "logs"),
-            ("deployments", "scaled"),
+            ("deployments", AUTOSCALED),
         ];
         let (resource, name) = workloads[self.rng.below(3) as usize];
         let load = format!("{}m", 10 + 100 * self.rng.below(3));

@@ -2,6 +2,7 @@
 //!
 //! Whatever the faults have done, all of them fit on the nodes again: a pod that needs a particular node has a high priority.
 
+use crate::objects::AUTOSCALED;
 use serde_json::{Value, json};
 
 pub const APPS: &str = "apps";
@@ -30,7 +31,7 @@ pub fn initial() -> Vec<(String, Value)> {
     let service = json!({"selector": {"app": "api"}, "ports": [{"port": 80}]});
     let cron = json!({"schedule": "* * * * *", "successfulJobsHistoryLimit": 1, "jobTemplate": {"spec": job(1, 1, false)}});
     let autoscaler = json!({
-        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "scaled"}, "maxReplicas": 3,
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": AUTOSCALED}, "maxReplicas": 3,
         "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": {"type": "AverageValue", "averageValue": "100m"}}}],
         "behavior": {"scaleDown": {"stabilizationWindowSeconds": 30}},
     });
@@ -66,11 +67,11 @@ pub fn initial() -> Vec<(String, Value)> {
         (path("", APPS, "services"), named("api", service)),
         (
             path("apps/v1", APPS, "deployments"),
-            named("scaled", workload("scaled")),
+            named(AUTOSCALED, workload(AUTOSCALED)),
         ),
         (
             path("autoscaling/v2", APPS, "horizontalpodautoscalers"),
-            named("scaled", autoscaler),
+            named(AUTOSCALED, autoscaler),
         ),
         (path("batch/v1", APPS, "cronjobs"), named("report", cron)),
     ]
