@@ -12,7 +12,7 @@
 //! Each `USAGE` is for one bound pod in the order of names, and the last for all others. It is `-` for no report, or `CPU[/MEMORY]` for
 //! each container, joined by commas.
 
-use crate::commands::{self, json_from};
+use super::commands::{self, json_from};
 use crate::testbed::{Bed, deployment, merge};
 use eventstore::Time;
 use reconcilers::autoscaler::{self, ContainerUsage, PodUsage, Usage};

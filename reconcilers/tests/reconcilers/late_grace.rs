@@ -1,14 +1,8 @@
 //! Pods with a finalizer that outlived their grace period at log level 2, where the grace can no longer be set to 0.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, node, pod};
 use eventstore::{Key, VERSION_LATE_GRACE};
 use serde_json::json;
-use testbed::{Bed, node, pod};
 
 #[test]
 fn stuck_pods_cause_no_writes_at_level_2_and_go_with_their_finalizer_at_level_3() {

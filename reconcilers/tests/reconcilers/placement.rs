@@ -1,15 +1,9 @@
 //! The scheduler at size: no node is overcommitted by its binds, pods of one owner spread evenly, and the same world gives the same binds.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, deployment, node, pod};
 use eventstore::Key;
 use serde_json::json;
 use std::collections::BTreeMap;
-use testbed::{Bed, deployment, node, pod};
 
 const NODES: usize = 200;
 const PODS: i64 = 1000;

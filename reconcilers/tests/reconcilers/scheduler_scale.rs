@@ -1,14 +1,11 @@
 //! The scheduler under load: sampling of large clusters, waking and back-off, and random histories against its invariants.
 
-#![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
-mod testbed;
-
+use crate::testbed::{Bed, merge, node, pod};
 use eventstore::{Change, Intent, Key, Mutation};
 use reconcilers::scheduler::{NAME, Scheduler};
 use reconcilers::{Limits, RoundOutcome, run_round};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use testbed::{Bed, merge, node, pod};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
 const HOST: &str = "kubernetes.io/hostname";

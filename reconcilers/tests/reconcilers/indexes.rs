@@ -1,11 +1,6 @@
 //! Declared indexes, shown with a controller for a resource that the crate does not know.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "clippy does not recognise the helpers of tests"
-)]
-mod testbed;
-
+use crate::testbed::Bed;
 use eventstore::{Intent, Key, Text, Time};
 use kinds::kind;
 use kinds::schema::SchemaSet;
@@ -15,7 +10,6 @@ use reconcilers::{
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
-use testbed::Bed;
 
 const BUNDLES: &str = "example.com/bundles";
 

@@ -1,17 +1,11 @@
 //! Kinds that are decoded on demand: a failure is reported for the key, and a write keeps the fields that the types do not know.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "clippy does not recognise the helpers of tests"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, deployment, node};
 use eventstore::Key;
 use reconcilers::resource::{
     DEPLOYMENTS, ENDPOINT_SLICES, EVENTS, NAMESPACES, NODES, PODS, REPLICA_SETS, SERVICES,
 };
 use serde_json::{Value, json};
-use testbed::{Bed, deployment, node};
 
 fn put(bed: &mut Bed, resource: &str, name: &str, mut object: Value) -> Key {
     let namespace = if resource == NAMESPACES {

@@ -1,18 +1,12 @@
 //! An object that can't be read as its kind, or whose decision panics, is set aside with a reason; everything else goes on.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, deployment, node, pod};
 use eventstore::{Key, Time};
 use reconcilers::{
     Decision, Limits, Reconciler, Reconcilers, RoundState, Triggers, WorkQueue, World, resource,
     run_round,
 };
 use serde_json::json;
-use testbed::{Bed, deployment, node, pod};
 
 #[test]
 fn skips_what_it_cannot_read() {

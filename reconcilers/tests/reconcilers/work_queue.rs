@@ -1,17 +1,11 @@
 //! The work queue's parked keys and back-off.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "clippy does not recognise the helpers of tests"
-)]
-mod testbed;
-
+use crate::testbed::Bed;
 use eventstore::{Key, Time};
 use reconcilers::{
     Decision, Limits, Reconciler, Reconcilers, RoundState, Triggers, World, run_round,
 };
 use serde_json::json;
-use testbed::Bed;
 
 const NAME: &str = "test";
 

@@ -1,11 +1,6 @@
 //! Controllers and admission: refused writes, decisions that a webhook delayed, and defaults that only a ReplicaSet has.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "clippy does not recognise the helpers of tests"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, deployment, node, pod};
 use eventstore::Key;
 use kinds::admission::{self, Attributes, Chain, Effects, Overlay, Plugin};
 use kinds::kind::Checked;
@@ -13,7 +8,6 @@ use reconcilers::resource::{DEPLOYMENTS, EVENTS, NODES, PODS, REPLICA_SETS, SERV
 use reconcilers::{Decided, Limits, RoundState, confirm, run_round};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use testbed::{Bed, deployment, node, pod};
 
 struct Denies(&'static str, admission::Verb);
 

@@ -1,18 +1,12 @@
 //! Declared triggers: which controllers see a change, and which keys it enqueues.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "clippy does not recognise the helpers of tests"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, node, pod};
 use eventstore::{Key, Time};
 use reconcilers::{
     Decision, Limits, Reconciler, Reconcilers, RoundState, Triggers, World, resource, run_round,
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
-use testbed::{Bed, node, pod};
 
 const WIDGETS: &str = "example.com/widgets";
 const PARTS: &str = "example.com/parts";

@@ -9,7 +9,7 @@
 //! | `storage provision CLAIM [JSON]` | as an external provisioner, creates `pv-CLAIM` on the claim's selected node |
 //! | `storage show` | the phases and the references of all claims and volumes |
 
-use crate::commands::{json_from, key, refused};
+use super::commands::{json_from, key, refused};
 use crate::testbed::{Bed, merge, pod};
 use serde_json::{Value, json};
 use std::fmt::Write;

@@ -22,7 +22,7 @@
 //! | `quietly settle` | the same without printing |
 //! | `show`, `cat KEY [field …]`, `column RESOURCE field …`, `events`, `waiting` | look |
 
-use crate::show::show;
+use super::show::show;
 use crate::testbed::{Bed, deployment, merge, node, pod, pod_spec};
 use eventstore::Key;
 use serde_json::{Value, json};
@@ -50,8 +50,8 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
             }
             bed.put(&Key::new("nodes", "", name), &object);
         }
-        ["nodes", ref words @ ..] => crate::nodes::run(bed, words, out),
-        ["scheduler", ref rest @ ..] => crate::scheduling::run(bed, rest, out),
+        ["nodes", ref words @ ..] => super::nodes::run(bed, words, out),
+        ["scheduler", ref rest @ ..] => super::scheduling::run(bed, rest, out),
         ["session", name, "open"] => bed.open_session(name),
         ["session", name, "lost"] => bed.lose_session(name),
         ["deployment", name, replicas, image] => {
@@ -132,13 +132,13 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
                 .iter()
                 .for_each(|key| bed.make_unready(key));
         }
-        ["storage", ref words @ ..] => crate::storage::run(bed, words, out),
+        ["storage", ref words @ ..] => super::storage::run(bed, words, out),
         [
             "job" | "cronjob" | "exit" | "failover" | "jobs" | "reported",
             ..,
-        ] => crate::batch::run(bed, &words, out),
-        ["backends" | "published", ..] => crate::endpoints::run(bed, &words, out),
-        ["hpa", ref rest @ ..] => crate::autoscaling::run(bed, rest, out),
+        ] => super::batch::run(bed, &words, out),
+        ["backends" | "published", ..] => super::endpoints::run(bed, &words, out),
+        ["hpa", ref rest @ ..] => super::autoscaling::run(bed, rest, out),
         ["gone"] => bed.confirm_gone(),
         ["advance", seconds] => bed.advance(seconds.parse::<i64>().unwrap() * 1000),
         ["round"] => {

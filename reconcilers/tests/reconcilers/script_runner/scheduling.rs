@@ -8,7 +8,7 @@
 //! | `pods` | prints each pod's node, or its nomination and why it waits |
 //! | `scores POD` | prints the scores that a pending pod would give the nodes |
 
-use crate::commands::{json_from, refused};
+use super::commands::{json_from, refused};
 use crate::testbed::{Bed, merge, node, pod};
 use eventstore::Key;
 use kinds::resources::scheduling::configuration::definition;

@@ -1,16 +1,10 @@
 //! Node IPAM with thousands of nodes, and with writes that race a round.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, node};
 use eventstore::Key;
 use reconcilers::{Limits, run_round};
 use serde_json::json;
 use std::collections::BTreeSet;
-use testbed::{Bed, node};
 
 fn bed(cluster_cidr: &str) -> Bed {
     let mut bed = Bed::new();

@@ -8,7 +8,7 @@
 //! | `jobs` | shows CronJobs, Jobs and their pods |
 //! | `reported KIND` | shows the Events about this kind, without generated suffixes |
 
-use crate::commands::{json_from, refused};
+use super::commands::{json_from, refused};
 use crate::testbed::{Bed, merge};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -1,11 +1,6 @@
 //! The scheduler's plugin interface: a plugin defined here filters, scores and reserves beside the built-in ones.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "test helpers, which clippy does not recognize as test code"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, merge, node, pod};
 use eventstore::{Intent, Key};
 use reconcilers::scheduler::{
     Caching, Cycle, MAX_SCORE, NodeInfo, Plugin, PreFilter, Profile, Scheduler, Unfit,
@@ -15,7 +10,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use testbed::{Bed, merge, node, pod};
 
 /// Needs the node label `rack`, prefers the highest rack, and gives each node one pod a round. Pods labelled `exempt` skip the filter.
 #[derive(Clone, Default)]

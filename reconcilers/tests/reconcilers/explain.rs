@@ -1,13 +1,10 @@
 //! The scheduler's traces and the reasons for waiting, which `reckon why` shows.
 
-#![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
-mod testbed;
-
+use crate::testbed::{Bed, node, pod};
 use eventstore::{Intent, Key};
 use reconcilers::scheduler::Scheduler;
 use reconcilers::{Limits, Waiting, run_round, waiting_for};
 use serde_json::json;
-use testbed::{Bed, node, pod};
 
 fn put_pod(bed: &mut Bed, name: &str, cpu: &str) -> Key {
     let key = Key::new("pods", "default", name);

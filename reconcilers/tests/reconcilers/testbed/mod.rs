@@ -3,8 +3,6 @@
 //! What users, agents and the API do is done by `act`; what reconcilers say is proposed as the leader would. After each event the folded
 //! world is compared with the one made afresh from the view now and then, and after `settle` a new leader must find nothing to do.
 
-#![allow(dead_code)]
-
 mod admission;
 mod client;
 

@@ -1,6 +1,6 @@
 //! The command `show`: a summary of Deployments, ReplicaSets, pods, nodes and EndpointSlices.
 
-use crate::commands::is_ready;
+use super::commands::is_ready;
 use crate::testbed::Bed;
 use serde_json::Value;
 use std::collections::BTreeMap;

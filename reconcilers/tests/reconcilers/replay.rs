@@ -1,11 +1,6 @@
 //! Replay of one round: the stored configuration, and the comparisons with a digest and with events.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, node, pod};
 use eventstore::{
     Actor, Cause, ChangeRecord, Envelope, EventKind, Intent, Key, Position, ProposalId, Time,
 };
@@ -13,7 +8,6 @@ use reconcilers::{
     Comparison, Config, Decided, Limits, RoundOutcome, World, all_indexes, replay, run_round,
 };
 use serde_json::json;
-use testbed::{Bed, node, pod};
 use uuid::Uuid;
 
 /// A round that binds one pod, and that is not applied.

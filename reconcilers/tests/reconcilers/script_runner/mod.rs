@@ -1,12 +1,8 @@
-//! Scripts with golden output: `../scripts/*.txt`. A block is commands, `----`, and what they print; UPDATE_GOLDEN=1 writes the output anew.
+//! Scripts with golden output: `tests/scripts/*.txt`. A block is commands, `----`, and what they print; UPDATE_GOLDEN=1 writes the output anew.
 //! SCRIPTS=PREFIX,… runs only the scripts whose names start with one of the prefixes. `commands.rs` lists the commands.
 
 // The scripts are files, and a variable says whether to write them; the reconcilers themselves may do neither.
 #![allow(clippy::disallowed_methods)]
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
 
 mod autoscaling;
 mod batch;
@@ -16,14 +12,12 @@ mod nodes;
 mod scheduling;
 mod show;
 mod storage;
-#[path = "../testbed/mod.rs"]
-mod testbed;
 
+use crate::testbed::Bed;
 use eventstore::Digest;
 use reconcilers::LOGIC;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use testbed::Bed;
 
 #[test]
 fn scripts() {

@@ -1,15 +1,9 @@
 //! What workloads may cost: a huge replica count is bounded, and changes that do not matter decide nothing.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "clippy does not recognise the helpers of tests"
-)]
-mod testbed;
-
+use crate::testbed::{Bed, merge, node};
 use eventstore::Key;
 use reconcilers::{Limits, run_round};
 use serde_json::{Value, json};
-use testbed::{Bed, merge, node};
 use types::replicas::MAX_UNSCHEDULED_PODS;
 
 /// No scheduler handles its pods, so they stay unscheduled.
