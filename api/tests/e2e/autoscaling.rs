@@ -263,6 +263,8 @@ fn wait_for_silence(cluster: &Cluster) {
         let before = revision();
         std::thread::sleep(Duration::from_millis(3_200));
         let after = revision();
-        (before == after).then_some(()).ok_or((before, after))
+        (before == after)
+            .then_some(())
+            .ok_or_else(|| format!("{before} became {after}"))
     });
 }

@@ -150,7 +150,9 @@ fn initializes_and_routes(cluster: &Cluster, manager: &mut Manager) {
         manager.sync_nodes();
         let nodes = ["node/agent-1", "node/simulated-1"].map(|name| get(cluster, name));
         let waiting = |node: &Value| taint_keys(node).contains(&UNINITIALIZED);
-        (!nodes.iter().any(waiting)).then_some(()).ok_or(nodes)
+        (!nodes.iter().any(waiting))
+            .then_some(())
+            .ok_or_else(|| format!("{nodes:?}"))
     });
     for (name, instance) in &manager.cloud.instances {
         let node = get(cluster, &format!("node/{name}"));

@@ -226,7 +226,8 @@ fn a_write_between_the_proposals_of_a_round_is_never_lost() {
         let quota = patched(&cluster.get(QUOTAS, "q"), "{spec: {hard: {pods: '2'}}}");
         vec![write(QUOTAS, "q", Update(quota))]
     };
-    let intruders: [&dyn Fn(&Cluster) -> Vec<Write>; 2] = [&|_| create_pod("client"), &lower];
+    type Intruder = fn(&Cluster) -> Vec<Write>;
+    let intruders: [Intruder; 2] = [|_| create_pod("client"), lower];
     for intruder in intruders {
         for position in 0..3 {
             let mut cluster = Cluster::with_quota(Origin::Controller, "{hard: {pods: '3'}}");
