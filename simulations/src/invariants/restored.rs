@@ -30,8 +30,11 @@ const MADE_AGAIN: [(&str, Option<&str>); 5] = [
     ("services", Some("kubernetes")),
     ("namespaces", None),
 ];
-/// The Deployment controller's count of rollouts, of which a restore is one more.
-const ROLLOUT: &str = "deployment.kubernetes.io/revision";
+/// The counts of a Deployment's and a DaemonSet's rollouts, of which a restore is one more.
+const ROLLOUTS: [&str; 2] = [
+    "deployment.kubernetes.io/revision",
+    "deprecated.daemonset.template.generation",
+];
 /// How the name of the volume begins that every pod is given for its token; the rest is drawn as it is made.
 const TOKEN_VOLUME: &str = "kube-api-access-";
 /// Before compression: a run has several segments even if it archives once.
@@ -119,7 +122,7 @@ fn nothing_observed(store: &Store, at: u64, restored: &Store) -> Result<(), Viol
         let lived_on = last.is_some_and(|last| Some(last.uid()) == uid);
         let wrong = if OBSERVED.contains(&&*key.resource) {
             "is observed state, which must not be restored"
-        } else if then.is_none() {
+        } else if then.is_none() && !(last.is_some() && is_retained_volume(object, &value)) {
             "did not exist at the restored revision"
         } else if then.is_some_and(|then| has_ended(&then, &then.to_value())) {
             "had already finished"
@@ -187,7 +190,7 @@ fn desired(object: &Object) -> Option<Wish> {
         }
     }
     if let Some(annotations) = kept["annotations"].as_object_mut() {
-        annotations.shift_remove(ROLLOUT);
+        annotations.retain(|name, _| !ROLLOUTS.contains(&name.as_str()));
     }
     for owner in kept["ownerReferences"].as_array_mut().into_iter().flatten() {
         owner["uid"] = Value::Null;
@@ -237,6 +240,13 @@ fn forget_drawn(value: &mut Value, uid: &str) {
 fn has_ended(object: &Object, value: &Value) -> bool {
     let phase = value["status"]["phase"].as_str();
     &*object.key.resource == "pods" && matches!(phase, Some("Succeeded" | "Failed"))
+}
+
+/// A restore keeps a claim's volume for its data, even if it is newer than the restored moment.
+fn is_retained_volume(object: &Object, value: &Value) -> bool {
+    object.key.resource == "persistentvolumes"
+        && value["spec"]["claimRef"].is_object()
+        && value["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
 }
 
 fn has_controller(object: &Value) -> bool {
