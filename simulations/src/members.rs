@@ -3,26 +3,23 @@
 //!
 //! A new server starts with an empty disk, a removed one never restarts, and no id is reused.
 
-use crate::cluster::{Fronts, SimCluster};
-use crate::fakes::{SimNet, SimRng};
+use crate::cluster::SimCluster;
+use crate::fakes::SimRng;
 use crate::invariants::Violation;
-use crate::workload::{ANSWER_TIMEOUT, Answer, ask};
+use crate::workload::Answer;
+use crate::workload::asks::Asks;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use server::config::Joined;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 /// Between two things that it does.
 const PAUSE_MS: (u64, u64) = (5_000, 40_000);
 /// Before the first.
 const FIRST: Duration = Duration::from_secs(25);
-/// Between two tries of one thing.
-const RETRY: Duration = Duration::from_secs(1);
-/// Tries before it lets a thing be: a removal that would leave no majority is refused as long as that is so.
-const TRIES: u32 = 60;
 
 /// How often each was done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -187,53 +184,7 @@ impl Operator {
 }
 
 /// The operator's requests.
-#[derive(Clone)]
-pub struct Asks {
-    rng: SimRng,
-    fronts: Fronts,
-    net: SimNet,
-}
-
 impl Asks {
-    pub fn new(rng: SimRng, cluster: &SimCluster) -> Self {
-        Self {
-            rng,
-            fronts: cluster.fronts.clone(),
-            net: cluster.net.clone(),
-        }
-    }
-
-    /// Through one of the servers, whichever. `body`: null for none.
-    pub async fn once(&self, who: &str, method: Method, path: &str, body: &Value) -> Answer {
-        let servers = self.fronts.members();
-        let Some(server) = self.rng.pick(&servers) else {
-            return Answer::Unknown;
-        };
-        let body = (!body.is_null()).then_some(body);
-        let asked = ask(&self.fronts, &self.net, who, server, method, path, body);
-        timeout(ANSWER_TIMEOUT, asked)
-            .await
-            .unwrap_or(Answer::Unknown)
-    }
-
-    /// Again and again until `done` makes something of an answer.
-    pub async fn until<T>(
-        &self,
-        who: &str,
-        (method, path, body): (Method, &str, Value),
-        done: impl Fn(Answer) -> Option<T>,
-    ) -> Option<T> {
-        for _ in 0..TRIES {
-            let answer = self.once(who, method.clone(), path, &body).await;
-            tracing::debug!(path, %answer, "operator request");
-            if let Some(done) = done(answer) {
-                return Some(done);
-            }
-            sleep(RETRY).await;
-        }
-        None
-    }
-
     async fn invite(self, name: String) -> Option<Joined> {
         let body = json!({"name": name, "address": format!("{name}:6443"), "promote": true});
         let invited = |answer| match answer {

@@ -6,9 +6,10 @@
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::invariants::{Violation, held, restored};
-use crate::members::{Asks, OPERATOR};
+use crate::members::OPERATOR;
 use crate::objects::HOLD;
 use crate::workload::Answer;
+use crate::workload::asks::Asks;
 use eventstore_disk::Store;
 use http::{Method, StatusCode};
 use replica::config::Retain;

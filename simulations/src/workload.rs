@@ -2,6 +2,7 @@
 //! This file sends their requests and records the responses.
 
 pub mod applications;
+pub mod asks;
 pub mod client;
 pub mod informer;
 

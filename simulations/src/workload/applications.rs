@@ -5,9 +5,9 @@
 mod objects;
 
 use super::Answer;
+use super::asks::Asks;
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
-use crate::members::Asks;
 use crate::objects::AUTOSCALED;
 use futures::future::join_all;
 use http::{Method, StatusCode};
