@@ -67,7 +67,7 @@ const FOUND: &[(&str, u64, u64, (u64, u64))] = &[
 ];
 
 #[test]
-fn what_seeds_found_stays_mended() {
+fn full_what_seeds_found_stays_mended() {
     for (what, seed, steps, pause_ms) in FOUND {
         let options = Options {
             steps: *steps,

@@ -194,7 +194,7 @@ fn maps(cluster: &Cluster) -> usize {
 
 /// The first server dies in the middle of one, and Ctrl-C breaks off the next.
 #[test]
-fn a_long_one_goes_on_at_another_server_and_where_it_was_stopped() {
+fn full_a_long_one_goes_on_at_another_server_and_where_it_was_stopped() {
     let mut cluster = Cluster::servers();
     cluster.kubectl(&["create", "configmap", "a"]);
     let before = revision(&cluster, 1);

@@ -160,7 +160,7 @@ const EPHEMERAL_KEPT: u64 = 100;
 const CHANGES: u64 = 150;
 
 #[test]
-fn events_and_leases_may_go_before_the_rest() {
+fn full_events_and_leases_may_go_before_the_rest() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,

@@ -119,7 +119,7 @@ fn exec_attach_cp_and_port_forward() {
 }
 
 #[test]
-fn websocket_clients_proxy_and_limits() {
+fn full_websocket_clients_proxy_and_limits() {
     let cluster = start();
     let mut proxies = Vec::new();
     for server in SERVERS {

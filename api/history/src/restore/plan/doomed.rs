@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use types::json::{items, text};
 
-const STATEFUL_SETS: &str = "apps/statefulsets";
+pub(super) const STATEFUL_SETS: &str = "apps/statefulsets";
 const AUTOSCALERS: &str = "autoscaling/horizontalpodautoscalers";
 /// Owners of one claim that are followed. A claim with more counts as doomed.
 const MAX_OWNERS: usize = 64;

@@ -163,7 +163,7 @@ impl Planner<'_> {
                 key,
                 "the object is built in, and a restore never deletes it",
             );
-        } else if !self.keeps_volume(current) {
+        } else if !self.keeps_volume(current) && !self.keeps_claim(key) {
             let delete = Operation::Delete(with_dependents(kind));
             self.write_or_skip(Action::Delete, Write::new(kind, key.clone(), delete));
         }

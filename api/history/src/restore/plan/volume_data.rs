@@ -4,7 +4,7 @@
 //! deleted until they have all been applied. They reach beyond the restore's scope, because volumes belong to no namespace.
 
 use super::Planner;
-use super::doomed::Doomed;
+use super::doomed::{Doomed, STATEFUL_SETS};
 use crate::restore::scope::Scope;
 use crate::restore::step::{Action, Note, Step};
 use crate::restore::volumes::{self, CLAIMS, POLICY, VOLUMES, claim_of, volume_of};
@@ -13,7 +13,7 @@ use kinds::error::StatusError;
 use kinds::write::{Overlay, Write};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use types::json::{take_from, text};
+use types::json::{items, take_from, text};
 use types::write::Operation;
 
 const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
@@ -90,6 +90,28 @@ impl Planner<'_> {
         keeps
     }
 
+    /// True for a claim that is newer than the moment, but that its StatefulSet asked for then. The set keeps its pod, so the claim would
+    /// stay terminating until that pod is deleted one day, and the next pod would start with an empty volume.
+    pub(super) fn keeps_claim(&mut self, claim: &Key) -> bool {
+        let inputs = self.inputs;
+        if claim.resource != CLAIMS || inputs.delete_volume_data || inputs.scope.names_object(claim)
+        {
+            return false;
+        }
+        let mut sets = inputs.view.list(STATEFUL_SETS, Some(&claim.namespace));
+        let set = sets.find(|set| {
+            matches!(inputs.past.get(&set.key), Ok(Some(was)) if !was.is_terminating() && asks_for(&was, &claim.name))
+        });
+        if let Some(set) = set {
+            let name = &set.key.name;
+            self.notify(
+                claim,
+                format!("not deleted, because the StatefulSet {name} uses it (see {FLAG})"),
+            );
+        }
+        set.is_some()
+    }
+
     /// Corrects `new`, which is `old` rolled back to `was`, if it is a volume. A claim that stays on another volume gets a warning.
     pub(super) fn update_storage(&mut self, key: &Key, was: &Value, old: &Value, new: &mut Value) {
         if key.resource == VOLUMES
@@ -148,6 +170,23 @@ impl Planner<'_> {
     fn notify(&mut self, key: &Key, why: String) {
         self.plan.notices.push(Note::new(key, why));
     }
+}
+
+/// Whether one of the set's replicas has a claim of this name.
+fn asks_for(set: &Object, claim: &str) -> bool {
+    let Some((prefix, ordinal)) = claim.rsplit_once('-') else {
+        return false;
+    };
+    let spec = set.to_value()["spec"].take();
+    let start = spec["ordinals"]["start"].as_i64().unwrap_or(0);
+    let ordinals = start..start.saturating_add(spec["replicas"].as_i64().unwrap_or(0));
+    let names = |template: &Value| {
+        prefix == format!("{}-{}", text(&template["metadata"]["name"]), set.key.name)
+    };
+    ordinal
+        .parse()
+        .is_ok_and(|ordinal| ordinals.contains(&ordinal))
+        && items(&spec["volumeClaimTemplates"]).iter().any(names)
 }
 
 /// A StatefulSet's claim must return in the same event as the set, or else the set's controller creates an empty one. It therefore

@@ -11,6 +11,7 @@ mod revisions;
 mod rollout_history;
 mod several_events;
 mod skipped;
+mod stateful_sets;
 mod terminating;
 mod upload;
 mod write_path;
