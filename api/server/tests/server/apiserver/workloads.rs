@@ -198,7 +198,19 @@ async fn workloads_are_scaled_and_autoscalers_keep_their_metrics_through_v1() {
     apply(&server, &path("v2"), json!({"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}, "spec": spec})).await;
     let changed = patch(&server, &path("v1"), json!({"spec": {"maxReplicas": 9}})).await;
     assert_eq!(changed["spec"]["targetCPUUtilizationPercentage"], 50);
-    assert_eq!(patch(&server, &path("v1"), json!({})).await, changed);
+    // An empty patch changes nothing. The controller may write the status in between, which starts the comparison again.
+    let mut before = changed;
+    loop {
+        let after = patch(&server, &path("v1"), json!({})).await;
+        let conditions = |hpa: &Value| {
+            hpa["metadata"]["annotations"]["autoscaling.alpha.kubernetes.io/conditions"].clone()
+        };
+        if after["status"] == before["status"] && conditions(&after) == conditions(&before) {
+            assert_eq!(after, before);
+            break;
+        }
+        before = after;
+    }
     spec["maxReplicas"] = json!(9);
     let (_, stored) = server.get(&path("v2")).await;
     assert_eq!(
