@@ -3,6 +3,7 @@
 //! It errs towards yes, which only makes a volume outlive its claim.
 
 use super::Inputs;
+use super::set_claims::{self, STATEFUL_SETS};
 use crate::restore::definitions::definition_key;
 use crate::restore::owners;
 use crate::restore::step::{Action, Step};
@@ -12,7 +13,6 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use types::json::{items, text};
 
-pub(super) const STATEFUL_SETS: &str = "apps/statefulsets";
 const AUTOSCALERS: &str = "autoscaling/horizontalpodautoscalers";
 /// Owners of one claim that are followed. A claim with more counts as doomed.
 const MAX_OWNERS: usize = 64;
@@ -60,13 +60,13 @@ impl<'a> Doomed<'a> {
         if spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] != "Delete" {
             return;
         }
-        let start = spec["ordinals"]["start"].as_i64().unwrap_or(0);
-        let replicas = spec["replicas"].as_i64().filter(|_| !to_any_size);
-        for template in items(&spec["volumeClaimTemplates"]) {
-            let prefix = format!("{}-{}", text(&template["metadata"]["name"]), set.name);
-            let kept = start..start.saturating_add(replicas.unwrap_or(0));
+        let kept = match to_any_size {
+            true => 0..0,
+            false => set_claims::ordinals(spec),
+        };
+        for prefix in set_claims::prefixes(&set.name, spec) {
             self.scaled
-                .insert((set.namespace.to_string(), prefix), kept);
+                .insert((set.namespace.to_string(), prefix), kept.clone());
         }
     }
 
@@ -95,12 +95,12 @@ impl<'a> Doomed<'a> {
     }
 
     fn is_scaled_away(&self, claim: &Key) -> bool {
-        let Some((prefix, ordinal)) = claim.name.rsplit_once('-') else {
+        let Some((prefix, ordinal)) = set_claims::split(&claim.name) else {
             return false;
         };
         let place = (claim.namespace.to_string(), prefix.to_owned());
-        let both = self.scaled.get(&place).zip(ordinal.parse::<i64>().ok());
-        both.is_some_and(|(kept, ordinal)| !kept.contains(&ordinal))
+        let kept = self.scaled.get(&place);
+        kept.is_some_and(|kept| !kept.contains(&ordinal))
     }
 
     fn loses_an_owner(&self, claim: &Key) -> bool {

@@ -9,6 +9,7 @@ mod create;
 mod doomed;
 mod managed;
 mod progress;
+mod set_claims;
 mod update;
 mod volume_data;
 

@@ -4,7 +4,8 @@
 //! deleted until they have all been applied. They reach beyond the restore's scope, because volumes belong to no namespace.
 
 use super::Planner;
-use super::doomed::{Doomed, STATEFUL_SETS};
+use super::doomed::Doomed;
+use super::set_claims::{self, STATEFUL_SETS};
 use crate::restore::scope::Scope;
 use crate::restore::step::{Action, Note, Step};
 use crate::restore::volumes::{self, CLAIMS, POLICY, VOLUMES, claim_of, volume_of};
@@ -13,7 +14,7 @@ use kinds::error::StatusError;
 use kinds::write::{Overlay, Write};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use types::json::{items, take_from, text};
+use types::json::{take_from, text};
 use types::write::Operation;
 
 const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
@@ -99,8 +100,11 @@ impl Planner<'_> {
             return false;
         }
         let mut sets = inputs.view.list(STATEFUL_SETS, Some(&claim.namespace));
-        let set = sets.find(|set| {
-            matches!(inputs.past.get(&set.key), Ok(Some(was)) if !was.is_terminating() && asks_for(&was, &claim.name))
+        let set = sets.find(|set| match inputs.past.get(&set.key) {
+            Ok(Some(was)) if !was.is_terminating() => {
+                set_claims::includes(&set.key.name, &was.to_value()["spec"], &claim.name)
+            }
+            _ => false,
         });
         if let Some(set) = set {
             let name = &set.key.name;
@@ -170,23 +174,6 @@ impl Planner<'_> {
     fn notify(&mut self, key: &Key, why: String) {
         self.plan.notices.push(Note::new(key, why));
     }
-}
-
-/// Whether one of the set's replicas has a claim of this name.
-fn asks_for(set: &Object, claim: &str) -> bool {
-    let Some((prefix, ordinal)) = claim.rsplit_once('-') else {
-        return false;
-    };
-    let spec = set.to_value()["spec"].take();
-    let start = spec["ordinals"]["start"].as_i64().unwrap_or(0);
-    let ordinals = start..start.saturating_add(spec["replicas"].as_i64().unwrap_or(0));
-    let names = |template: &Value| {
-        prefix == format!("{}-{}", text(&template["metadata"]["name"]), set.key.name)
-    };
-    ordinal
-        .parse()
-        .is_ok_and(|ordinal| ordinals.contains(&ordinal))
-        && items(&spec["volumeClaimTemplates"]).iter().any(names)
 }
 
 /// A StatefulSet's claim must return in the same event as the set, or else the set's controller creates an empty one. It therefore

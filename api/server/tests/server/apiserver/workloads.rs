@@ -200,7 +200,11 @@ async fn workloads_are_scaled_and_autoscalers_keep_their_metrics_through_v1() {
     assert_eq!(changed["spec"]["targetCPUUtilizationPercentage"], 50);
     // An empty patch changes nothing. The controller may write the status in between, which starts the comparison again.
     let mut before = changed;
-    loop {
+    for attempt in 0.. {
+        assert!(
+            attempt < 10,
+            "the status changes with every patch: {before}"
+        );
         let after = patch(&server, &path("v1"), json!({})).await;
         let conditions = |hpa: &Value| {
             hpa["metadata"]["annotations"]["autoscaling.alpha.kubernetes.io/conditions"].clone()
