@@ -442,6 +442,7 @@ impl SimCluster {
             max_supported_version: server.max_supported_version,
             election_timeout_ms: self.election_timeout_ms,
             max_outcomes: MAX_OUTCOMES,
+            security: Default::default(),
         }
     }
 }

@@ -23,4 +23,4 @@ mod watch_cache;
 
 pub use router::{Api, Extensions, LongRunning};
 pub use routes::Routes;
-pub use state::{ApiState, ReadinessCheck, Settings};
+pub use state::{ApiState, ReadinessCheck, Security, Settings};

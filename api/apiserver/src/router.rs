@@ -3,7 +3,8 @@
 use crate::catalogs::Catalogs;
 use crate::filters::actor::actor;
 use crate::filters::authentication;
-use crate::filters::authorization::{self, Attributes};
+use crate::filters::authorization;
+use crate::filters::requester::{Annotations, ApiRequester};
 use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
@@ -21,7 +22,7 @@ use crate::request::{Caller, Query, RequestContext, Target};
 use crate::request_catalog;
 use crate::response::{self, Body, Reply, errors, pretty};
 use crate::routes::{self, Routes};
-use crate::state::{ApiState, ReadinessCheck, Settings};
+use crate::state::{ApiState, ReadinessCheck, Security, Settings};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response, header};
@@ -56,6 +57,7 @@ struct Inner {
 pub struct Extensions {
     pub node_streams: Arc<dyn NodeStreams>,
     pub routes: Vec<Box<dyn Routes>>,
+    pub security: Security,
     pub readiness: Vec<ReadinessCheck>,
     /// Read for each request to `/metrics`.
     pub collectors: Vec<Box<dyn Collector>>,
@@ -68,6 +70,7 @@ impl Api {
             settings,
             node_streams: extensions.node_streams,
             readiness: extensions.readiness,
+            security: extensions.security,
             metrics: Metrics::new(extensions.collectors),
             watch_cache: Arc::default(),
         });
@@ -110,7 +113,8 @@ impl Api {
         let accept = text(&parts.headers, header::ACCEPT);
         let user_agent = text(&parts.headers, header::USER_AGENT);
         let pretty = pretty::asked(&query, &accept, &user_agent);
-        let user = authentication::authenticate(&caller, &parts.headers);
+        let user = authentication::user_of(state, &caller, &parts.headers).await;
+        let annotations = Annotations::default();
         let actor = actor(user.as_ref().ok(), &parts.headers, &caller);
         let mut audit_id = text(&parts.headers, AUDIT_ID);
         let opened = state.replica().request_called(&audit_id, actor);
@@ -120,8 +124,8 @@ impl Api {
         let catalog = state.catalogs().current();
         let (flow_control, mut flow_headers) = (&self.0.flow_control, HeaderMap::new());
         let admission = async {
-            let (user, attributes) = (user?, Attributes::of(&info));
-            authorization::authorize(&user, &attributes)?;
+            let (user, attributes) = (user?, authorization::access_of(&info));
+            authorization::authorize(state, &user, &attributes).await?;
             if let Some(why) = state.replica().fenced()
                 && !info.is_about_the_server()
             {
@@ -142,6 +146,11 @@ impl Api {
                 query,
                 headers: parts.headers.clone(),
                 body,
+                requester: Arc::new(ApiRequester {
+                    api: state.clone(),
+                    user: user.clone(),
+                    annotations: annotations.clone(),
+                }),
                 user,
                 request: std::sync::Mutex::new(opened),
                 deadline,

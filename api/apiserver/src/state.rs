@@ -1,6 +1,7 @@
 //! What all requests of one server share: its registry, its settings, and the parts that the server hands in.
 
 use crate::catalogs::Catalogs;
+use crate::filters::bearer::TokenAuthenticator;
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
 use crate::registry::Registry;
@@ -23,7 +24,15 @@ pub struct ReadinessCheck {
     pub fault: fn(&Replica) -> Option<String>,
 }
 
+/// The configured parts of authentication, authorization and audit.
+#[derive(Clone, Default)]
+pub struct Security {
+    /// Asked in this order.
+    pub tokens: Vec<Arc<dyn TokenAuthenticator>>,
+}
+
 pub struct ApiState {
+    pub(crate) security: Security,
     pub(crate) registry: Registry,
     pub(crate) settings: Settings,
     pub(crate) node_streams: Arc<dyn NodeStreams>,

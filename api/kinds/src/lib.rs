@@ -5,6 +5,7 @@
 //! `custom/` makes a resource from a CustomResourceDefinition.
 //! `write/` turns operations on objects into a proposal, through the plugins of `admission/`. `cel/` compiles and evaluates CEL expressions.
 
+pub mod access;
 pub mod admission;
 pub mod age;
 pub mod catalog;

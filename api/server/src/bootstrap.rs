@@ -165,6 +165,7 @@ pub(crate) async fn write(
 ) -> Result<(), WriteError> {
     let writer = Writer {
         origin: Origin::Server,
+        requester: None,
         request: &mut request(registry.replica()),
         deadline: Instant::now() + STEP_TIMEOUT,
         dry_run: false,

@@ -1,5 +1,9 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
+mod security;
+
+pub use security::SecurityConfig;
+
 use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention, Retain};
@@ -55,6 +59,7 @@ pub struct Config {
     pub max_supported_version: u32,
     /// Outcomes of proposals kept in memory; older ones are read from the disk.
     pub max_outcomes: usize,
+    pub security: SecurityConfig,
 }
 
 /// When raft's log is shortened.
@@ -249,6 +254,7 @@ mod tests {
             max_supported_version: Config::MAX_SUPPORTED_VERSION,
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             max_outcomes: Config::MAX_OUTCOMES,
+            security: SecurityConfig::default(),
         }
     }
 

@@ -14,6 +14,7 @@ pub mod log;
 mod members;
 mod metrics;
 pub mod peers;
+mod security;
 pub mod server;
 mod tls;
 mod webhook_client;

@@ -266,7 +266,11 @@ impl Parts {
             archiving: archiving.clone(),
         };
         let collector = ServerCollector::of(replica.clone(), archiving.clone(), broken.clone());
+        let mut background = Vec::new();
+        let security =
+            crate::security::start(config, &registry, &mut background).map_err(RunError::Place)?;
         let extensions = Extensions {
+            security,
             node_streams: Arc::new(hub.clone()),
             routes: vec![Box::new(members), Box::new(history)],
             readiness: vec![bootstrap::READINESS],
@@ -274,7 +278,7 @@ impl Parts {
         };
         let api = Api::new(registry.clone(), settings, extensions);
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
-        let mut background = vec![
+        background.extend([
             tokio::spawn(bootstrap::run(registry.clone(), config.clone())).abort_handle(),
             tokio::spawn(reconcile::run(replica.clone())).abort_handle(),
             tokio::spawn(log_version::run(replica.clone())).abort_handle(),
@@ -284,7 +288,7 @@ impl Parts {
             tokio::spawn(disk_check::run(replica.clone())).abort_handle(),
             tokio::spawn(dispatch_watches(replica.clone())).abort_handle(),
             tokio::spawn(registry.catalogs().clone().follow()).abort_handle(),
-        ];
+        ]);
         if let Some(url) = config.archive.clone() {
             let keeping = archive::run(replica.clone(), url, archiving.clone());
             background.push(tokio::spawn(keeping).abort_handle());

@@ -3,6 +3,7 @@
 mod first_tokens;
 mod identity;
 mod pod_access;
+mod security;
 mod setup;
 mod tunables;
 

@@ -4,8 +4,9 @@
 //! nothing but is told so by authorization. A bearer token is refused: no tokens are issued yet, and a token that is
 //! ignored would let its bearer go on as somebody else.
 
-use super::authorization;
+use super::{authorization, bearer};
 use crate::request::{Caller, User};
+use crate::state::ApiState;
 use http::HeaderMap;
 use kinds::error::StatusError;
 use std::collections::BTreeMap;
@@ -13,6 +14,23 @@ use std::collections::BTreeMap;
 pub(crate) const ANONYMOUS: &str = "system:anonymous";
 const UNAUTHENTICATED: &str = "system:unauthenticated";
 pub(crate) const AUTHENTICATED: &str = "system:authenticated";
+
+/// The user of a request, by its certificate or else its bearer token.
+pub(crate) async fn user_of(
+    api: &ApiState,
+    caller: &Caller,
+    headers: &HeaderMap,
+) -> Result<User, StatusError> {
+    let authorization = headers.get(http::header::AUTHORIZATION);
+    let token = authorization.and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
+    let Some(token) = token.filter(|_| caller.certificate.is_none()) else {
+        return authenticate(caller, headers);
+    };
+    let found = bearer::authenticate(&api.security.tokens, token, &[]).await;
+    let mut user = found.map_err(|_| StatusError::unauthorized())?.user;
+    add(&mut user.groups, AUTHENTICATED);
+    impersonate(user, headers)
+}
 
 pub(crate) fn authenticate(caller: &Caller, headers: &HeaderMap) -> Result<User, StatusError> {
     let user = match &caller.certificate {

@@ -6,6 +6,8 @@
 use super::authentication::AUTHENTICATED;
 use crate::request::User;
 use crate::request::request_info::RequestInfo;
+use crate::state::ApiState;
+use kinds::access::{Access, Decision};
 use kinds::error::{StatusError, go_quote};
 
 const MASTERS: &str = "system:masters";
@@ -26,37 +28,45 @@ const SELF_REVIEWS: &[(&str, &str)] = &[
     ("authorization.k8s.io", "selfsubjectrulesreviews"),
 ];
 
-/// What is asked about: the same words in a request, and in an access review.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Attributes {
-    pub verb: String,
-    pub group: String,
-    pub namespace: String,
-    pub resource: String,
-    pub subresource: String,
-    pub name: String,
-    /// Of what is no resource; else `""`.
-    pub path: String,
+/// What a request asks to do.
+pub(crate) fn access_of(info: &RequestInfo) -> Access {
+    match &info.resource {
+        Some(resource) => Access {
+            verb: info.verb.to_owned(),
+            group: resource.group.clone(),
+            version: resource.version.clone(),
+            namespace: resource.namespace.clone(),
+            resource: resource.resource.clone(),
+            subresource: resource.subresource.clone(),
+            name: resource.name.clone(),
+            ..Access::default()
+        },
+        None => Access {
+            verb: non_resource_verb(info.verb).to_owned(),
+            path: info.path.clone(),
+            ..Access::default()
+        },
+    }
 }
 
-impl Attributes {
-    pub fn of(info: &RequestInfo) -> Self {
-        match &info.resource {
-            Some(resource) => Self {
-                verb: info.verb.to_owned(),
-                group: resource.group.clone(),
-                namespace: resource.namespace.clone(),
-                resource: resource.resource.clone(),
-                subresource: resource.subresource.clone(),
-                name: resource.name.clone(),
-                path: String::new(),
-            },
-            None => Self {
-                verb: non_resource_verb(info.verb).to_owned(),
-                path: info.path.clone(),
-                ..Self::default()
-            },
-        }
+/// Asks every authorizer.
+pub async fn decide(api: &ApiState, user: &User, asked: &Access) -> Decision {
+    decide_now(api, user, asked)
+}
+
+/// Asks the authorizers that can answer without waiting.
+pub fn decide_now(_api: &ApiState, user: &User, asked: &Access) -> Decision {
+    match allowed(user, asked) {
+        true => Decision::Allow(String::new()),
+        false => Decision::NoOpinion(String::new()),
+    }
+}
+
+/// Answers 403 unless the request is allowed.
+pub async fn authorize(api: &ApiState, user: &User, asked: &Access) -> Result<(), StatusError> {
+    match decide(api, user, asked).await {
+        Decision::Allow(_) => Ok(()),
+        _ => check(user, asked),
     }
 }
 
@@ -73,7 +83,7 @@ pub(crate) fn is_master(user: &User) -> bool {
     user.is_in(MASTERS)
 }
 
-pub(crate) fn allowed(user: &User, asked: &Attributes) -> bool {
+pub(crate) fn allowed(user: &User, asked: &Access) -> bool {
     if is_master(user) {
         return true;
     }
@@ -102,7 +112,7 @@ pub(crate) fn allowed(user: &User, asked: &Attributes) -> bool {
 }
 
 /// 403 in Kubernetes' words.
-pub(crate) fn authorize(user: &User, asked: &Attributes) -> Result<(), StatusError> {
+fn check(user: &User, asked: &Access) -> Result<(), StatusError> {
     if allowed(user, asked) {
         return Ok(());
     }
@@ -294,7 +304,7 @@ mod tests {
                 path,
                 &Query::parse(query),
             );
-            let found = authorize(user, &Attributes::of(&info))
+            let found = check(user, &access_of(&info))
                 .map_or_else(|error| error.message, |()| String::new());
             assert_eq!(found, said, "{method} {url}");
         }

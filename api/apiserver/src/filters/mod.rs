@@ -2,4 +2,6 @@
 
 pub mod actor;
 pub(crate) mod authentication;
-pub(crate) mod authorization;
+pub mod authorization;
+pub mod bearer;
+pub(crate) mod requester;

@@ -1,9 +1,9 @@
 //! The stored FlowSchemas and priority levels, and the matching of a request against them.
 
 use super::seats::{Limits, Queuing};
-use crate::filters::authorization::Attributes;
 use crate::request::User;
 use eventstore::View;
+use kinds::access::Access;
 use kinds::resources::flowcontrol::defaults::{self, CATCH_ALL, EXEMPT};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -78,7 +78,7 @@ impl Config {
     }
 
     /// The first schema that matches, and the hash of the request's flow in it.
-    pub fn classify(&self, user: &User, request: &Attributes) -> (&Schema, u64) {
+    pub fn classify(&self, user: &User, request: &Access) -> (&Schema, u64) {
         let matches = |schema: &&Schema| {
             let mut rules = items(&schema.spec["rules"]).iter();
             rules.any(|rule| rule_matches(rule, user, request))
@@ -132,7 +132,7 @@ fn limits(levels: &BTreeMap<String, Value>) -> BTreeMap<String, Limits> {
     limits.collect()
 }
 
-fn rule_matches(rule: &Value, user: &User, request: &Attributes) -> bool {
+fn rule_matches(rule: &Value, user: &User, request: &Access) -> bool {
     let any =
         |field: &str, matches: &dyn Fn(&Value) -> bool| items(&rule[field]).iter().any(matches);
     any("subjects", &|subject| subject_matches(subject, user))
@@ -169,7 +169,7 @@ fn lists(patterns: &Value, value: &str) -> bool {
         .any(|pattern| *pattern == "*" || *pattern == value)
 }
 
-fn resource_matches(rule: &Value, request: &Attributes) -> bool {
+fn resource_matches(rule: &Value, request: &Access) -> bool {
     let is_in_scope = match request.namespace.as_str() {
         "" => rule["clusterScope"] == true,
         namespace => lists(&rule["namespaces"], namespace),
@@ -188,7 +188,7 @@ fn resource_matches(rule: &Value, request: &Attributes) -> bool {
 }
 
 /// A URL also matches the paths below it.
-fn url_matches(rule: &Value, request: &Attributes) -> bool {
+fn url_matches(rule: &Value, request: &Access) -> bool {
     let covers = |url: &Value| {
         let prefix = text(url).trim_end_matches('*').trim_end_matches('/');
         let rest = request.path.strip_prefix(prefix);
@@ -248,7 +248,11 @@ mod tests {
                 groups: vec![group.into(), "system:authenticated".into()],
                 ..User::default()
             };
-            let request = Attributes::of(&RequestInfo::read(&Method::GET, path, &Query::parse("")));
+            let request = crate::filters::authorization::access_of(&RequestInfo::read(
+                &Method::GET,
+                path,
+                &Query::parse(""),
+            ));
             assert_eq!(
                 config.classify(&user, &request).0.name,
                 expected,

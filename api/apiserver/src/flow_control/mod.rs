@@ -8,7 +8,6 @@ mod cost;
 mod lane;
 mod seats;
 
-use crate::filters::authorization::Attributes;
 use crate::request::RequestContext;
 use crate::response::Body;
 use config::Config;
@@ -17,6 +16,7 @@ use eventstore::View;
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::Body as _;
+use kinds::access::Access;
 use kinds::error::StatusError;
 use lane::Lane;
 use seats::{Rejected, Seat, Seats};
@@ -62,7 +62,7 @@ impl FlowControl {
     pub async fn admit(
         &self,
         call: &RequestContext,
-        attributes: &Attributes,
+        attributes: &Access,
         headers: &mut HeaderMap,
     ) -> Result<Admitted, StatusError> {
         let (config, cost) = {

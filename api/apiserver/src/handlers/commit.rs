@@ -63,6 +63,7 @@ pub(super) fn writer<'a>(
 ) -> Writer<'a> {
     Writer {
         origin: Origin::Client,
+        requester: Some(call.requester.clone()),
         request,
         deadline: call.deadline,
         dry_run,

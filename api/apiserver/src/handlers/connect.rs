@@ -67,9 +67,9 @@ async fn stream(
     request: Request<Body>,
 ) -> Result<Reply, StatusError> {
     // A WebSocket handshake is a GET, and must not be open to users who may only read.
-    let mut asked = authorization::Attributes::of(&call.info);
+    let mut asked = authorization::access_of(&call.info);
     asked.verb = "create".to_owned();
-    authorization::authorize(&call.user, &asked)?;
+    authorization::authorize(&call.api, &call.user, &asked).await?;
     let pod = read::find(call, target, None).await?.to_value();
     let container = || log::container(&pod, &target.name, call.query.text("container"));
     let to = match subresource {

@@ -1,11 +1,12 @@
 //! Kinds that are questions: answered from what the server knows, and never stored.
 
 use super::{body, subresources};
-use crate::filters::authorization::{self, Attributes};
+use crate::filters::authorization;
 use crate::request::options::WriteOptions;
 use crate::request::request_info::ResourcePath;
 use crate::request::{RequestContext, Target, User};
 use crate::response::Reply;
+use kinds::access::Access;
 use kinds::error::{FieldError, StatusError};
 use kinds::kind::VirtualKind;
 use kinds::schema::SchemaSet;
@@ -102,7 +103,7 @@ fn token_review(object: &Value) -> Result<Value, StatusError> {
     Ok(json!({"user": {}, "error": "[invalid bearer token, this server issues no tokens yet]"}))
 }
 
-fn asked(kind: &VirtualKind, object: &Value) -> Result<Attributes, StatusError> {
+fn asked(kind: &VirtualKind, object: &Value) -> Result<Access, StatusError> {
     let (resource, other) = (
         &object["spec"]["resourceAttributes"],
         &object["spec"]["nonResourceAttributes"],
@@ -125,20 +126,20 @@ fn asked(kind: &VirtualKind, object: &Value) -> Result<Attributes, StatusError> 
     }
     let text = |value: &Value, field: &str| value[field].as_str().unwrap_or_default().to_owned();
     if resource.is_null() {
-        return Ok(Attributes {
+        return Ok(Access {
             verb: text(other, "verb"),
             path: text(other, "path"),
-            ..Attributes::default()
+            ..Access::default()
         });
     }
-    Ok(Attributes {
+    Ok(Access {
         verb: text(resource, "verb"),
         group: text(resource, "group"),
         namespace: text(resource, "namespace"),
         resource: text(resource, "resource"),
         subresource: text(resource, "subresource"),
         name: text(resource, "name"),
-        path: String::new(),
+        ..Access::default()
     })
 }
 
@@ -171,7 +172,7 @@ fn subject(kind: &VirtualKind, object: &Value) -> Result<User, StatusError> {
     })
 }
 
-fn decision(user: &User, asked: &Attributes) -> Value {
+fn decision(user: &User, asked: &Access) -> Value {
     let mut status = Map::new();
     status.insert("allowed".into(), json!(authorization::allowed(user, asked)));
     Value::Object(status)

@@ -92,6 +92,7 @@ impl Registry {
         Environment {
             origin,
             actor: actor.clone(),
+            requester: None,
             dry_run: false,
             now: self.0.replica.now(),
             random: self.0.random.clone(),

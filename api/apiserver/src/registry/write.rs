@@ -7,6 +7,7 @@ use super::{Registry, Webhooks};
 use crate::errors;
 use eventstore::{Event, Intent, Key, Object, Rejection, View};
 use futures::future::BoxFuture;
+use kinds::access::Requester;
 use kinds::admission::{Attributes, Verb};
 use kinds::error::StatusError;
 use kinds::kind::Kind;
@@ -26,6 +27,7 @@ pub struct Writer<'a> {
     pub origin: Origin,
     /// The actor and the proposal's id. Each attempt advances it.
     pub request: &'a mut Request,
+    pub requester: Option<Arc<dyn Requester>>,
     pub deadline: Instant,
     pub dry_run: bool,
 }
@@ -185,6 +187,7 @@ impl Registry {
         }
         let mut env = self.environment(writer.origin, &writer.request.actor);
         env.dry_run = writer.dry_run;
+        env.requester = writer.requester.clone();
         let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
         let webhooks = Webhooks::Call {
             deadline: writer.deadline,
@@ -220,6 +223,7 @@ impl Registry {
             old: None,
             origin: env.origin,
             actor: &env.actor,
+            requester: writer.requester.as_deref(),
             dry_run: writer.dry_run,
             random: &env.random,
         };

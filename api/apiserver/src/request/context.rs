@@ -9,6 +9,7 @@ use crate::state::ApiState;
 use bytes::Bytes;
 use eventstore::Key;
 use http::{HeaderMap, header};
+use kinds::access::Requester;
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
@@ -26,6 +27,8 @@ pub struct RequestContext {
     pub headers: HeaderMap,
     pub body: Bytes,
     pub user: User,
+    /// The same user, for admission.
+    pub requester: Arc<dyn Requester>,
     /// The proposal's id and actor; each proposal takes it and puts it back with its attempt.
     pub request: Mutex<Request>,
     pub deadline: Instant,
@@ -90,6 +93,7 @@ impl RequestContext {
             headers: self.headers.clone(),
             body: self.body.clone(),
             user: self.user.clone(),
+            requester: self.requester.clone(),
             request: Mutex::new(request),
             deadline: self.deadline,
         }

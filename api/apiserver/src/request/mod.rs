@@ -9,9 +9,8 @@ pub(crate) mod options;
 pub(crate) mod query;
 pub(crate) mod request_info;
 pub(crate) mod selection;
-pub(crate) mod user;
 
 pub use caller::{Caller, ClientCertificate};
 pub use context::{RequestContext, Target};
+pub use kinds::access::User;
 pub use query::Query;
-pub use user::User;

@@ -1,6 +1,7 @@
 //! What an admission plugin is, and what it is told about a write.
 
 use super::Overlay;
+use crate::access::Requester;
 use crate::error::StatusError;
 use crate::kind::{Checked, Kind};
 use eventstore::{Actor, Body, Change, Expectation, Key, Mutation};
@@ -50,6 +51,8 @@ pub struct Attributes<'a> {
     pub old: Option<&'a Value>,
     pub origin: Origin,
     pub actor: &'a Actor,
+    /// None for the writes of controllers, agents and the server itself.
+    pub requester: Option<&'a dyn Requester>,
     pub dry_run: bool,
     pub random: &'a Random,
 }

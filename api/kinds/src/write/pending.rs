@@ -155,6 +155,7 @@ impl Pending {
             old: self.stored.as_ref().map(|stored| &stored.value),
             origin: env.origin,
             actor: &env.actor,
+            requester: env.requester.as_deref(),
             dry_run: env.dry_run,
             random: &env.random,
         }

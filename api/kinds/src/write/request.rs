@@ -1,5 +1,6 @@
 //! The inputs and results of the write path.
 
+use crate::access::Requester;
 use crate::admission::{Chain, Origin, Random};
 use crate::error::StatusError;
 use crate::kind::{Kind, Subresource};
@@ -13,6 +14,8 @@ use types::write::Operation;
 pub struct Environment {
     pub origin: Origin,
     pub actor: Actor,
+    /// None for the writes of controllers, agents and the server itself.
+    pub requester: Option<Arc<dyn Requester>>,
     /// Nothing will be proposed.
     pub dry_run: bool,
     /// The log's clock.

@@ -32,6 +32,7 @@ impl Cluster {
     fn new(origin: Origin) -> Self {
         let counter = AtomicU64::new(0);
         let env = Environment {
+            requester: None,
             origin,
             actor: Actor::Server {
                 name: "test".into(),

@@ -101,6 +101,7 @@ mod tests {
 
     fn admitted(view: &View, writes: Vec<(Key, Operation)>) -> Draft {
         let env = Environment {
+            requester: None,
             origin: Origin::Server,
             actor: Actor::Server {
                 name: "test".into(),

@@ -101,6 +101,7 @@ pub async fn config(args: Args) -> Result<Config> {
         max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),
         election_timeout_ms: tunables.election_timeout,
         max_outcomes: Config::MAX_OUTCOMES,
+        security: tunables.security.config(),
     };
     if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {
         tracing::warn!(

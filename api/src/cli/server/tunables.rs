@@ -62,6 +62,8 @@ pub struct TunableArgs {
     /// For tests: the highest log format version (level) to support
     #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MAX_SUPPORTED_VERSION)))]
     pub max_level: Option<u32>,
+    #[command(flatten)]
+    pub security: super::security::SecurityArgs,
 }
 
 impl TunableArgs {
@@ -102,7 +104,11 @@ impl TunableArgs {
         let no_class = self
             .no_default_storage_class
             .then_some(("--no-default-storage-class", None));
-        flags.chain(switch).chain(no_class).collect()
+        flags
+            .chain(switch)
+            .chain(no_class)
+            .chain(self.security.flags())
+            .collect()
     }
 }
 

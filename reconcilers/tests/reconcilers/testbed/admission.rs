@@ -49,6 +49,7 @@ impl Admission {
             false => self.plugins.clone(),
         };
         let env = Environment {
+            requester: None,
             origin: match actor {
                 Actor::User { .. } => Origin::Client,
                 _ => Origin::Controller,

@@ -51,6 +51,7 @@ pub(super) async fn plan(
         .registry()
         .environment(Origin::Client, &call.request().actor);
     env.dry_run = options.dry_run;
+    env.requester = Some(call.requester.clone());
     let mut planner = Planner {
         call,
         options,

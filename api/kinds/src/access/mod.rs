@@ -1,0 +1,9 @@
+//! Who asks for what: the terms that authentication, authorization, admission and audit share.
+
+mod request;
+mod requester;
+mod user;
+
+pub use request::Access;
+pub use requester::{Decision, Requester};
+pub use user::User;

@@ -1,0 +1,4 @@
+//! A server's settings for authentication, authorization, encryption and audit.
+
+#[derive(Clone, Debug, Default)]
+pub struct SecurityConfig {}
