@@ -9,6 +9,7 @@ pub mod authority;
 mod bootstrap;
 pub mod config;
 pub mod controller_loop;
+mod https;
 pub mod listener;
 pub mod log;
 mod members;

@@ -1,5 +1,8 @@
 //! Builds authentication, authorization and audit from a server's configuration.
 
+pub(crate) mod reload;
+pub(crate) mod remote;
+
 use crate::config::Config;
 use apiserver::Security;
 use apiserver::registry::Registry;

@@ -1,6 +1,10 @@
-//! Resolves a webhook's URL or Service to a connection's target.
+//! Resolves a URL or a Service to a connection's target, and connects to it.
+//!
+//! A Service's pod is reached through a tunnel to its node, as the Service proxy does, because a server need not be on the pod network.
 
+use super::{Connection, dial};
 use agent_protocol::proto::{PodPort, TunnelRequest, tunnel_request::Target};
+use apiserver::node_streams::NodeStreams;
 use apiserver::service_endpoints::{pod_of, ready_endpoints, service_port};
 use eventstore::Key;
 use http::Uri;
@@ -8,17 +12,29 @@ use kinds::kind::WebhookAddress;
 use replica::Replica;
 use types::json::text;
 
-pub(super) struct Route {
-    /// The name that the webhook's certificate must have.
+pub(crate) struct Route {
+    /// The name that the service's certificate must have.
     pub host: String,
     pub authority: String,
     pub path: String,
     pub via: Via,
 }
 
-pub(super) enum Via {
+pub(crate) enum Via {
     Tcp(String, u16),
     Tunnel(TunnelRequest),
+}
+
+impl Via {
+    pub async fn connect(self, nodes: &dyn NodeStreams) -> Result<Box<dyn Connection>, String> {
+        match self {
+            Self::Tunnel(request) => {
+                let tunnel = nodes.tunnel(request).await;
+                Ok(Box::new(tunnel.map_err(|error| error.message)?.io))
+            }
+            Self::Tcp(host, port) => dial(&host, port).await,
+        }
+    }
 }
 
 impl Route {

@@ -1,4 +1,4 @@
-//! Verifies a webhook's certificate against its `caBundle`.
+//! Verifies a service's certificate against a CA bundle.
 //!
 //! Many webhooks serve a self-signed certificate that is marked as a CA, and put that into the bundle. Go accepts this and webpki does
 //! not, so a certificate that is itself in the bundle needs only the right name and dates.
@@ -8,7 +8,6 @@ use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -20,10 +19,9 @@ struct BundleVerifier {
 }
 
 pub(super) fn new(
-    pem: &[u8],
+    bundle: Vec<CertificateDer<'static>>,
     provider: Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ServerCertVerifier>, String> {
-    let bundle = Vec::from_iter(CertificateDer::pem_slice_iter(pem).map_while(Result::ok));
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(bundle.iter().cloned());
     let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();

@@ -1,0 +1,260 @@
+//! The HTTP client for a service that the server's configuration names, by a kubeconfig file or by a URL and a CA.
+//!
+//! Connections are reused. Certificate and key files are read for each new connection, and a token file for each call, so all of them
+//! rotate without a restart.
+
+mod kubeconfig;
+
+use crate::https::{self, ClientIdentity, Sender};
+use bytes::Bytes;
+use http::{HeaderValue, Method, Request, Uri, header};
+use http_body_util::Full;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tokio_rustls::TlsConnector;
+
+/// Calls in flight, and so also idle connections. Further calls wait, within their time limit.
+const MAX_CALLS: usize = 64;
+/// An older connection is not reused, so that new credentials and DNS records take effect.
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(90);
+
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct RemoteError {
+    /// The HTTP status, if the service answered.
+    pub status: Option<u16>,
+    pub message: String,
+}
+
+impl RemoteError {
+    /// Whether the same call may succeed later.
+    pub fn is_transient(&self) -> bool {
+        self.status.is_none_or(|code| code == 429 || code >= 500)
+    }
+}
+
+/// A PEM text or a token, given in place or as a file.
+enum Source {
+    Data(Vec<u8>),
+    File(PathBuf),
+}
+
+impl Source {
+    fn read(&self) -> Result<Vec<u8>, String> {
+        match self {
+            Self::Data(data) => Ok(data.clone()),
+            Self::File(path) => std::fs::read(path)
+                .map_err(|error| format!("failed to read {}: {error}", path.display())),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Credentials {
+    /// None for the system's trust roots.
+    ca: Option<Source>,
+    /// The name in the service's certificate, if it is not the URL's host.
+    server_name: Option<String>,
+    certificate_and_key: Option<(Source, Source)>,
+    /// The scheme of the `Authorization` header, and its value.
+    authorization: Option<(&'static str, Source)>,
+}
+
+pub(crate) struct Remote {
+    url: Uri,
+    credentials: Credentials,
+    slots: Semaphore,
+    /// Each with the time when it was opened.
+    idle: Mutex<Vec<(Sender, Instant)>>,
+}
+
+impl Remote {
+    /// The cluster and user of the file's current context. An error names the file and the field.
+    pub fn from_kubeconfig(path: &Path) -> Result<Self, String> {
+        kubeconfig::read(path)
+            .and_then(|(url, credentials)| Self::new(&url, credentials))
+            .map_err(|why| format!("{}: {why}", path.display()))
+    }
+
+    /// An `https` URL. An empty `ca_pem` stands for the system's trust roots.
+    pub fn from_url(url: &str, ca_pem: &[u8]) -> Result<Self, String> {
+        if !url.starts_with("https://") {
+            return Err(format!("{url:?} is not an https URL"));
+        }
+        let credentials = Credentials {
+            ca: (!ca_pem.is_empty()).then(|| Source::Data(ca_pem.to_vec())),
+            ..Credentials::default()
+        };
+        Self::new(url, credentials)
+    }
+
+    fn new(url: &str, credentials: Credentials) -> Result<Self, String> {
+        let parsed = url.parse::<Uri>().ok().filter(|parsed| {
+            parsed.host().is_some() && matches!(parsed.scheme_str(), Some("http" | "https"))
+        });
+        let remote = Self {
+            url: parsed.ok_or_else(|| format!("{url:?} is not an http or https URL"))?,
+            credentials,
+            slots: Semaphore::new(MAX_CALLS),
+            idle: Mutex::default(),
+        };
+        if remote.authorization()?.is_some() && !remote.is_https() {
+            return Err(format!("{url:?} must be an https URL to take credentials"));
+        }
+        remote.connector()?;
+        Ok(remote)
+    }
+
+    /// The body of a 2xx answer.
+    pub async fn get(&self, timeout: Duration, max_bytes: usize) -> Result<Bytes, RemoteError> {
+        self.call(Method::GET, Bytes::new(), timeout, max_bytes)
+            .await
+    }
+
+    /// Posts JSON, and returns the body of a 2xx answer. The service may get the request twice, if a reused connection breaks.
+    pub async fn post(
+        &self,
+        body: Bytes,
+        timeout: Duration,
+        max_bytes: usize,
+    ) -> Result<Bytes, RemoteError> {
+        self.call(Method::POST, body, timeout, max_bytes).await
+    }
+
+    async fn call(
+        &self,
+        method: Method,
+        body: Bytes,
+        timeout: Duration,
+        max_bytes: usize,
+    ) -> Result<Bytes, RemoteError> {
+        let answer = tokio::time::timeout(timeout, self.exchange(&method, body, max_bytes)).await;
+        let (status, why) = match answer {
+            Ok(Ok((status, body))) if status.is_success() => return Ok(body),
+            Ok(Ok((status, body))) => (
+                Some(status.as_u16()),
+                format!("the service answered {status}: {}", https::quote(&body)),
+            ),
+            Ok(Err(why)) => (None, why),
+            Err(_) => (None, format!("no answer within {timeout:?}")),
+        };
+        // Without the query, which may hold a credential.
+        let (host, port) = self.address();
+        let message = format!("{method} {host}:{port}{}: {why}", self.url.path());
+        Err(RemoteError { status, message })
+    }
+
+    async fn exchange(
+        &self,
+        method: &Method,
+        body: Bytes,
+        max_bytes: usize,
+    ) -> Result<(http::StatusCode, Bytes), String> {
+        let _slot = self.slots.acquire().await;
+        let request = self.request(method, body)?;
+        let mut answered = None;
+        if let Some((mut sender, opened)) = self.take_idle()
+            && sender.ready().await.is_ok()
+            && let Ok(response) = sender.send_request(request.clone()).await
+        {
+            answered = Some((response, sender, opened));
+        }
+        let (response, sender, opened) = match answered {
+            Some(answered) => answered,
+            None => {
+                let mut sender = self.connect().await?;
+                let response = sender.send_request(request).await;
+                let response = response.map_err(|error| error.to_string())?;
+                (response, sender, Instant::now())
+            }
+        };
+        let answer = https::read_answer(response, max_bytes).await?;
+        self.idle().push((sender, opened));
+        Ok(answer)
+    }
+
+    fn request(&self, method: &Method, body: Bytes) -> Result<Request<Full<Bytes>>, String> {
+        let authority = self.url.authority().map_or("", |own| own.as_str());
+        let query = self.url.query().map(|query| format!("?{query}"));
+        let mut request = Request::builder()
+            .method(method)
+            .uri(format!("{}{}", self.url.path(), query.unwrap_or_default()))
+            .header(header::HOST, authority)
+            .header(header::USER_AGENT, "reckon")
+            .header(header::ACCEPT, "application/json, */*");
+        if method == Method::POST {
+            request = request.header(header::CONTENT_TYPE, "application/json");
+        }
+        if let Some(value) = self.authorization()? {
+            request = request.header(header::AUTHORIZATION, value);
+        }
+        let request = request.body(Full::new(body));
+        request.map_err(|error| error.to_string())
+    }
+
+    fn authorization(&self) -> Result<Option<HeaderValue>, String> {
+        let Some((scheme, source)) = &self.credentials.authorization else {
+            return Ok(None);
+        };
+        let text = [scheme.as_bytes(), b" ", source.read()?.trim_ascii()].concat();
+        let value = HeaderValue::from_bytes(&text);
+        let mut value = value.map_err(|_| "the token has characters that a header cannot hold")?;
+        value.set_sensitive(true);
+        Ok(Some(value))
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<(Sender, Instant)>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn take_idle(&self) -> Option<(Sender, Instant)> {
+        let mut idle = self.idle();
+        idle.retain(|(sender, opened)| {
+            !sender.is_closed() && opened.elapsed() < MAX_CONNECTION_AGE
+        });
+        idle.pop()
+    }
+
+    fn is_https(&self) -> bool {
+        self.url.scheme_str() == Some("https")
+    }
+
+    fn address(&self) -> (&str, u16) {
+        let host = self.url.host().unwrap_or_default().trim_matches(['[', ']']);
+        let default_port = if self.is_https() { 443 } else { 80 };
+        (host, self.url.port_u16().unwrap_or(default_port))
+    }
+
+    /// None for plain HTTP.
+    fn connector(&self) -> Result<Option<TlsConnector>, String> {
+        if !self.is_https() {
+            return Ok(None);
+        }
+        let ca = self.credentials.ca.as_ref().map(Source::read).transpose()?;
+        if ca.as_ref().is_some_and(Vec::is_empty) {
+            return Err("the certificate authority is empty".into());
+        }
+        let identity = match &self.credentials.certificate_and_key {
+            None => None,
+            Some((certificate, key)) => Some(ClientIdentity {
+                cert_pem: certificate.read()?,
+                key_pem: key.read()?,
+            }),
+        };
+        https::connector(&ca.unwrap_or_default(), identity.as_ref()).map(Some)
+    }
+
+    async fn connect(&self) -> Result<Sender, String> {
+        let (host, port) = self.address();
+        let connector = self.connector()?;
+        let mut stream = https::dial(host, port).await?;
+        if let Some(connector) = connector {
+            let name = self.credentials.server_name.as_deref().unwrap_or(host);
+            stream = https::secure(&connector, name, stream).await?;
+        }
+        https::handshake(stream).await
+    }
+}
