@@ -98,6 +98,7 @@ impl Writer {
         };
         let writer = registry::Writer {
             origin: Origin::Agent,
+            requester: None,
             request: &mut self.replica.request(actor, Cause::default()),
             deadline: Instant::now() + WRITE_TIMEOUT,
             dry_run: false,
