@@ -1,7 +1,9 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
+mod authentication;
 mod security;
 
+pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
 pub use security::SecurityConfig;
 
 use raft::{DiskIdentity, NodeConfig, Timings};

@@ -8,7 +8,7 @@ use crate::log::Log;
 use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
-use crate::tls::{self, TlsError};
+use crate::tls::{self, FrontProxyCa, TlsError};
 use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, bootstrap};
 use apiserver::catalogs::Catalogs;
@@ -35,7 +35,6 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
 
 /// The stack of a thread that serves requests. Parsers recurse up to their depth limits, and an overflow aborts the process.
 pub const STACK_BYTES: usize = 8 << 20;
@@ -126,7 +125,12 @@ pub async fn run_on(
     stop: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
     let identity = tls::Identity::read(&config)?;
-    let acceptor = TlsAcceptor::from(Arc::new(identity.server_config()?));
+    let mut background = Vec::new();
+    let front_proxy = config.security.authentication.front_proxy.as_ref();
+    let front_proxy =
+        front_proxy.map(|proxy| FrontProxyCa::start(&proxy.ca, &identity.ca_pem, &mut background));
+    let front_proxy = front_proxy.transpose().map_err(RunError::Place)?;
+    let acceptor = identity.acceptor(front_proxy.as_ref())?;
     let directory = Arc::new(FileDirectory::open(&config.data_dir)?);
     let task_group = TaskGroup::new();
     let network = Arc::new(TonicNetwork::new(identity.peer_tls(), task_group.clone()));
@@ -191,6 +195,7 @@ pub async fn run_on(
         Err(_) => tracing::warn!("timed out shutting down; the next start replays the log"),
     }
     accepting.abort();
+    background.iter().for_each(AbortHandle::abort);
     result
 }
 

@@ -1,12 +1,19 @@
 //! TLS of the one port: the server's certificate, and the clients' checked against the cluster's authority if they show one.
 
+mod acceptor;
+mod front_proxy;
 mod verifier;
+
+pub(crate) use acceptor::Acceptor;
+pub(crate) use front_proxy::FrontProxyCa;
 
 use crate::Config;
 use apiserver::request::ClientCertificate;
+use front_proxy::EitherCa;
 use raft_grpc::PeerTls;
 use rustls::RootCertStore;
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
@@ -59,7 +66,10 @@ impl Identity {
         }
     }
 
-    pub fn server_config(&self) -> Result<rustls::ServerConfig, TlsError> {
+    pub(crate) fn acceptor(
+        &self,
+        front_proxy: Option<&FrontProxyCa>,
+    ) -> Result<Acceptor, TlsError> {
         let used = |error: &dyn std::fmt::Display| TlsError::Use(error.to_string());
         let certificates = |pem: &[u8]| -> Result<Vec<CertificateDer<'static>>, TlsError> {
             CertificateDer::pem_slice_iter(pem)
@@ -77,6 +87,16 @@ impl Identity {
                 .allow_unauthenticated()
                 .build()
                 .map_err(|error| used(&error))?;
+        let either = front_proxy.cloned().map(|front_proxy| {
+            Arc::new(EitherCa {
+                cluster: verifier.clone(),
+                front_proxy,
+            })
+        });
+        let verifier: Arc<dyn ClientCertVerifier> = match &either {
+            Some(either) => either.clone(),
+            None => verifier,
+        };
         let key = PrivateKeyDer::from_pem_slice(&self.key_pem).map_err(|error| used(&error))?;
         let mut config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
@@ -85,7 +105,10 @@ impl Identity {
             .with_single_cert(certificates(&self.cert_pem)?, key)
             .map_err(|error| used(&error))?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(config)
+        Ok(Acceptor {
+            tls: Arc::new(config).into(),
+            either,
+        })
     }
 }
 

@@ -8,8 +8,11 @@ use std::sync::{Arc, OnceLock};
 #[derive(Clone, Debug)]
 pub struct Caller {
     pub address: SocketAddr,
-    /// As TLS has verified it.
+    /// A certificate of the cluster's CA, as TLS has verified it.
     pub certificate: Option<Arc<ClientCertificate>>,
+    pub credential: Option<Arc<Credential>>,
+    /// The common name of a certificate of the front proxy's CA. There is no `certificate` then.
+    pub front_proxy: Option<Arc<str>>,
     /// Who `master` found it to be: all of a connection's calls come from the same, as a rule with the same program.
     pub(crate) master: Arc<OnceLock<Actor>>,
 }
@@ -19,9 +22,19 @@ impl Caller {
         Self {
             address,
             certificate,
+            credential: None,
+            front_proxy: None,
             master: Arc::default(),
         }
     }
+}
+
+/// What a user gets from a client certificate besides a name and groups.
+#[derive(Debug)]
+pub struct Credential {
+    pub id: String,
+    /// Empty if the subject has none. An error if it is ambiguous.
+    pub uid: Result<String, String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ pub(crate) mod query;
 pub(crate) mod request_info;
 pub(crate) mod selection;
 
-pub use caller::{Caller, ClientCertificate};
+pub use caller::{Caller, ClientCertificate, Credential};
 pub use context::{RequestContext, Target};
 pub use kinds::access::User;
 pub use query::Query;

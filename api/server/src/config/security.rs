@@ -1,4 +1,6 @@
 //! A server's settings for authentication, authorization, encryption and audit.
 
 #[derive(Clone, Debug, Default)]
-pub struct SecurityConfig {}
+pub struct SecurityConfig {
+    pub authentication: super::AuthenticationConfig,
+}

@@ -64,7 +64,7 @@ pub(crate) fn connector(
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-fn certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
+pub(crate) fn certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
     Vec::from_iter(CertificateDer::pem_slice_iter(pem).map_while(Result::ok))
 }
 

@@ -18,8 +18,8 @@ pub(crate) use drain::Drain;
 pub use limits::Limits;
 pub(crate) use route::Services;
 
-use crate::tls;
-use apiserver::request::{Caller, ClientCertificate};
+use crate::tls::Acceptor;
+use apiserver::request::ClientCertificate;
 use connection::Client;
 use peer::Peer;
 use slots::{Pool, Slotted};
@@ -29,7 +29,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
 use warnings::Warnings;
 
 /// Connections that wait in the kernel to be accepted.
@@ -50,7 +49,7 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 struct Listener {
-    acceptor: TlsAcceptor,
+    acceptor: Acceptor,
     services: Services,
     limits: Limits,
     warnings: Warnings,
@@ -64,7 +63,7 @@ struct Listener {
 /// Accepts connections until it is dropped. It never waits for a slot, because the next connection may be a peer's.
 pub(crate) async fn accept(
     socket: TcpListener,
-    acceptor: TlsAcceptor,
+    acceptor: Acceptor,
     services: Services,
     limits: Limits,
 ) {
@@ -102,14 +101,22 @@ type Socket = Slotted<TcpStream>;
 
 impl Listener {
     async fn serve(self: Arc<Self>, socket: Socket, address: SocketAddr) {
-        let handshake = timeout(self.limits.handshake_timeout, self.acceptor.accept(socket)).await;
+        let handshake = timeout(
+            self.limits.handshake_timeout,
+            self.acceptor.tls.accept(socket),
+        )
+        .await;
         let mut stream = match handshake.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
             Ok(stream) => stream,
             Err(error) => return self.handshake_failed(address, &error),
         };
         let (socket, session) = stream.get_mut();
-        let der = session.peer_certificates().and_then(|chain| chain.first());
-        let certificate = der.and_then(tls::client_certificate).map(Arc::new);
+        let chain = session.peer_certificates().unwrap_or_default();
+        let caller = match self.acceptor.caller(address, chain) {
+            Ok(caller) => caller,
+            Err(error) => return self.handshake_failed(address, &io::Error::other(error)),
+        };
+        let (certificate, der) = (caller.certificate.clone(), chain.first());
         let peer = certificate
             .as_deref()
             .zip(der)
@@ -127,10 +134,7 @@ impl Listener {
         };
         let evicted = slot.evicted();
         socket.replace_slot(slot);
-        let client = Client {
-            caller: Caller::new(address, certificate),
-            peer,
-        };
+        let client = Client { caller, peer };
         connection::serve(self, stream, client, evicted).await;
     }
 

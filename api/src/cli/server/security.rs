@@ -7,7 +7,7 @@ pub struct SecurityArgs {}
 
 impl SecurityArgs {
     pub fn config(&self) -> SecurityConfig {
-        SecurityConfig {}
+        SecurityConfig::default()
     }
 
     /// As flags again, for the servers of `reckon up`.
