@@ -150,6 +150,7 @@ impl Api {
                     api: state.clone(),
                     user: user.clone(),
                     annotations: annotations.clone(),
+                    questions: Default::default(),
                 }),
                 user,
                 request: std::sync::Mutex::new(opened),
@@ -258,9 +259,9 @@ async fn resource(
         }
         return discovery::unknown(call, &path);
     };
-    if path.too_long
-        || (!kind.namespaced && !path.namespace.is_empty() && path.resource != "namespaces")
-    {
+    // A Namespace is authorized in the namespace of its own name, and in no other.
+    let is_namespace = path.resource == "namespaces" && path.name == path.namespace;
+    if path.too_long || (!kind.namespaced && !path.namespace.is_empty() && !is_namespace) {
         return Err(StatusError::no_such_path());
     }
     let namespace = if kind.namespaced {

@@ -1,5 +1,6 @@
 //! What all requests of one server share: its registry, its settings, and the parts that the server hands in.
 
+use crate::authorizers::Authorizers;
 use crate::catalogs::Catalogs;
 use crate::filters::bearer::TokenAuthenticator;
 use crate::metrics::Metrics;
@@ -27,6 +28,7 @@ pub struct ReadinessCheck {
 /// The configured parts of authentication, authorization and audit.
 #[derive(Clone, Default)]
 pub struct Security {
+    pub authorizers: Authorizers,
     /// Asked in this order.
     pub tokens: Vec<Arc<dyn TokenAuthenticator>>,
 }

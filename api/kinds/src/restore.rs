@@ -13,6 +13,8 @@ pub enum RestoreOrder {
     /// Other objects cannot be created until these exist.
     First,
     Normal,
+    /// These cannot be admitted until others exist.
+    Last,
 }
 
 /// How a live restore treats the dependents that name an object as their controller.

@@ -4,6 +4,7 @@
 //! an upgraded cluster gets the objects that its first release lacked, and those that are deleted come back, as in Kubernetes.
 
 mod default_objects;
+mod roles;
 mod storage_class;
 
 use crate::config::Config;
@@ -14,6 +15,7 @@ use kinds::admission::IMMORTAL_NAMESPACES;
 use kinds::resources::core::namespace::SYSTEM_NAMESPACES;
 use kinds::write::{Origin, claims};
 use replica::{Draft, ProposeError, Replica, Request, log_version};
+use roles::Scope;
 use serde_json::{Value, json};
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -37,9 +39,10 @@ const HTTPS_PORT: u16 = 443;
 /// Never returns.
 pub async fn run(registry: Registry, config: Config) {
     let replica = registry.replica();
+    let mut unreconciled = vec![Scope::Cluster, Scope::Namespaces];
     loop {
         if replica.node().status().leads() {
-            match bootstrap(&registry, &config).await {
+            match bootstrap(&registry, &config, &mut unreconciled).await {
                 Ok(()) => {}
                 Err(WriteError::Refused(error)) => {
                     tracing::warn!(
@@ -74,7 +77,12 @@ pub(crate) const READINESS: ReadinessCheck = ReadinessCheck {
     },
 };
 
-async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteError> {
+/// `unreconciled`: the default roles that this server has yet to reconcile.
+async fn bootstrap(
+    registry: &Registry,
+    config: &Config,
+    unreconciled: &mut Vec<Scope>,
+) -> Result<(), WriteError> {
     let replica = registry.replica();
     if replica.view().level == 0 {
         let draft = Draft {
@@ -96,6 +104,7 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
     }
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
     warn_if_refused(default_objects::ensure(registry, config).await)?;
+    reconcile_roles(registry, Scope::Cluster, unreconciled).await?;
     if config.default_storage_class {
         warn_if_refused(storage_class::ensure(registry).await)?;
     }
@@ -104,6 +113,7 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
             json!({"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": name}});
         ensure(registry, Key::namespace_object(name), namespace).await?;
     }
+    reconcile_roles(registry, Scope::Namespaces, unreconciled).await?;
     let port = config.advertise.rsplit_once(':');
     let Some(port) = port.and_then(|(_, port)| port.parse().ok()) else {
         return Ok(());
@@ -112,6 +122,21 @@ async fn bootstrap(registry: &Registry, config: &Config) -> Result<(), WriteErro
     let key = Key::new("services", SERVICE_NAMESPACE, SERVICE);
     ensure(registry, key, service_object(address, port)).await?;
     repair_addresses(registry).await
+}
+
+async fn reconcile_roles(
+    registry: &Registry,
+    scope: Scope,
+    unreconciled: &mut Vec<Scope>,
+) -> Result<(), WriteError> {
+    if !unreconciled.contains(&scope) {
+        return Ok(());
+    }
+    let result = roles::reconcile(registry, scope).await;
+    if result.is_ok() {
+        unreconciled.retain(|other| *other != scope);
+    }
+    warn_if_refused(result)
 }
 
 fn warn_if_refused(result: Result<(), WriteError>) -> Result<(), WriteError> {

@@ -1,9 +1,11 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
 mod authentication;
+mod authorization;
 mod security;
 
 pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
+pub use authorization::AuthorizationConfig;
 pub use security::SecurityConfig;
 
 use raft::{DiskIdentity, NodeConfig, Timings};

@@ -1,129 +1,156 @@
-//! Who may do what. For now: `system:masters` everything, `system:monitoring` the metrics, anybody else next to nothing.
+//! Asks the authorizers whether a user may do something, and words the refusal as Kubernetes does.
 //!
-//! What is left to others is what Kubernetes gives them by default: health and version to all, discovery and questions about oneself to those with a
-//! certificate. The agents' and the servers' paths never come here: their own services check their own certificates.
+//! The agents' and the servers' gRPC paths never come here: their services check their own certificates.
 
-use super::authentication::AUTHENTICATED;
+use crate::authorizers::Verdict;
+use crate::errors;
 use crate::request::User;
 use crate::request::request_info::RequestInfo;
 use crate::state::ApiState;
 use kinds::access::{Access, Decision};
 use kinds::error::{StatusError, go_quote};
+use kinds::selector::FieldSelector;
+use types::names;
 
-const MASTERS: &str = "system:masters";
-/// What scrapes the metrics.
-const MONITORING: &str = "system:monitoring";
-/// Open to it (ClusterRole system:monitoring), beside the health that is open to all here.
-const MONITORING_PATHS: &[&str] = &["/metrics", "/metrics/slis"];
-/// Open to all (Kubernetes: ClusterRole system:public-info-viewer).
-const PUBLIC_PATHS: &[&str] = &["/healthz", "/livez", "/readyz", "/version"];
-/// Open to all who want to join: the authority's certificate, which is no secret, and the door where a token is shown.
-const JOIN_PATHS: &[(&str, &str)] = &[("get", "/reckon/v1/ca"), ("post", "/reckon/v1/join")];
-/// Open to whoever is known (ClusterRole system:discovery), and the servers' addresses, which agents follow.
-const DISCOVERY_PATHS: &[&str] = &["/api", "/apis", "/openapi", "/reckon/v1/servers"];
-/// Questions about oneself (ClusterRole system:basic-user): group and resource, to be created.
-const SELF_REVIEWS: &[(&str, &str)] = &[
-    ("authentication.k8s.io", "selfsubjectreviews"),
-    ("authorization.k8s.io", "selfsubjectaccessreviews"),
-    ("authorization.k8s.io", "selfsubjectrulesreviews"),
-];
+pub(crate) use crate::authorizers::is_master;
+
+/// Starts the error of a decision that another server may be able to make.
+const UNCONFIRMED: &str = "failed to confirm the user's rights with the leader";
+const UNANSWERED: &str = "the authorization webhook has not been asked yet";
 
 /// What a request asks to do.
 pub(crate) fn access_of(info: &RequestInfo) -> Access {
-    match &info.resource {
-        Some(resource) => Access {
-            verb: info.verb.to_owned(),
-            group: resource.group.clone(),
-            version: resource.version.clone(),
-            namespace: resource.namespace.clone(),
-            resource: resource.resource.clone(),
-            subresource: resource.subresource.clone(),
-            name: resource.name.clone(),
-            ..Access::default()
-        },
-        None => Access {
-            verb: non_resource_verb(info.verb).to_owned(),
+    let Some(resource) = &info.resource else {
+        let verb = match info.verb {
+            "create" => "post",
+            "update" => "put",
+            other => other,
+        };
+        return Access {
+            verb: verb.to_owned(),
             path: info.path.clone(),
             ..Access::default()
-        },
-    }
-}
-
-/// Asks every authorizer.
-pub async fn decide(api: &ApiState, user: &User, asked: &Access) -> Decision {
-    decide_now(api, user, asked)
-}
-
-/// Asks the authorizers that can answer without waiting.
-pub fn decide_now(_api: &ApiState, user: &User, asked: &Access) -> Decision {
-    match allowed(user, asked) {
-        true => Decision::Allow(String::new()),
-        false => Decision::NoOpinion(String::new()),
-    }
-}
-
-/// Answers 403 unless the request is allowed.
-pub async fn authorize(api: &ApiState, user: &User, asked: &Access) -> Result<(), StatusError> {
-    match decide(api, user, asked).await {
-        Decision::Allow(_) => Ok(()),
-        _ => check(user, asked),
-    }
-}
-
-/// Verbs of what is no resource are the methods.
-fn non_resource_verb(verb: &str) -> &str {
-    match verb {
-        "create" => "post",
-        "update" => "put",
-        other => other,
-    }
-}
-
-pub(crate) fn is_master(user: &User) -> bool {
-    user.is_in(MASTERS)
-}
-
-pub(crate) fn allowed(user: &User, asked: &Access) -> bool {
-    if is_master(user) {
-        return true;
-    }
-    let below = |roots: &[&str]| {
-        roots.iter().any(|root| {
-            asked
-                .path
-                .strip_prefix(root)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        })
+        };
     };
-    if JOIN_PATHS.contains(&(asked.verb.as_str(), asked.path.as_str())) {
-        return true;
+    let verb = match info.verb {
+        "head" => "get",
+        "options" | "other" => "",
+        other => other,
+    };
+    let name = match verb {
+        "list" | "watch" if resource.name.is_empty() => selected_name(&resource.field_selector),
+        _ => resource.name.clone(),
+    };
+    Access {
+        verb: verb.to_owned(),
+        group: resource.group.clone(),
+        version: resource.version.clone(),
+        namespace: resource.namespace.clone(),
+        resource: resource.resource.clone(),
+        subresource: resource.subresource.clone(),
+        name,
+        field_selector: resource.field_selector.clone(),
+        label_selector: resource.label_selector.clone(),
+        path: String::new(),
     }
-    if !asked.path.is_empty() {
-        return asked.verb == "get"
-            && (below(PUBLIC_PATHS)
-                || (user.is_in(AUTHENTICATED) && below(DISCOVERY_PATHS))
-                || (user.is_in(MONITORING) && MONITORING_PATHS.contains(&asked.path.as_str())));
-    }
-    user.is_in(AUTHENTICATED)
-        && asked.verb == "create"
-        && SELF_REVIEWS
-            .iter()
-            .any(|(group, resource)| *group == asked.group && *resource == asked.resource)
 }
 
-/// 403 in Kubernetes' words.
-fn check(user: &User, asked: &Access) -> Result<(), StatusError> {
-    if allowed(user, asked) {
-        return Ok(());
+/// A list or watch of one name needs only the right to that name.
+fn selected_name(selector: &str) -> String {
+    let selector = FieldSelector::parse(selector).unwrap_or_default();
+    let name = selector.exact("metadata.name");
+    let name = name.filter(|name| names::path_segment(name, false).is_empty());
+    name.unwrap_or_default().to_owned()
+}
+
+/// Asks every authorizer. A refusal of an authenticated user waits for a read index, so that it is never due to this server's lag.
+pub async fn decide(api: &ApiState, user: &User, asked: &Access) -> Decision {
+    verdict(api, user, asked)
+        .await
+        .map_or_else(Decision::Error, Verdict::into_decision)
+}
+
+pub(crate) async fn verdict(
+    api: &ApiState,
+    user: &User,
+    asked: &Access,
+) -> Result<Verdict, String> {
+    let verdict = api
+        .security
+        .authorizers
+        .decide(api.replica(), user, asked)
+        .await;
+    verdict.map_err(|why| format!("{UNCONFIRMED}: {why}"))
+}
+
+/// As `decide`, with no read index: for a caller that has taken a linearizable view during this request.
+pub async fn decide_confirmed(api: &ApiState, user: &User, asked: &Access) -> Decision {
+    let authorizers = &api.security.authorizers;
+    (authorizers.decide_locally(api.replica(), user, asked).await).into_decision()
+}
+
+/// Decides without waiting, on this server's state and the webhooks' caches. A question that needs a call is an `Error`.
+pub fn decide_now(api: &ApiState, user: &User, asked: &Access) -> Decision {
+    let verdict = api
+        .security
+        .authorizers
+        .decide_now(api.replica(), user, asked);
+    verdict.map_or_else(unanswered, Verdict::into_decision)
+}
+
+pub(super) fn unanswered() -> Decision {
+    Decision::Error(UNANSWERED.to_owned())
+}
+
+/// Fails with the error of `forbidden` unless the request is allowed.
+pub async fn authorize(api: &ApiState, user: &User, asked: &Access) -> Result<(), StatusError> {
+    require(user, asked, &decide(api, user, asked).await)
+}
+
+/// As `authorize`, by `decide_confirmed`.
+pub async fn authorize_confirmed(
+    api: &ApiState,
+    user: &User,
+    asked: &Access,
+) -> Result<(), StatusError> {
+    require(user, asked, &decide_confirmed(api, user, asked).await)
+}
+
+fn require(user: &User, asked: &Access, decision: &Decision) -> Result<(), StatusError> {
+    match decision.is_allowed() {
+        true => Ok(()),
+        false => Err(forbidden(user, asked, decision)),
     }
-    let who = format!("User {} cannot {}", go_quote(&user.name), asked.verb);
+}
+
+/// The response to a request that was not allowed: 403, or 500 if an authorizer failed, or 503 if there is no leader.
+pub fn forbidden(user: &User, asked: &Access, decision: &Decision) -> StatusError {
+    let reason = match decision {
+        Decision::Error(why) if why.starts_with(UNCONFIRMED) => {
+            return errors::unavailable_for(why);
+        }
+        Decision::Error(why) => return StatusError::internal(why),
+        Decision::Allow(reason) | Decision::Deny(reason) | Decision::NoOpinion(reason) => reason,
+    };
+    let text = format!(
+        "User {} cannot {} {}",
+        go_quote(&user.name),
+        asked.verb,
+        describe(asked)
+    );
+    let mut text = text
+        .replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;");
+    if !reason.is_empty() {
+        text += &format!(": {reason}");
+    }
+    StatusError::forbidden(&asked.group, &asked.resource, &asked.name, &text)
+}
+
+fn describe(asked: &Access) -> String {
     if !asked.path.is_empty() {
-        return Err(StatusError::forbidden(
-            "",
-            "",
-            "",
-            &format!("{who} path {}", go_quote(&asked.path)),
-        ));
+        return format!("path {}", go_quote(&asked.path));
     }
     let resource = match asked.subresource.as_str() {
         "" => asked.resource.clone(),
@@ -133,17 +160,8 @@ fn check(user: &User, asked: &Access) -> Result<(), StatusError> {
         "" => "at the cluster scope".to_owned(),
         namespace => format!("in the namespace {}", go_quote(namespace)),
     };
-    let text = format!(
-        "{who} resource {} in API group {} {scope}",
-        go_quote(&resource),
-        go_quote(&asked.group)
-    );
-    Err(StatusError::forbidden(
-        &asked.group,
-        &asked.resource,
-        &asked.name,
-        &text,
-    ))
+    let (resource, group) = (go_quote(&resource), go_quote(&asked.group));
+    format!("resource {resource} in API group {group} {scope}")
 }
 
 #[cfg(test)]
@@ -153,160 +171,47 @@ mod tests {
     use http::Method;
 
     #[test]
-    fn masters_may_do_everything_and_others_next_to_nothing() {
-        let admin = User {
-            name: "admin".into(),
-            groups: vec![MASTERS.into(), AUTHENTICATED.into()],
-            ..User::default()
-        };
+    fn a_refusal_names_what_the_request_asked_for() {
         let ann = User {
             name: "ann".into(),
-            groups: vec![AUTHENTICATED.into()],
             ..User::default()
         };
-        let prometheus = User {
-            name: "prometheus".into(),
-            groups: vec![MONITORING.into(), AUTHENTICATED.into()],
-            ..User::default()
-        };
-        let nobody = User {
-            name: "system:anonymous".into(),
-            groups: vec!["system:unauthenticated".into()],
-            ..User::default()
-        };
-        // user, method, path, what is said
-        let rows = [
-            (&admin, "DELETE", "/api/v1/namespaces/a/pods/p", ""),
-            (&admin, "GET", "/metrics", ""),
-            (&ann, "GET", "/apis/apps", ""),
-            (&ann, "GET", "/apis/apps/v1", ""),
+        for (request, expected) in [
             (
-                &ann,
-                "POST",
-                "/apis/authentication.k8s.io/v1/selfsubjectreviews",
-                "",
-            ),
-            (&prometheus, "GET", "/metrics", ""),
-            (&prometheus, "GET", "/metrics/slis", ""),
-            (&prometheus, "GET", "/readyz/leader", ""),
-            (
-                &prometheus,
-                "POST",
-                "/metrics",
-                "forbidden: User \"prometheus\" cannot post path \"/metrics\"",
+                "POST /metrics",
+                r#"forbidden: User "ann" cannot post path "/metrics""#,
             ),
             (
-                &prometheus,
-                "GET",
-                "/reckon/v1/members",
-                "forbidden: User \"prometheus\" cannot get path \"/reckon/v1/members\"",
+                "GET /%3Cb%3E",
+                r#"forbidden: User "ann" cannot get path "/&lt;b&gt;""#,
             ),
             (
-                &prometheus,
-                "GET",
-                "/api/v1/namespaces/n/pods",
-                "pods is forbidden: User \"prometheus\" cannot list resource \"pods\" in API group \"\" in the namespace \"n\"",
-            ),
-            (&nobody, "GET", "/version", ""),
-            (&nobody, "GET", "/readyz/ping", ""),
-            (&nobody, "GET", "/reckon/v1/ca", ""),
-            (&nobody, "POST", "/reckon/v1/join", ""),
-            (&ann, "GET", "/reckon/v1/servers", ""),
-            (
-                &nobody,
-                "GET",
-                "/reckon/v1/servers",
-                "forbidden: User \"system:anonymous\" cannot get path \"/reckon/v1/servers\"",
+                "GET /at/5/api/v1/nodes",
+                r#"nodes is forbidden: User "ann" cannot list resource "nodes" in API group "" at the cluster scope"#,
             ),
             (
-                &ann,
-                "POST",
-                "/reckon/v1/tokens",
-                "forbidden: User \"ann\" cannot post path \"/reckon/v1/tokens\"",
+                "GET /api/v1/namespaces/n/pods?watch=1&fieldSelector=metadata.name%3Dp",
+                r#"pods "p" is forbidden: User "ann" cannot watch resource "pods" in API group "" in the namespace "n""#,
             ),
             (
-                &ann,
-                "POST",
-                "/reckon/v1/certificates",
-                "forbidden: User \"ann\" cannot post path \"/reckon/v1/certificates\"",
+                "DELETE /api/v1/namespaces/n/pods?fieldSelector=metadata.name%3Dp",
+                r#"pods is forbidden: User "ann" cannot deletecollection resource "pods" in API group "" in the namespace "n""#,
             ),
             (
-                &ann,
-                "GET",
-                "/reckon/v1/members",
-                "forbidden: User \"ann\" cannot get path \"/reckon/v1/members\"",
+                "HEAD /apis/apps/v1/namespaces/n/deployments/d/scale",
+                r#"deployments.apps "d" is forbidden: User "ann" cannot get resource "deployments/scale" in API group "apps" in the namespace "n""#,
             ),
             (
-                &ann,
-                "POST",
-                "/reckon/v1/members/transfer-leader",
-                "forbidden: User \"ann\" cannot post path \"/reckon/v1/members/transfer-leader\"",
+                "GET /api/v1/namespaces/n",
+                r#"namespaces "n" is forbidden: User "ann" cannot get resource "namespaces" in API group "" in the namespace "n""#,
             ),
-            (
-                &ann,
-                "GET",
-                "/metrics",
-                "forbidden: User \"ann\" cannot get path \"/metrics\"",
-            ),
-            (
-                &nobody,
-                "GET",
-                "/apis",
-                "forbidden: User \"system:anonymous\" cannot get path \"/apis\"",
-            ),
-            (
-                &nobody,
-                "GET",
-                "/versions",
-                "forbidden: User \"system:anonymous\" cannot get path \"/versions\"",
-            ),
-            (
-                &ann,
-                "GET",
-                "/api/v1/namespaces/n/pods",
-                "pods is forbidden: User \"ann\" cannot list resource \"pods\" in API group \"\" in the namespace \"n\"",
-            ),
-            (
-                &ann,
-                "GET",
-                "/api/v1/namespaces/n/pods?watch=1",
-                "pods is forbidden: User \"ann\" cannot watch resource \"pods\" in API group \"\" in the namespace \"n\"",
-            ),
-            (
-                &ann,
-                "GET",
-                "/at/5/api/v1/nodes",
-                "nodes is forbidden: User \"ann\" cannot list resource \"nodes\" in API group \"\" at the cluster scope",
-            ),
-            (
-                &ann,
-                "GET",
-                "/apis/apps/v1/namespaces/n/deployments/d/scale",
-                "deployments.apps \"d\" is forbidden: User \"ann\" cannot get resource \"deployments/scale\" in API group \"apps\" in the namespace \"n\"",
-            ),
-            (
-                &ann,
-                "DELETE",
-                "/api/v1/namespaces/n/configmaps",
-                "configmaps is forbidden: User \"ann\" cannot deletecollection resource \"configmaps\" in API group \"\" in the namespace \"n\"",
-            ),
-            (
-                &ann,
-                "GET",
-                "/api/v1/namespaces/n",
-                "namespaces \"n\" is forbidden: User \"ann\" cannot get resource \"namespaces\" in API group \"\" in the namespace \"n\"",
-            ),
-        ];
-        for (user, method, url, said) in rows {
+        ] {
+            let (method, url) = request.split_once(' ').unwrap();
             let (path, query) = url.split_once('?').unwrap_or((url, ""));
-            let info = RequestInfo::read(
-                &Method::from_bytes(method.as_bytes()).unwrap(),
-                path,
-                &Query::parse(query),
-            );
-            let found = check(user, &access_of(&info))
-                .map_or_else(|error| error.message, |()| String::new());
-            assert_eq!(found, said, "{method} {url}");
+            let method = Method::from_bytes(method.as_bytes()).unwrap();
+            let asked = access_of(&RequestInfo::read(&method, path, &Query::parse(query)));
+            let refusal = forbidden(&ann, &asked, &Decision::NoOpinion(String::new()));
+            assert_eq!(refusal.message, expected, "{request}");
         }
     }
 }

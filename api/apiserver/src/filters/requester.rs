@@ -2,9 +2,10 @@
 
 use super::authorization;
 use crate::state::ApiState;
-use kinds::access::{Access, Decision, Requester, User};
+use futures::future::BoxFuture;
+use kinds::access::{Access, Decision, HeldRules, Requester, User};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The annotations of one request's audit event.
 pub(crate) type Annotations = Arc<Mutex<BTreeMap<String, String>>>;
@@ -13,6 +14,27 @@ pub(crate) struct ApiRequester {
     pub api: Arc<ApiState>,
     pub user: User,
     pub annotations: Annotations,
+    pub questions: Mutex<Questions>,
+}
+
+/// What admission has asked that needs a call to a webhook. None until it is answered.
+pub(crate) type Questions = BTreeMap<(User, Access), Option<Decision>>;
+
+/// Questions that are recorded before they are answered. Further ones are recorded in the next attempt.
+const MAX_OPEN_QUESTIONS: usize = 64;
+
+impl ApiRequester {
+    fn questions(&self) -> MutexGuard<'_, Questions> {
+        self.questions
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn open_questions(&self) -> Vec<(User, Access)> {
+        let questions = self.questions();
+        let open = questions.iter().filter(|(_, answer)| answer.is_none());
+        open.map(|(question, _)| question.clone()).collect()
+    }
 }
 
 impl Requester for ApiRequester {
@@ -21,7 +43,45 @@ impl Requester for ApiRequester {
     }
 
     fn decide(&self, user: &User, access: &Access) -> Decision {
-        authorization::decide_now(&self.api, user, access)
+        let authorizers = &self.api.security.authorizers;
+        if let Some(verdict) = authorizers.decide_now(self.api.replica(), user, access) {
+            return verdict.into_decision();
+        }
+        let (mut questions, question) = (self.questions(), (user.clone(), access.clone()));
+        if let Some(Some(answer)) = questions.get(&question) {
+            return answer.clone();
+        }
+        if questions.values().filter(|answer| answer.is_none()).count() < MAX_OPEN_QUESTIONS {
+            questions.insert(question, None);
+        }
+        authorization::unanswered()
+    }
+
+    fn rules(&self, namespace: &str) -> HeldRules {
+        let authorizers = &self.api.security.authorizers;
+        authorizers.rules(self.api.replica(), &self.user, namespace)
+    }
+
+    fn has_webhook(&self) -> bool {
+        self.api.security.authorizers.chain().has_webhook()
+    }
+
+    fn has_questions(&self) -> bool {
+        self.questions().values().any(Option::is_none)
+    }
+
+    fn answer_questions(&self) -> BoxFuture<'_, ()> {
+        let calls = self
+            .open_questions()
+            .into_iter()
+            .map(|(user, access)| async move {
+                let answer = authorization::decide_confirmed(&self.api, &user, &access).await;
+                self.questions().insert((user, access), Some(answer));
+            });
+        let answered = futures::future::join_all(calls);
+        Box::pin(async move {
+            answered.await;
+        })
     }
 
     fn annotate(&self, key: &str, value: String) {

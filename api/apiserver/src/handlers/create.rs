@@ -2,6 +2,7 @@
 
 use super::body;
 use super::commit::{self, Outcome};
+use crate::filters::authorization;
 use crate::registry::Plan;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
@@ -31,7 +32,7 @@ pub(super) fn names_a_version(object: &Value) -> bool {
     !matches!(text(&object["metadata"]["resourceVersion"]), "" | "0")
 }
 
-/// Creates an object that is decoded and has the path's namespace.
+/// Creates an object that is decoded and has the path's namespace. A `PUT` or an apply also needs the right to create.
 pub(super) async fn create(
     call: &RequestContext,
     target: &Target,
@@ -39,6 +40,11 @@ pub(super) async fn create(
     options: &WriteOptions,
     intent: Intent,
 ) -> Result<Outcome, StatusError> {
+    if call.info.verb != "create" {
+        let mut asked = authorization::access_of(&call.info);
+        asked.verb = "create".to_owned();
+        authorization::authorize(&call.api, &call.user, &asked).await?;
+    }
     let key = target.key_of(text(&object["metadata"]["name"]));
     let mut request = call.request();
     let writer = commit::writer(call, &mut request, options.dry_run);

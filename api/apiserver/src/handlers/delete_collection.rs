@@ -43,8 +43,14 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         }
     });
     let deletions: Vec<_> = deletions.collect();
+    // The deletions share the requester, whose open questions must belong to one write.
+    let at_once = if call.requester.has_webhook() {
+        1
+    } else {
+        AT_ONCE
+    };
     let deleted: Vec<Option<Value>> = futures::stream::iter(deletions)
-        .buffered(AT_ONCE)
+        .buffered(at_once)
         .try_collect()
         .await?;
     let deleted: Vec<Value> = deleted.into_iter().flatten().collect();

@@ -1,5 +1,6 @@
 //! One file for each verb or subresource.
 
+mod access_reviews;
 mod apply;
 mod apply_scale;
 pub(crate) mod atomic_apply;

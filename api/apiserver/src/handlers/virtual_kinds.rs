@@ -1,16 +1,14 @@
 //! Kinds that are questions: answered from what the server knows, and never stored.
 
-use super::{body, subresources};
-use crate::filters::authorization;
+use super::{access_reviews, body, subresources};
 use crate::request::options::WriteOptions;
 use crate::request::request_info::ResourcePath;
-use crate::request::{RequestContext, Target, User};
+use crate::request::{RequestContext, Target};
 use crate::response::Reply;
-use kinds::access::Access;
-use kinds::error::{FieldError, StatusError};
+use kinds::error::StatusError;
 use kinds::kind::VirtualKind;
 use kinds::schema::SchemaSet;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 pub(crate) async fn serve(
     call: &RequestContext,
@@ -36,19 +34,10 @@ pub(crate) async fn serve(
             json!({"userInfo": call.user.to_value()})
         }
         "TokenReview" => token_review(&object)?,
-        "SelfSubjectAccessReview" => decision(&call.user, &asked(kind, &object)?),
-        "SubjectAccessReview" | "LocalSubjectAccessReview" => {
-            let named = asked(kind, &object)?;
-            if kind.namespaced && named.namespace != path.namespace {
-                let text = format!("must match metadata.namespace: {}", path.namespace);
-                return Err(refuse(
-                    kind,
-                    FieldError::invalid("spec.resourceAttributes.namespace", named.namespace, text),
-                ));
-            }
-            decision(&subject(kind, &object)?, &named)
+        "SelfSubjectAccessReview" | "SubjectAccessReview" | "LocalSubjectAccessReview" => {
+            access_reviews::access(call, kind.kind, &path.namespace, &mut object).await?
         }
-        "SelfSubjectRulesReview" => rules(&call.user),
+        "SelfSubjectRulesReview" => access_reviews::rules(call, &mut object).await?,
         other => {
             return Err(StatusError::internal(&format!(
                 "{other} is listed and not answered"
@@ -85,10 +74,6 @@ async fn bind(
     .await
 }
 
-fn refuse(kind: &VirtualKind, error: FieldError) -> StatusError {
-    StatusError::invalid(kind.group, kind.kind, "", &[error])
-}
-
 /// No token was ever issued, so none is valid.
 fn token_review(object: &Value) -> Result<Value, StatusError> {
     if object["spec"]["token"]
@@ -101,100 +86,4 @@ fn token_review(object: &Value) -> Result<Value, StatusError> {
         ));
     }
     Ok(json!({"user": {}, "error": "[invalid bearer token, this server issues no tokens yet]"}))
-}
-
-fn asked(kind: &VirtualKind, object: &Value) -> Result<Access, StatusError> {
-    let (resource, other) = (
-        &object["spec"]["resourceAttributes"],
-        &object["spec"]["nonResourceAttributes"],
-    );
-    if resource.is_null() == other.is_null() {
-        let text = if resource.is_null() {
-            "exactly one of nonResourceAttributes or resourceAttributes must be specified"
-        } else {
-            "cannot be specified in combination with resourceAttributes"
-        };
-        let path = if resource.is_null() {
-            "spec.resourceAttributes"
-        } else {
-            "spec.nonResourceAttributes"
-        };
-        return Err(refuse(
-            kind,
-            FieldError::invalid(path, object["spec"]["resourceAttributes"].clone(), text),
-        ));
-    }
-    let text = |value: &Value, field: &str| value[field].as_str().unwrap_or_default().to_owned();
-    if resource.is_null() {
-        return Ok(Access {
-            verb: text(other, "verb"),
-            path: text(other, "path"),
-            ..Access::default()
-        });
-    }
-    Ok(Access {
-        verb: text(resource, "verb"),
-        group: text(resource, "group"),
-        namespace: text(resource, "namespace"),
-        resource: text(resource, "resource"),
-        subresource: text(resource, "subresource"),
-        name: text(resource, "name"),
-        ..Access::default()
-    })
-}
-
-fn subject(kind: &VirtualKind, object: &Value) -> Result<User, StatusError> {
-    let groups: Vec<String> = object["spec"]["groups"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .map(str::to_owned)
-        .collect();
-    let name = object["spec"]["user"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
-    if name.is_empty() && groups.is_empty() {
-        return Err(refuse(
-            kind,
-            FieldError::invalid(
-                "spec.user",
-                "",
-                "at least one of user or group must be specified",
-            ),
-        ));
-    }
-    Ok(User {
-        name,
-        groups,
-        ..User::default()
-    })
-}
-
-fn decision(user: &User, asked: &Access) -> Value {
-    let mut status = Map::new();
-    status.insert("allowed".into(), json!(authorization::allowed(user, asked)));
-    Value::Object(status)
-}
-
-fn rules(user: &User) -> Value {
-    if authorization::is_master(user) {
-        return json!({
-            "resourceRules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}],
-            "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}],
-            "incomplete": false,
-        });
-    }
-    json!({
-        "resourceRules": [
-            {"verbs": ["create"], "apiGroups": ["authorization.k8s.io"], "resources": ["selfsubjectaccessreviews", "selfsubjectrulesreviews"]},
-            {"verbs": ["create"], "apiGroups": ["authentication.k8s.io"], "resources": ["selfsubjectreviews"]},
-        ],
-        "nonResourceRules": [
-            {"verbs": ["get"], "nonResourceURLs": ["/healthz", "/livez", "/readyz", "/version", "/version/"]},
-            {"verbs": ["get"], "nonResourceURLs": ["/api", "/api/*", "/apis", "/apis/*", "/healthz", "/livez", "/openapi", "/openapi/*", "/readyz", "/version", "/version/"]},
-        ],
-        "incomplete": false,
-    })
 }

@@ -13,4 +13,5 @@ pub(crate) mod selection;
 pub use caller::{Caller, ClientCertificate, Credential};
 pub use context::{RequestContext, Target};
 pub use kinds::access::User;
+pub use options::duration;
 pub use query::Query;

@@ -57,7 +57,7 @@ impl WriteOptions {
 }
 
 /// A duration as Go writes it: `30s`, `1m30s`, `1.5h`, or plain seconds.
-pub(crate) fn duration(text: &str) -> Option<Duration> {
+pub fn duration(text: &str) -> Option<Duration> {
     if let Ok(seconds) = text.parse::<u64>() {
         return Some(Duration::from_secs(seconds));
     }

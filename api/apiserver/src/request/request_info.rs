@@ -35,6 +35,9 @@ pub struct ResourcePath {
     pub subresource: String,
     /// Something follows that no resource has.
     pub too_long: bool,
+    /// The selectors of a list, a watch or a deletecollection, as text.
+    pub field_selector: String,
+    pub label_selector: String,
 }
 
 /// Below a namespace's name these are subresources and no resources.
@@ -57,8 +60,8 @@ impl RequestInfo {
             parts.pop();
         }
         let mut verb = method_verb(method);
-        let resource = read_resource(&parts, &mut verb);
-        if let Some(resource) = &resource {
+        let mut resource = read_resource(&parts, &mut verb);
+        if let Some(resource) = &mut resource {
             verb = match verb {
                 "get" if resource.name.is_empty() && query.flag("watch") => "watch",
                 "get" if resource.name.is_empty() => "list",
@@ -67,6 +70,10 @@ impl RequestInfo {
                 "delete" if resource.name.is_empty() => "deletecollection",
                 verb => verb,
             };
+            if matches!(verb, "list" | "watch" | "deletecollection") {
+                resource.field_selector = query.text("fieldSelector").to_owned();
+                resource.label_selector = query.text("labelSelector").to_owned();
+            }
         }
         Self {
             at,

@@ -6,7 +6,7 @@ use super::{Query, Target};
 use eventstore::Object;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::selector::FieldSelector;
+use kinds::selector::{FieldSelector, FieldTerm};
 use serde::Deserialize;
 use serde_json::Value;
 use types::selector::LabelSelector;
@@ -26,8 +26,11 @@ impl Selection {
         let mut fields = FieldSelector::parse(query.text("fieldSelector"))?;
         fields.check(&target.kind)?;
         if !target.name.is_empty() {
-            let own = FieldSelector::parse(&format!("metadata.name={}", target.name))?;
-            fields.terms.extend(own.terms);
+            fields.terms.push(FieldTerm {
+                field: "metadata.name".into(),
+                equal: true,
+                value: target.name.clone(),
+            });
         }
         let whole = fields.terms.iter().any(|term| !in_key(&term.field));
         Ok(Self {

@@ -44,9 +44,10 @@ impl Step {
     pub fn rank(&self) -> u8 {
         match (self.action, self.order) {
             _ if self.swaps_claims => 1,
-            (Action::Delete, _) => 3,
+            (Action::Delete, _) => 4,
             (_, RestoreOrder::First) => 0,
             (_, RestoreOrder::Normal) => 2,
+            (_, RestoreOrder::Last) => 3,
         }
     }
 }

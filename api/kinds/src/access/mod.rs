@@ -2,8 +2,10 @@
 
 mod request;
 mod requester;
+mod rule;
 mod user;
 
 pub use request::Access;
 pub use requester::{Decision, Requester};
+pub use rule::{HeldRules, Rule};
 pub use user::User;

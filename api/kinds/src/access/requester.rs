@@ -1,11 +1,13 @@
 //! The client behind a write, as admission sees it.
 
-use super::{Access, User};
+use super::{Access, HeldRules, User};
+use std::pin::Pin;
 
 pub trait Requester: Send + Sync {
     fn user(&self) -> &User;
 
-    /// Asks the authorizers about any user, without waiting.
+    /// Asks the authorizers about any user, without waiting. A question that needs a call to a webhook is recorded, and answered with
+    /// `Decision::Error`.
     fn decide(&self, user: &User, access: &Access) -> Decision;
 
     /// Adds an annotation to the request's audit event.
@@ -13,6 +15,25 @@ pub trait Requester: Send + Sync {
 
     fn may(&self, access: &Access) -> bool {
         self.decide(self.user(), access).is_allowed()
+    }
+
+    /// What RBAC grants the user in a namespace, or at the cluster scope for `""`.
+    fn rules(&self, _namespace: &str) -> HeldRules {
+        HeldRules::default()
+    }
+
+    /// Whether `decide` may record a question.
+    fn has_webhook(&self) -> bool {
+        false
+    }
+
+    /// If true, whatever was computed from `decide` must be computed again after `answer_questions`.
+    fn has_questions(&self) -> bool {
+        false
+    }
+
+    fn answer_questions(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {})
     }
 }
 

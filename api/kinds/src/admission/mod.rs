@@ -16,6 +16,7 @@ mod plugin;
 mod pod_security;
 mod policy_version;
 mod priority;
+mod rbac_escalation;
 mod resource_quota;
 mod runtime_class;
 mod scheduler_configuration;
@@ -38,6 +39,7 @@ impl Chain {
     pub fn builtin(toleration_s: i64) -> Self {
         Self(vec![
             Arc::new(namespace_lifecycle::NamespaceLifecycle),
+            Arc::new(rbac_escalation::RbacEscalation),
             Arc::new(limit_ranger::LimitRanger),
             Arc::new(default_toleration_seconds::DefaultTolerationSeconds(
                 toleration_s,

@@ -3,4 +3,5 @@
 #[derive(Clone, Debug, Default)]
 pub struct SecurityConfig {
     pub authentication: super::AuthenticationConfig,
+    pub authorization: super::AuthorizationConfig,
 }

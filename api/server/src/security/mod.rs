@@ -1,5 +1,6 @@
 //! Builds authentication, authorization and audit from a server's configuration.
 
+mod authorization;
 pub(crate) mod reload;
 pub(crate) mod remote;
 
@@ -10,9 +11,12 @@ use tokio::task::AbortHandle;
 
 /// Tasks that run as long as the server does go into `background`. An error names the file or flag at fault.
 pub(crate) fn start(
-    _config: &Config,
+    config: &Config,
     _registry: &Registry,
-    _background: &mut Vec<AbortHandle>,
+    background: &mut Vec<AbortHandle>,
 ) -> Result<Security, String> {
-    Ok(Security::default())
+    Ok(Security {
+        authorizers: authorization::start(&config.security.authorization, background)?,
+        ..Security::default()
+    })
 }

@@ -6,4 +6,5 @@ mod apiserver;
 mod harness;
 mod history;
 mod replica;
+mod security;
 mod wiring;

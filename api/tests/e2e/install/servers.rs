@@ -195,7 +195,7 @@ fn certificates_have_the_extra_names_and_users_get_kubeconfigs() {
     assert_eq!(status.matches("server-1").count(), 1, "{status}");
 
     let bob = site.run(&format!("kubeconfig --user bob {}", admin_of(1)));
-    assert!(said_by(&bob).contains("no RBAC yet"));
+    assert!(said_by(&bob).contains("kubectl create rolebinding"));
     fs::write(site.path("bob"), stdout(bob)).unwrap();
     for command in [
         "token create agent",

@@ -9,12 +9,14 @@ use types::json::text;
 
 pub(super) const MAX_OBJECTS: usize = 2_000;
 /// Admission of other objects looks these up, so they go first, in this order.
-const FIRST: [&str; 5] = [
+const FIRST: [&str; 7] = [
     "Namespace",
     "CustomResourceDefinition",
     "ServiceAccount",
     "PriorityClass",
     "RuntimeClass",
+    "ClusterRole",
+    "Role",
 ];
 
 #[derive(Deserialize)]

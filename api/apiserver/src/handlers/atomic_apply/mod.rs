@@ -63,12 +63,16 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
 fn refused(failures: &[Failure]) -> StatusError {
     let mut message = "nothing was applied:".to_owned();
     let mut causes = Vec::new();
-    for Failure { source, error } in failures {
+    for Failure { source, error, .. } in failures {
         message.push_str(&format!(
             "\n  {source}: {}",
             error.message.replace('\n', "\n    ")
         ));
         causes.push(json!({"field": source, "reason": error.reason, "message": error.message}));
     }
-    StatusError::new(422, "Invalid", message, json!({"causes": causes}))
+    let (code, reason) = match failures.iter().find(|failure| failure.is_unauthorized) {
+        Some(Failure { error, .. }) => (error.code, error.reason),
+        None => (422, "Invalid"),
+    };
+    StatusError::new(code, reason, message, json!({"causes": causes}))
 }

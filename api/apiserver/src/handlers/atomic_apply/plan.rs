@@ -3,16 +3,18 @@
 use super::documents::Document;
 use crate::conversion;
 use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
+use crate::filters::authorization;
 use crate::handlers::body;
 use crate::registry::Webhooks;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use eventstore::{Key, View};
+use kinds::access::Access;
 use kinds::catalog::{Catalog, Definitions};
 use kinds::error::StatusError;
 use kinds::kind::Kind;
 use kinds::patch::apply::{Apply, apply};
-use kinds::write::{Effect, Origin, Overlay, Prepared, Transaction, Write, Written};
+use kinds::write::{Effect, Origin, Overlay, Prepared, Stage, Transaction, Write, Written};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,6 +31,7 @@ pub(super) struct Plan {
 pub(super) struct Failure {
     pub source: String,
     pub error: StatusError,
+    pub is_unauthorized: bool,
 }
 
 struct Planner<'a> {
@@ -39,6 +42,8 @@ struct Planner<'a> {
     catalog: Arc<Catalog>,
     /// The document that named each object.
     sources: BTreeMap<Key, &'a str>,
+    /// Whether the last document was refused by an authorizer.
+    is_unauthorized: bool,
 }
 
 pub(super) async fn plan(
@@ -58,6 +63,7 @@ pub(super) async fn plan(
         transaction: Transaction::new(&env, Overlay::new(view)),
         catalog: call.registry().catalogs().refreshed(),
         sources: BTreeMap::new(),
+        is_unauthorized: false,
     };
     let (mut objects, mut failures) = (Vec::new(), Vec::new());
     for document in documents {
@@ -66,6 +72,7 @@ pub(super) async fn plan(
             Err(error) => failures.push(Failure {
                 source: document.source.clone(),
                 error,
+                is_unauthorized: std::mem::take(&mut planner.is_unauthorized),
             }),
         }
     }
@@ -87,7 +94,12 @@ impl<'a> Planner<'a> {
                 "{kind} {name:?} is already defined at {first}"
             )));
         }
-        let old = match self.transaction.cluster().get(&key).cloned() {
+        self.authorize("patch", &target).await?;
+        let stored = self.transaction.cluster().get(&key).cloned();
+        if stored.is_none() {
+            self.authorize("create", &target).await?;
+        }
+        let old = match stored {
             Some(stored) => Some(
                 conversion::one_to_served(&target.kind, stored)
                     .await?
@@ -132,6 +144,22 @@ impl<'a> Planner<'a> {
         }))
     }
 
+    /// Each object needs the rights that applying it alone would need.
+    async fn authorize(&mut self, verb: &str, target: &Target) -> Result<(), StatusError> {
+        let (call, kind) = (self.call, &target.kind);
+        let namespace = match kind.resource().as_str() {
+            "namespaces" => &target.name,
+            _ => &target.namespace,
+        };
+        let asked = Access {
+            version: kind.version().to_owned(),
+            ..Access::to(verb, &kind.group, &kind.plural, namespace, &target.name)
+        };
+        let authorized = authorization::authorize_confirmed(&call.api, &call.user, &asked).await;
+        self.is_unauthorized |= authorized.is_err();
+        authorized
+    }
+
     fn target(&self, object: &Value) -> Result<Target, StatusError> {
         let required = |path: &str| match object.pointer(path).map_or("", text) {
             "" => Err(StatusError::bad_request(format!(
@@ -174,7 +202,12 @@ impl<'a> Planner<'a> {
             .registry()
             .admit(&mut self.transaction, write, webhooks)
             .await;
-        let written = written.map_err(|refusal| *refusal.status)?;
+        let written = written.map_err(|refusal| {
+            if matches!(refusal.stage, Stage::Admission | Stage::Webhook) {
+                (self.call.requester).annotate("reckon.dev/refused-by", "admission".into());
+            }
+            *refusal.status
+        })?;
         Ok(written.expect("a write is deferred only when webhooks are not called"))
     }
 

@@ -32,6 +32,14 @@ pub(super) async fn page(
     mut after: Option<Place>,
     limit: usize,
 ) -> Result<Page, StatusError> {
+    // A forged continue token would otherwise tell which names exist in another namespace.
+    if let Some((namespace, _)) = &after
+        && !["", namespace.as_str()].contains(&target.namespace.as_str())
+    {
+        return Err(StatusError::bad_request(
+            "the continue token is for another namespace",
+        ));
+    }
     if !selection.depends_on_version() {
         let mut page = stored_page(moment, target, selection, after, limit)?;
         page.objects = conversion::to_served(&target.kind, page.objects).await?;

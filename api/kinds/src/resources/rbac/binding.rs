@@ -3,8 +3,10 @@
 use super::{GROUP, ROW};
 use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
+use crate::rbac::{self, defaults};
 use crate::resources::checks::Findings;
 use crate::resources::formats::{indexed, items_mut, path_segment};
+use crate::restore::{RestoreHooks, RestoreOrder};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use types::json::{ensure_map, items, object_at, set_default_zero, text};
@@ -25,6 +27,7 @@ pub static KIND: KindRow = KindRow {
     columns: COLUMNS,
     hooks: Hooks {
         validate: |binding| validate(binding, true),
+        restore: &BindingRestore(rbac::ROLE_BINDINGS),
         ..HOOKS
     },
     ..ROW
@@ -39,10 +42,26 @@ pub static CLUSTER_KIND: KindRow = KindRow {
     columns: CLUSTER_COLUMNS,
     hooks: Hooks {
         validate: |binding| validate(binding, false),
+        restore: &BindingRestore(rbac::CLUSTER_ROLE_BINDINGS),
         ..HOOKS
     },
     ..ROW
 };
+
+/// With the resource.
+#[derive(Debug)]
+struct BindingRestore(&'static str);
+
+impl RestoreHooks for BindingRestore {
+    /// The escalation check reads the binding's role.
+    fn order(&self) -> RestoreOrder {
+        RestoreOrder::Last
+    }
+
+    fn is_permanent(&self, name: &str) -> bool {
+        defaults::is_default(self.0, name)
+    }
+}
 
 const COLUMNS: &[Column] = &[
     NAME,

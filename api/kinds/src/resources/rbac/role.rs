@@ -4,6 +4,7 @@ use super::ROW;
 use crate::error::FieldError;
 use crate::kind::column::CREATION_TIMESTAMP;
 use crate::kind::{Column, Hooks, KindRow};
+use crate::rbac::{self, defaults};
 use crate::resources::checks::Findings;
 use crate::resources::formats::indexed;
 use crate::resources::selector::label_selector;
@@ -21,6 +22,7 @@ pub static KIND: KindRow = KindRow {
     hooks: Hooks {
         validate: |role| validate(role, true),
         cells,
+        restore: &RoleRestore(rbac::ROLES),
         ..Hooks::NONE
     },
     ..ROW
@@ -36,7 +38,7 @@ pub static CLUSTER_KIND: KindRow = KindRow {
     hooks: Hooks {
         validate: |role| validate(role, false),
         cells,
-        restore: &ClusterRoleRestore,
+        restore: &RoleRestore(rbac::CLUSTER_ROLES),
         ..Hooks::NONE
     },
     ..ROW
@@ -114,10 +116,15 @@ fn validate_rule(rule: &Value, namespaced: bool, path: &str, found: &mut Finding
     }
 }
 
+/// With the resource.
 #[derive(Debug)]
-struct ClusterRoleRestore;
+struct RoleRestore(&'static str);
 
-impl RestoreHooks for ClusterRoleRestore {
+impl RestoreHooks for RoleRestore {
+    fn is_permanent(&self, name: &str) -> bool {
+        defaults::is_default(self.0, name)
+    }
+
     /// The rules of an aggregated role are derived from other roles.
     fn keep_assigned(&self, current: &Value, restored: &mut Value) {
         if !current["aggregationRule"].is_null() && !restored["aggregationRule"].is_null() {
@@ -191,7 +198,7 @@ mod tests {
             ("{rules: [old]}", "old"),
         ] {
             let mut restored = yaml(past);
-            ClusterRoleRestore.keep_assigned(&current, &mut restored);
+            RoleRestore(rbac::CLUSTER_ROLES).keep_assigned(&current, &mut restored);
             assert_eq!(restored["rules"][0], expected);
         }
     }

@@ -46,6 +46,7 @@ pub(crate) struct Setup {
     pub disk_reserve: DiskReserve,
     /// How many bytes its disk holds, where that is not the real one.
     pub disk: Option<Arc<AtomicU64>>,
+    pub security: server::config::SecurityConfig,
 }
 
 impl Default for Setup {
@@ -58,6 +59,7 @@ impl Default for Setup {
             runtime: Arc::new(ThreadRuntime),
             disk_reserve: DiskReserve::Bytes(0),
             disk: None,
+            security: Default::default(),
         }
     }
 }
@@ -180,7 +182,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         max_supported_version: eventstore::MAX_SUPPORTED_VERSION,
         election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
         max_outcomes: 100,
-        security: Default::default(),
+        security: setup.security,
     }
 }
 

@@ -1,0 +1,136 @@
+//! The authorizers of one server, and when their answers may be trusted.
+//!
+//! RBAC and the Node authorizer read this server's state, which may lag. So a refusal is first checked again after a read index, and an
+//! allow needs a recent one. `system:masters` and the paths of `baseline` depend on no state.
+
+mod baseline;
+mod chain;
+mod followed;
+mod freshness;
+pub mod webhook;
+
+pub(crate) use baseline::is_master;
+pub(crate) use chain::Verdict;
+pub use chain::{Authorizer, Chain};
+
+use chain::{Answers, Stored};
+use freshness::{Freshness, Need};
+use kinds::access::{Access, Decision, HeldRules, User};
+use replica::Replica;
+use std::sync::Arc;
+
+/// Cheap to clone. The default is the Node authorizer, then RBAC.
+#[derive(Clone)]
+pub struct Authorizers(Arc<Inner>);
+
+struct Inner {
+    chain: Box<dyn Fn() -> Arc<Chain> + Send + Sync>,
+    stored: Stored,
+    freshness: Freshness,
+}
+
+impl Default for Authorizers {
+    fn default() -> Self {
+        let chain = Arc::new(Chain(vec![Authorizer::Node, Authorizer::Rbac]));
+        Self::new(Box::new(move || chain.clone()))
+    }
+}
+
+impl Authorizers {
+    /// `chain` is called for each decision, so that it can be reloaded.
+    pub fn new(chain: Box<dyn Fn() -> Arc<Chain> + Send + Sync>) -> Self {
+        Self(Arc::new(Inner {
+            chain,
+            stored: Stored::default(),
+            freshness: Freshness::default(),
+        }))
+    }
+
+    pub(crate) fn chain(&self) -> Arc<Chain> {
+        (self.0.chain)()
+    }
+
+    /// Fails if the answer depends on this server's state, and no leader confirms that state.
+    pub(crate) async fn decide(
+        &self,
+        replica: &Replica,
+        user: &User,
+        access: &Access,
+    ) -> Result<Verdict, String> {
+        if baseline::always_allows(user, access) {
+            return Ok(allowed());
+        }
+        let (chain, mut answers) = (self.chain(), Answers::new());
+        let was_fresh = self.0.freshness.is_fresh();
+        let verdict = self.ask(&chain, replica, user, access, &mut answers).await;
+        let need = match verdict.decision.is_allowed() {
+            _ if !verdict.reads_state => return Ok(verdict),
+            true if was_fresh || baseline::shows_no_objects(access) => return Ok(verdict),
+            true => Need::Recent,
+            false if !user.is_in(baseline::AUTHENTICATED) => return Ok(verdict),
+            false => Need::Current,
+        };
+        Box::pin(self.0.freshness.confirm(replica, need)).await?;
+        Ok(self.ask(&chain, replica, user, access, &mut answers).await)
+    }
+
+    /// Decides on this server's state as it is.
+    pub(crate) async fn decide_locally(
+        &self,
+        replica: &Replica,
+        user: &User,
+        access: &Access,
+    ) -> Verdict {
+        if baseline::always_allows(user, access) {
+            return allowed();
+        }
+        (self.ask(&self.chain(), replica, user, access, &mut Answers::new())).await
+    }
+
+    /// None if a webhook would have to be called.
+    pub(crate) fn decide_now(
+        &self,
+        replica: &Replica,
+        user: &User,
+        access: &Access,
+    ) -> Option<Verdict> {
+        if baseline::always_allows(user, access) {
+            return Some(allowed());
+        }
+        let (chain, stored) = (self.chain(), &self.0.stored);
+        (chain.evaluate(stored, replica.store(), user, access, &Answers::new())).ok()
+    }
+
+    /// Each turn of the loop adds one webhook's answer, so the chain's length bounds it.
+    async fn ask(
+        &self,
+        chain: &Chain,
+        replica: &Replica,
+        user: &User,
+        access: &Access,
+        answers: &mut Answers,
+    ) -> Verdict {
+        loop {
+            match chain.evaluate(&self.0.stored, replica.store(), user, access, answers) {
+                Ok(verdict) => return verdict,
+                Err((position, webhook)) => {
+                    answers.insert(position, Box::pin(webhook.ask(user, access)).await);
+                }
+            }
+        }
+    }
+
+    /// Waits until this server has every write that was acknowledged before the call.
+    pub(crate) async fn catch_up(&self, replica: &Replica) -> Result<(), String> {
+        self.0.freshness.confirm(replica, Need::Current).await
+    }
+
+    /// What RBAC grants, whether or not it is in the chain.
+    pub(crate) fn rules(&self, replica: &Replica, user: &User, namespace: &str) -> HeldRules {
+        (self.0.stored.policy).read(replica.store(), |policy| policy.rules_for(user, namespace))
+    }
+}
+
+fn allowed() -> Verdict {
+    Verdict::of(Decision::Allow(String::new()))
+}

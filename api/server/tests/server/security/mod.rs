@@ -1,0 +1,3 @@
+//! Authentication, authorization, admission, audit and encryption on whole servers.
+
+mod rbac;
