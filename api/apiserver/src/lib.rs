@@ -18,6 +18,7 @@ mod request_catalog;
 pub mod response;
 mod router;
 mod routes;
+pub mod secrets;
 pub mod service_endpoints;
 mod state;
 mod watch_cache;

@@ -92,14 +92,22 @@ pub(super) async fn commit(
         Effect::Unchanged => written.previous.clone(),
         _ => committed.stored(&written.key).cloned(),
     };
+    let (secrets, key) = (call.registry().secrets(), written.key.clone());
     Ok(Outcome {
         is_removed: matches!(written.effect, Effect::Removed { .. }),
         warnings: std::mem::take(&mut written.warnings),
         object: match stored {
-            Some(object) => {
-                ResponseObject::Stored(conversion::one_to_served(&target.kind, object).await?)
+            Some(object) => match secrets.open(&object) {
+                Ok(object) => {
+                    ResponseObject::Stored(conversion::one_to_served(&target.kind, object).await?)
+                }
+                // The deletion of a Secret that cannot be opened has succeeded all the same.
+                Err(_) => ResponseObject::Made(secrets.show(&object)),
+            },
+            None => {
+                let object = unstored(call, &committed, written);
+                ResponseObject::Made(secrets.show_value(&key, object))
             }
-            None => ResponseObject::Made(unstored(call, &committed, written)),
         },
     })
 }

@@ -129,7 +129,7 @@ async fn health(call: &RequestContext, endpoint: &str, check: &[&str]) -> Reply 
     let further = &call.api.readiness;
     let mut names = vec!["ping", "log"];
     if endpoint != "livez" {
-        names.push("leader");
+        names.extend(["leader", "secrets-key"]);
         names.extend(further.iter().map(|check| check.name));
     }
     let excluded: Vec<&str> = call.query.all("exclude").collect();
@@ -146,6 +146,7 @@ async fn health(call: &RequestContext, endpoint: &str, check: &[&str]) -> Reply 
                 let confirmed = call.replica().linearizable(deadline).await;
                 confirmed.err().map(|error| error.to_string())
             }
+            "secrets-key" => call.registry().secrets().fault(&call.replica().view()),
             name => {
                 let check = further.iter().find(|check| check.name == name);
                 check.and_then(|check| (check.fault)(call.replica()))

@@ -65,6 +65,7 @@ pub(crate) async fn find(
     let stored = moment
         .get(&target.key())?
         .ok_or_else(|| target.not_found())?;
+    let stored = call.registry().secrets().open(&stored)?;
     conversion::one_to_served(&target.kind, stored).await
 }
 
@@ -94,7 +95,7 @@ pub(crate) async fn list(
     let (moment, token) = starting_point(call, moment, limit).await?;
     let start = token.as_ref().map(|token| &token.start);
     let after = start.map(|(namespace, name)| (namespace.as_str().into(), name.as_str().into()));
-    let page = page(
+    let mut page = page(
         &moment,
         target,
         &selection,
@@ -102,6 +103,7 @@ pub(crate) async fn list(
         usize::try_from(limit).unwrap_or(usize::MAX),
     )
     .await?;
+    call.registry().secrets().open_all(&mut page.objects)?;
     let mut metadata = json!({"resourceVersion": moment.revision().to_string()});
     if let Some(last) = page.more_after {
         let carried = token.and_then(|token| token.remaining?.checked_sub(page.objects.len()));
@@ -130,7 +132,7 @@ pub(crate) async fn list(
     Ok(reply)
 }
 
-/// Every object that a selection names, as of a moment.
+/// Every object that a selection names, as of a moment. Secrets stay sealed.
 pub(crate) async fn select(
     moment: &Moment,
     target: &Target,

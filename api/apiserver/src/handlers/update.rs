@@ -123,7 +123,8 @@ pub(super) async fn change(
     let mut warnings = Vec::new();
     let mut planner = |view: &View| {
         let current = view.get(&key).ok_or_else(|| target.not_found())?;
-        let old = target.kind.from_storage(current.to_value())?;
+        let mut old = target.kind.from_storage(current.to_value())?;
+        call.registry().secrets().open_value(&key, &mut old)?;
         let updated = modify(&old, &call.replica().now().to_string())?;
         if target
             .kind

@@ -10,6 +10,7 @@ use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
 use crate::response::{Reply, encoder, errors, full};
+use crate::secrets::SECRETS;
 use eventstore::{Object, View};
 use eventstore_disk::{ReadError, WatchRequest};
 use feed::{BOOKMARK_EVERY, Feed, ends, expired};
@@ -70,12 +71,20 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             let initial = plan
                 .initial
                 .then(|| existing_objects(&view, target, namespace));
-            let initial = conversion::to_served(&target.kind, initial.unwrap_or_default()).await?;
+            let mut initial = initial.unwrap_or_default();
+            let is_of_secrets = target.kind.resource() == SECRETS;
+            let secrets = is_of_secrets.then(|| call.registry().secrets().clone());
+            if let Some(secrets) = &secrets {
+                initial.retain(|secret| selection.matches(secret));
+                secrets.open_all(&mut initial)?;
+            }
+            let initial = conversion::to_served(&target.kind, initial).await?;
             let catalogs = call.api.catalogs().clone();
             let feed = Feed {
                 watch,
                 selection,
                 printer,
+                secrets,
                 initial: initial.into_iter(),
                 initial_ends: plan.marks_end.then_some(view.revision),
                 taken: Vec::new().into_iter(),

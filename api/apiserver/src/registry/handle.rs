@@ -3,6 +3,7 @@
 use super::turns::Turns;
 use super::{Webhook, WebhookClient};
 use crate::catalogs::Catalogs;
+use crate::secrets::Secrets;
 use eventstore::{Actor, Key};
 use kinds::admission::{Chain, Random};
 use kinds::error::StatusError;
@@ -25,6 +26,7 @@ struct Inner {
     service_cidr: Arc<str>,
     random: Random,
     turns: Turns,
+    secrets: Secrets,
 }
 
 impl Registry {
@@ -32,6 +34,7 @@ impl Registry {
     pub fn new(replica: Replica, catalogs: Catalogs, plugins: Chain, service_cidr: &str) -> Self {
         let entropy = replica.seams().entropy.clone();
         Self(Arc::new(Inner {
+            secrets: Secrets::new(entropy.clone()),
             replica,
             catalogs,
             plugins: Arc::new(plugins),
@@ -49,6 +52,11 @@ impl Registry {
 
     pub fn catalogs(&self) -> &Catalogs {
         &self.0.catalogs
+    }
+
+    /// Opens stored Secrets. Writes take plaintext, and are sealed on their way to the log.
+    pub fn secrets(&self) -> &Secrets {
+        &self.0.secrets
     }
 
     pub(super) fn turns(&self) -> &Turns {
@@ -98,6 +106,7 @@ impl Registry {
             random: self.0.random.clone(),
             plugins: self.0.plugins.clone(),
             service_cidr: self.0.service_cidr.clone(),
+            sealer: Some(self.0.secrets.sealer()),
         }
     }
 

@@ -34,7 +34,7 @@ impl Pending {
         }
         self.stored = stored;
         let steps = self
-            .steps(effect)
+            .steps(env, cluster, effect)
             .map_err(|error| Stage::Validation.refuses(error))?;
         let changes = steps.into_iter().map(|what| Change {
             key: self.key.clone(),
@@ -170,7 +170,10 @@ impl Pending {
     }
 
     /// The object in the storage version.
-    fn body(&self) -> Checked<Body> {
+    fn body(&mut self, env: &Environment, cluster: &Overlay) -> Checked<Body> {
+        if let Some(sealed) = self.sealed_body(env, cluster)? {
+            return Ok(sealed);
+        }
         let body = if self.kind.is_storage() {
             Body::cut(&self.object)
         } else {
@@ -184,26 +187,30 @@ impl Pending {
         body.map_err(|error| StatusError::internal(&error.to_string()))
     }
 
-    fn steps(&self, effect: Effect) -> Checked<Vec<Mutation>> {
-        let put = |delete_grace_s| {
-            let body = self.body()?;
-            Ok::<_, StatusError>(Mutation::Put {
-                body,
-                delete_grace_s,
-            })
+    fn steps(
+        &mut self,
+        env: &Environment,
+        cluster: &Overlay,
+        effect: Effect,
+    ) -> Checked<Vec<Mutation>> {
+        let put = |body, delete_grace_s| Mutation::Put {
+            body,
+            delete_grace_s,
         };
         Ok(match effect {
             Effect::Unchanged => Vec::new(),
             Effect::Stored if self.stored.is_none() && self.kind.strategy.needs_uid() => {
                 let uid = text(&self.object["metadata"]["uid"]).parse();
                 vec![Mutation::Create {
-                    body: self.body()?,
+                    body: self.body(env, cluster)?,
                     uid: uid.map_err(|_| StatusError::internal("the new object has no uid"))?,
                 }]
             }
-            Effect::Stored => vec![put(None)?],
-            Effect::Marked { grace_s } => vec![put(Some(grace_s))?],
-            Effect::Removed { marked: true } => vec![put(Some(0))?, Mutation::Remove],
+            Effect::Stored => vec![put(self.body(env, cluster)?, None)],
+            Effect::Marked { grace_s } => vec![put(self.body(env, cluster)?, Some(grace_s))],
+            Effect::Removed { marked: true } => {
+                vec![put(self.body(env, cluster)?, Some(0)), Mutation::Remove]
+            }
             Effect::Removed { marked: false } => vec![Mutation::Remove],
         })
     }

@@ -58,6 +58,8 @@ impl Pending {
         let (manager, is_patch) = (write.manager.clone(), write.is_patch);
         let mut pending =
             Self::new(write, current).map_err(|error| Stage::Precondition.refuses(error))?;
+        let opened = pending.open(env);
+        opened.map_err(|error| Stage::Precondition.refuses(error))?;
         // Other writers update an object by editing the stored one, which has its defaults.
         let from_outside = match pending.step {
             Step::Create => env.origin != Origin::Restore,

@@ -1,5 +1,6 @@
 //! The inputs and results of the write path.
 
+use super::Sealer;
 use crate::access::Requester;
 use crate::admission::{Chain, Origin, Random};
 use crate::error::StatusError;
@@ -24,6 +25,8 @@ pub struct Environment {
     pub plugins: Arc<Chain>,
     /// Where Services get their addresses: `10.96.0.0/16`.
     pub service_cidr: Arc<str>,
+    /// None only in tests.
+    pub sealer: Option<Arc<dyn Sealer>>,
 }
 
 /// One operation on one object.

@@ -33,6 +33,7 @@ impl Cluster {
         let counter = AtomicU64::new(0);
         let env = Environment {
             requester: None,
+            sealer: None,
             origin,
             actor: Actor::Server {
                 name: "test".into(),

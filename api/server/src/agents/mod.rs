@@ -79,6 +79,7 @@ impl Hub {
     /// `grace`: how long a session may go unreported before it is lost.
     pub fn start(registry: Registry, grace: Duration) -> Self {
         let replica = registry.replica().clone();
+        let secrets = registry.secrets().clone();
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
         let hub = Self(Arc::new(Inner {
             registry,
@@ -92,7 +93,7 @@ impl Hub {
             tasks: Mutex::default(),
         }));
         let tasks = vec![
-            tokio::spawn(route::run(replica, follows)).abort_handle(),
+            tokio::spawn(route::run(replica, secrets, follows)).abort_handle(),
             tokio::spawn(session_liveness::run(hub.clone())).abort_handle(),
         ];
         *hub.0.tasks.lock().unwrap_or_else(PoisonError::into_inner) = tasks;

@@ -9,10 +9,12 @@ use agent_protocol::proto::{
     Object as ObjectMessage, PodAssigned, PodRemoved, ServerMessage, SnapshotEnd,
     server_message::Kind,
 };
+use apiserver::secrets::{OpenFailure, Secrets};
 use eventstore::{Folded, Key, Object, View};
 use eventstore_disk::Events;
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
@@ -47,13 +49,17 @@ struct Session {
 
 #[derive(Default)]
 struct Router {
+    secrets: Secrets,
     sessions: BTreeMap<String, Session>,
     /// The nodes whose pods refer to an object.
     referrers: BTreeMap<Key, BTreeSet<String>>,
 }
 
-pub async fn run(replica: Replica, mut follows: mpsc::Receiver<Follow>) {
-    let mut router = Router::default();
+pub async fn run(replica: Replica, secrets: Secrets, mut follows: mpsc::Receiver<Follow>) {
+    let mut router = Router {
+        secrets,
+        ..Router::default()
+    };
     let mut events = from_now(&replica).await;
     loop {
         tokio::select! {
@@ -148,10 +154,7 @@ impl Router {
         } else if referable(&folded.key.resource) {
             for node in self.referrers.get(&folded.key).cloned().unwrap_or_default() {
                 if self.knows_before(&node, folded.revision) {
-                    self.send(
-                        &node,
-                        object(&folded.key, folded.after.as_deref(), folded.revision),
-                    );
+                    self.send_object(&node, &folded.key, folded.after.as_ref(), folded.revision);
                     if &*folded.key.resource == CLAIMS {
                         self.follow_claim(&replica.view(), &node, &folded.key);
                     }
@@ -226,10 +229,7 @@ impl Router {
                 .insert(node.to_owned());
             let current = view.get(&key);
             let revision = current.map_or(view.revision, |object| object.revision());
-            self.send(
-                node,
-                object(&key, current.map(|object| &**object), revision),
-            );
+            self.send_object(node, &key, current, revision);
         }
     }
 
@@ -271,6 +271,26 @@ impl Router {
         }
     }
 
+    /// A Secret that cannot be opened is never sent as absent, which would empty an optional volume.
+    fn send_object(&mut self, node: &str, key: &Key, stored: Option<&Arc<Object>>, revision: u64) {
+        let error = match stored.map(|stored| self.secrets.open(stored)).transpose() {
+            Ok(opened) => return self.send(node, object(key, opened.as_deref(), revision)),
+            Err(error) => error,
+        };
+        match error.failure {
+            // The event of the shred follows, with the current version.
+            OpenFailure::Shredded => {}
+            OpenFailure::Damaged => tracing::error!(%error, node, "failed to send a Secret"),
+            OpenFailure::Unavailable => {
+                tracing::warn!(%error, node, "closing an agent's session, so that it tries another server");
+                if let Some(session) = self.sessions.get(node) {
+                    session.end.send_replace(true);
+                }
+                self.forget(node);
+            }
+        }
+    }
+
     /// An agent that takes its messages too slowly, or is gone, is forgotten: it dials again and gets a snapshot.
     fn send(&mut self, node: &str, kind: Kind) {
         let Some(session) = self.sessions.get(node) else {
@@ -286,7 +306,8 @@ impl Router {
         self.sessions.values().for_each(|session| {
             session.end.send_replace(true);
         });
-        *self = Self::default();
+        self.sessions.clear();
+        self.referrers.clear();
     }
 }
 

@@ -102,6 +102,7 @@ mod tests {
     fn admitted(view: &View, writes: Vec<(Key, Operation)>) -> Draft {
         let env = Environment {
             requester: None,
+            sealer: None,
             origin: Origin::Server,
             actor: Actor::Server {
                 name: "test".into(),

@@ -99,9 +99,10 @@ impl<'a> Planner<'a> {
         if stored.is_none() {
             self.authorize("create", &target).await?;
         }
+        let secrets = self.call.registry().secrets();
         let old = match stored {
             Some(stored) => Some(
-                conversion::one_to_served(&target.kind, stored)
+                conversion::one_to_served(&target.kind, secrets.open(&stored)?)
                     .await?
                     .to_value(),
             ),

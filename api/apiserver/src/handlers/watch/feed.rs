@@ -9,6 +9,7 @@ use crate::metrics::OpenWatch;
 use crate::request::negotiate::Form;
 use crate::request::selection::Selection;
 use crate::response::errors;
+use crate::secrets::Secrets;
 use bytes::{Bytes, BytesMut};
 use eventstore::Object;
 use eventstore_disk::{Change, ReadError, Watch};
@@ -62,13 +63,15 @@ pub(super) struct Feed {
     pub watch: Watch,
     pub selection: Selection,
     pub printer: Printer,
+    /// Some in a watch of Secrets.
+    pub secrets: Option<Secrets>,
     /// What there is, to be sent as ADDED before anything else.
     pub initial: std::vec::IntoIter<Arc<Object>>,
     /// The revision that a bookmark names behind it.
     pub initial_ends: Option<u64>,
     /// Taken from the store, and not yet sent.
     pub taken: std::vec::IntoIter<Arc<Change>>,
-    /// Takes the place of `taken` for a resource with several versions, and for a custom resource.
+    /// Takes the place of `taken` for Secrets, for a resource with several versions, and for a custom resource.
     pub converted: std::vec::IntoIter<Event>,
     /// The revision at which the resource left the catalog. `ends` has completed then.
     pub removed_at: Option<u64>,
@@ -140,7 +143,17 @@ impl Feed {
             changes.retain(|change| change.revision <= revision);
         }
         let kind = &self.printer.target.kind;
-        if !kind.converts() && kind.definition.is_none() {
+        if let Some(secrets) = &self.secrets {
+            let mut events = Vec::with_capacity(changes.len());
+            for change in &changes {
+                if let Some((what, secret)) =
+                    seen(&self.selection, change, &change.before, &change.after)
+                {
+                    events.push((what, secrets.open(&secret)?));
+                }
+            }
+            self.converted = events.into_iter();
+        } else if !kind.converts() && kind.definition.is_none() {
             self.taken = changes.into_iter();
         } else {
             self.converted = Box::pin(converted_events(kind, &self.selection, &changes))
