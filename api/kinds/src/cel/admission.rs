@@ -3,8 +3,10 @@
 use super::check::patch_type;
 use super::environment::Environment;
 use super::program::Program;
+use super::resource_type;
 use super::schema::is_reserved;
 use super::typing::Type;
+use crate::schema::Schema;
 use std::sync::{Arc, LazyLock};
 
 /// The field that an expression stands in, which decides its result and some of its variables.
@@ -21,25 +23,36 @@ pub enum Role {
 
 /// Compiles the expressions of one policy or webhook.
 pub struct Compiler {
-    has_params: bool,
+    /// The type of `object` and `oldObject`.
+    object: Type,
+    params: Option<Type>,
     /// The type of `variables`.
     variables: Option<Type>,
 }
 
-static COMMON: LazyLock<Environment> = LazyLock::new(|| {
-    Environment::default()
-        .declare("object", Type::Dyn, None)
-        .declare("oldObject", Type::Dyn, None)
-        .declare("request", request(), None)
-        .declare("namespaceObject", namespace(), None)
-});
+static REQUEST: LazyLock<Type> = LazyLock::new(request);
+static NAMESPACE: LazyLock<Type> = LazyLock::new(namespace);
 
 impl Compiler {
     pub fn new(has_params: bool, has_variables: bool) -> Self {
         Self {
-            has_params,
+            object: Type::Dyn,
+            params: has_params.then_some(Type::Dyn),
             variables: has_variables.then(|| Type::object("kubernetes.variables", &[])),
         }
+    }
+
+    /// Gives `object` and `params` the types of their schemas. That is only for warnings: an evaluation knows no schema.
+    #[must_use]
+    pub fn typed(mut self, object: &Schema, params: Option<&Schema>) -> Self {
+        self.object = resource_type::of(object);
+        self.params = params.map(resource_type::of).or(self.params);
+        self
+    }
+
+    /// The expression's first syntax or type error, whatever its result.
+    pub fn problem(&self, expression: &str) -> Option<String> {
+        Program::compile(expression, &self.environment(Role::Variable)).err()
     }
 
     pub fn compile(&self, expression: &str, role: Role) -> Result<Program, String> {
@@ -82,11 +95,16 @@ impl Compiler {
         compiled
     }
 
+    /// `Scope::new` lists the values in the same order.
     fn environment(&self, role: Role) -> Environment {
-        let mut environment = COMMON.clone();
+        let mut environment = Environment::default()
+            .declare("object", self.object.clone(), None)
+            .declare("oldObject", self.object.clone(), None)
+            .declare("request", REQUEST.clone(), None)
+            .declare("namespaceObject", NAMESPACE.clone(), None);
         environment.patches = matches!(role, Role::ApplyConfiguration | Role::JsonPatch);
-        if self.has_params {
-            environment = environment.declare("params", Type::Dyn, None);
+        if let Some(params) = &self.params {
+            environment = environment.declare("params", params.clone(), None);
         }
         if let Some(variables) = &self.variables {
             environment = environment.declare("variables", variables.clone(), None);

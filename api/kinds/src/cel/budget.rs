@@ -59,6 +59,15 @@ impl Budget {
         self.expression_ticks = MAX_EXPRESSION_COST * UNIT as u64;
     }
 
+    /// Runs an expression that another one needs, under a limit of its own.
+    pub(super) fn nested<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = self.expression_ticks;
+        self.begin_expression();
+        let result = run(self);
+        self.expression_ticks = outer;
+        result
+    }
+
     pub(super) fn charge(&mut self, ticks: usize) -> Result<(), Error> {
         let left = self.expression_ticks.checked_sub(ticks as u64);
         self.expression_ticks = left.ok_or(Error::ExpressionCost)?;

@@ -4,17 +4,29 @@ use super::budget::{Budget, ELEMENT, UNIT};
 use super::error::{Error, failed};
 use super::library;
 use super::node::{Access, Binding, Constant, Element, Fold, Implementation, Loop, Node};
+use super::scope::Scope;
 use super::value::{Entries, List, Outcome, Text, Value, insert};
 
 /// The levels of lists, maps and optionals that an expression may build. Comparing and dropping a value recurse over them.
 const MAX_VALUE_DEPTH: usize = 250;
 
-pub(super) fn run<'a>(root: &'a Node, slots: Vec<Value<'a>>, budget: &mut Budget) -> Outcome<'a> {
-    Evaluator { slots, budget }.evaluate(root)
+pub(super) fn run<'a>(
+    root: &'a Node,
+    slots: Vec<Value<'a>>,
+    scope: &mut Scope<'a>,
+    budget: &mut Budget,
+) -> Outcome<'a> {
+    let mut evaluator = Evaluator {
+        slots,
+        scope,
+        budget,
+    };
+    evaluator.evaluate(root)
 }
 
 struct Evaluator<'a, 'b> {
     slots: Vec<Value<'a>>,
+    scope: &'b mut Scope<'a>,
     budget: &'b mut Budget,
 }
 
@@ -31,22 +43,22 @@ impl<'a> Evaluator<'a, '_> {
             Node::Constant(_) | Node::Logical(..) | Node::Conditional(_)
         );
         self.budget.charge(if cheap { 1 } else { UNIT })?;
+        self.scope.depth += 1;
         let value = match node {
             Node::Constant(constant) => self.constant(constant),
             Node::Variable(slot) => Ok(self.slots[*slot].clone()),
             Node::Access(access, pair) => self.access(*access, pair),
             Node::Logical(decisive, pair) => self.logical(*decisive, pair),
-            Node::Conditional(nodes) => {
-                let branch = if self.condition(&nodes[0])? { 1 } else { 2 };
-                self.evaluate(&nodes[branch])
-            }
+            Node::Conditional(nodes) => self.conditional(nodes),
             Node::Call(name, libraries, arguments) => self.call(name, libraries, arguments),
             Node::List(elements) => self.list(elements),
             Node::Map(entries) => self.map(entries),
             Node::Loop(spec) => self.comprehension(spec),
             Node::Bind(binding, pair) => self.bind(*binding, pair),
             Node::Otherwise(unwraps, pair) => self.otherwise(*unwraps, pair),
-        }?;
+        };
+        self.scope.depth -= 1;
+        let value = value?;
         if value.depth() > MAX_VALUE_DEPTH {
             return Err(too_deep());
         }
@@ -58,6 +70,11 @@ impl<'a> Evaluator<'a, '_> {
             Value::Bool(value) => Ok(value),
             _ => Err(Error::NoOverload),
         }
+    }
+
+    fn conditional(&mut self, nodes: &'a [Node; 3]) -> Outcome<'a> {
+        let branch = if self.condition(&nodes[0])? { 1 } else { 2 };
+        self.evaluate(&nodes[branch])
     }
 
     fn constant(&mut self, constant: &'a Constant) -> Outcome<'a> {
@@ -87,6 +104,7 @@ impl<'a> Evaluator<'a, '_> {
         let key = self.evaluate(&pair[1])?;
         let found = match (&operand, key.whole_number()) {
             (Value::Map(map), _) => map.get(&key, self.budget)?,
+            (Value::Variables, _) => self.scope.variable(&key, self.budget)?,
             (Value::List(list), Some(index)) => {
                 let index = usize::try_from(index).ok().filter(|at| *at < list.len());
                 index.map(|at| list.get(at, self.budget)).transpose()?

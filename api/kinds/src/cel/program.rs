@@ -5,6 +5,7 @@ use super::check::Checker;
 use super::environment::Environment;
 use super::error::Error;
 use super::node::Node;
+use super::scope::Scope;
 use super::typing::Type;
 use super::value::Value;
 use super::{estimate, evaluate, parse};
@@ -46,9 +47,17 @@ impl Program {
         variables: &[Value<'a>],
         budget: &mut Budget,
     ) -> Result<Value<'a>, Error> {
-        let mut slots = variables.to_vec();
-        slots.resize(self.declared, Value::Null);
         budget.begin_expression();
-        evaluate::run(&self.root, slots, budget)
+        self.run(variables.to_vec(), &mut Scope::default(), budget)
+    }
+
+    pub(super) fn run<'a>(
+        &'a self,
+        mut slots: Vec<Value<'a>>,
+        scope: &mut Scope<'a>,
+        budget: &mut Budget,
+    ) -> Result<Value<'a>, Error> {
+        slots.resize(self.declared, Value::Null);
+        evaluate::run(&self.root, slots, scope, budget)
     }
 }

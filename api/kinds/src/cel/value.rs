@@ -2,6 +2,7 @@
 
 use super::budget::{Budget, ELEMENT, ENTRY, UNIT};
 use super::error::{Error, failed};
+use super::library::Check;
 use super::schema::{Form, Schema, unescape};
 use super::time;
 use crate::uri::Uri;
@@ -40,6 +41,10 @@ pub enum Value<'a> {
     Cidr(IpNet),
     Format(&'static str),
     Semver(Rc<semver::Version>),
+    /// The authorizer, a check that is being put together, or its decision.
+    Authorization(Rc<Check<'a>>),
+    /// An admission policy's `variables`, whose fields the evaluator gets from its scope.
+    Variables,
 }
 
 #[derive(Clone, Debug)]
@@ -185,6 +190,8 @@ impl<'a> Value<'a> {
             Self::Cidr(_) => "net.CIDR",
             Self::Format(_) => "kubernetes.NamedFormat",
             Self::Semver(_) => "kubernetes.Semver",
+            Self::Authorization(check) => check.type_name(),
+            Self::Variables => "kubernetes.variables",
         }
     }
 

@@ -6,7 +6,7 @@ use crate::error::{StatusError, go_quote};
 use crate::schema::decode::{FieldValidation, decode_patched};
 use crate::schema::walk::name_of;
 use crate::schema::{Schema, json};
-use json_patch::{AddOperation, PatchOperation, ReplaceOperation};
+use json_patch::{AddOperation, PatchErrorKind, PatchOperation, ReplaceOperation};
 use serde_json::Value;
 
 pub const MAX_OPERATIONS: usize = 10_000;
@@ -39,9 +39,33 @@ pub fn patch(
     let Value::Array(operations) = parsed.value else {
         return Err(StatusError::unprocessable());
     };
+    let patched = run(current, operations).map_err(|fault| {
+        let mut error = StatusError::unprocessable();
+        if let Fault::Limit(message) = fault {
+            error.message = message;
+        }
+        error
+    })?;
+    decode_patched(schema, patched, complaints, validation)
+}
+
+/// Why a patch does not apply.
+#[derive(Debug, thiserror::Error)]
+pub enum Fault {
+    #[error("a test failed")]
+    Test,
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{0}")]
+    Limit(String),
+}
+
+/// Applies the operations in order. The result is not checked against a schema.
+pub fn run(current: &Value, operations: Vec<Value>) -> Result<Value, Fault> {
     let (mut patched, mut copied) = (current.clone(), 0);
     for (index, operation) in operations.into_iter().enumerate() {
-        let operation = read_operation(operation).ok_or_else(StatusError::unprocessable)?;
+        let operation = read_operation(operation)
+            .ok_or_else(|| Fault::Invalid(format!("operation {index} is malformed")))?;
         let taken = match &operation {
             PatchOperation::Copy(copy) => patched.pointer(copy.from.as_str()),
             PatchOperation::Move(moved) if moved.path.count() > moved.from.count() => {
@@ -51,9 +75,9 @@ pub fn patch(
         };
         copied += taken.map_or(0, |value| value.to_string().len());
         if copied > MAX_COPIED_BYTES {
-            let mut error = StatusError::unprocessable();
-            error.message = format!("a JSON patch may copy at most {MAX_COPIED_BYTES} bytes");
-            return Err(error);
+            return Err(Fault::Limit(format!(
+                "a JSON patch may copy at most {MAX_COPIED_BYTES} bytes"
+            )));
         }
         let placed = match &operation {
             PatchOperation::Add(add) => Some(&add.value),
@@ -61,30 +85,58 @@ pub fn patch(
             _ => taken,
         };
         if placed.is_some_and(|value| operation.path().count() + depth(value) > json::MAX_DEPTH) {
-            let mut error = StatusError::unprocessable();
-            error.message = format!(
+            return Err(Fault::Limit(format!(
                 "JSON patch operation {index} would nest the object more than {} levels deep",
                 json::MAX_DEPTH
-            );
-            return Err(error);
+            )));
         }
         let Some(operation) = for_absent_key(operation, &patched) else {
             continue;
         };
-        json_patch::patch_unsafe(&mut patched, &[operation])
-            .map_err(|_| StatusError::unprocessable())?;
+        json_patch::patch_unsafe(&mut patched, std::slice::from_ref(&operation)).map_err(
+            |error| match error.kind {
+                PatchErrorKind::TestFailed => Fault::Test,
+                // The map exists and lacks the key, which kube-apiserver takes for null.
+                _ if matches!(operation, PatchOperation::Test(_))
+                    && is_absent(&operation, &patched) =>
+                {
+                    Fault::Test
+                }
+                _ => Fault::Invalid(format!(
+                    "{} operation does not apply: doc is missing path: {}: missing value",
+                    name(&operation),
+                    go_quote(operation.path().as_str())
+                )),
+            },
+        )?;
     }
-    decode_patched(schema, patched, complaints, validation)
+    Ok(patched)
+}
+
+fn name(operation: &PatchOperation) -> &'static str {
+    match operation {
+        PatchOperation::Add(_) => "add",
+        PatchOperation::Remove(_) => "remove",
+        PatchOperation::Replace(_) => "replace",
+        PatchOperation::Move(_) => "move",
+        PatchOperation::Copy(_) => "copy",
+        PatchOperation::Test(_) => "test",
+    }
+}
+
+/// Whether the operation's path names a key that an existing map lacks.
+fn is_absent(operation: &PatchOperation, object: &Value) -> bool {
+    let path = operation.path();
+    let parent = path
+        .parent()
+        .and_then(|parent| object.pointer(parent.as_str()));
+    parent.is_some_and(Value::is_object) && object.pointer(path.as_str()).is_none()
 }
 
 /// Unlike RFC 6902, kube-apiserver takes a key that a map lacks for null: `test` for null passes, and `replace` adds the key.
 /// kube-rs adds its first finalizer after such a test. Returns the operation that is left to run.
 fn for_absent_key(operation: PatchOperation, object: &Value) -> Option<PatchOperation> {
-    let path = operation.path();
-    let parent = path
-        .parent()
-        .and_then(|parent| object.pointer(parent.as_str()));
-    let is_absent = parent.is_some_and(Value::is_object) && object.pointer(path.as_str()).is_none();
+    let is_absent = is_absent(&operation, object);
     match operation {
         PatchOperation::Test(test) if is_absent && test.value.is_null() => None,
         PatchOperation::Replace(ReplaceOperation { path, value }) if is_absent => {

@@ -3,6 +3,7 @@
 //! Structs and maps merge by field, unless they are atomic; lists by their keys or as sets, unless they are atomic, which is the
 //! rule. A part that is atomic is one value. Source: structured-merge-diff `typed`; KEP-555.
 
+pub mod atomics;
 pub mod check;
 pub mod compare;
 pub mod merge;
