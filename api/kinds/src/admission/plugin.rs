@@ -1,6 +1,7 @@
 //! What an admission plugin is, and what it is told about a write.
 
 use super::Overlay;
+use super::dynamic::Request;
 use crate::access::Requester;
 use crate::error::StatusError;
 use crate::kind::{Checked, Kind};
@@ -13,6 +14,7 @@ pub trait Plugin: Send + Sync {
     fn handles(&self, request: &Attributes) -> bool;
 
     /// Runs after defaulting and before validation. A deletion and a restore skip this phase.
+    /// It runs again after a policy or a webhook has changed the object, and so must be idempotent.
     fn mutate(
         &self,
         _request: &Attributes,
@@ -30,6 +32,16 @@ pub trait Plugin: Send + Sync {
         _cluster: &Overlay,
         _effects: &mut Effects,
     ) -> Checked<()> {
+        Ok(())
+    }
+
+    /// Whether it validates after the policies and webhooks, so that only an otherwise admitted write reaches it.
+    fn is_last(&self) -> bool {
+        false
+    }
+
+    /// Checks a request whose body is not stored, such as an eviction. `handles` is not asked first.
+    fn validate_unstored(&self, _request: &Request, _cluster: &Overlay) -> Checked<()> {
         Ok(())
     }
 

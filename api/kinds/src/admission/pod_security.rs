@@ -1,27 +1,27 @@
-//! PodSecurity (KEP-2579): a namespace's labels choose a Pod Security Standard. Pods that violate it are refused or warned about, and so
-//! are the templates of workloads, which are never refused.
+//! PodSecurity (KEP-2579): a namespace's labels choose a Pod Security Standard. Pods that violate it are refused, audited or warned about,
+//! and so are the templates of workloads, which are never refused.
 
 mod baseline;
+mod config;
+mod namespace;
 mod policy;
 mod restricted;
 mod subject;
 
+pub use config::PodSecurityConfig;
+
 use super::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
-use crate::error::StatusError;
 use crate::kind::Checked;
 use eventstore::Key;
-use policy::{Level, Policy, Standard};
+use policy::{Level, PREFIX, Policy, Standard};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use subject::{Subject, Violation};
 use types::json::items;
 
 const PODS: &str = "pods";
 const NAMESPACES: &str = "namespaces";
-/// The existing pods that are checked when a namespace's level is raised.
-const MAX_EXISTING_PODS: usize = 3_000;
 
-pub(super) struct PodSecurity;
+pub(super) struct PodSecurity(pub PodSecurityConfig);
 
 impl Plugin for PodSecurity {
     fn handles(&self, request: &Attributes) -> bool {
@@ -41,51 +41,58 @@ impl Plugin for PodSecurity {
         cluster: &Overlay,
         effects: &mut Effects,
     ) -> Checked<()> {
-        enforce(request, object, cluster)?;
+        let warnings = match &*request.key.resource {
+            NAMESPACES => namespace::check(&self.0, request, object, cluster)?,
+            PODS if is_significant(request, object) => self.check(request, object, cluster)?,
+            resource => match template_path(resource).and_then(|path| object.pointer(path)) {
+                // Nobody reads the warnings or the annotations of other writers.
+                Some(template) if request.origin == Origin::Client => {
+                    self.check(request, template, cluster)?
+                }
+                _ => Vec::new(),
+            },
+        };
         if request.origin == Origin::Client {
-            effects.warnings.extend(warnings(request, object, cluster));
+            effects.warnings.extend(warnings);
         }
         Ok(())
     }
 }
 
-fn enforce(request: &Attributes, object: &Value, cluster: &Overlay) -> Checked<()> {
-    match &*request.key.resource {
-        NAMESPACES => {
-            let errors = Policy::of(object).errors;
-            if errors.is_empty()
-                || request
-                    .old
-                    .is_some_and(|old| Policy::of(old).errors == errors)
+impl PodSecurity {
+    /// `pod` is a pod or a template. Returns the warnings.
+    fn check(&self, request: &Attributes, pod: &Value, cluster: &Overlay) -> Checked<Vec<String>> {
+        let annotate = |key: &str, value: &dyn Fn() -> Option<String>| {
+            if let Some(requester) = request.requester
+                && let Some(value) = value()
             {
-                return Ok(());
+                requester.annotate(&format!("{PREFIX}{key}"), value);
             }
-            Err(StatusError::invalid(
-                "",
-                "Namespace",
-                &request.key.name,
-                errors,
-            ))
+        };
+        if let Some(reason) = self.0.exemption(request, pod) {
+            annotate("exempt", &|| Some(reason.to_owned()));
+            return Ok(Vec::new());
         }
-        PODS if is_significant(request, object) => {
-            let standard = policy_for(request, cluster).enforce;
-            match describe(standard, object) {
-                Some(found) => Err(request.forbidden(&format!("violates {found}"))),
-                None => Ok(()),
+        let namespace = cluster.get(&Key::namespace_object(request.key.namespace.clone()));
+        let namespace = namespace.map(|namespace| namespace.to_value());
+        let policy = Policy::of(&namespace.unwrap_or_default(), &self.0.defaults);
+        let would_violate = |standard| Some(format!("would violate {}", describe(standard, pod)?));
+        annotate("error", &|| {
+            let errors = Vec::from_iter(policy.errors.iter().map(ToString::to_string));
+            (!errors.is_empty()).then(|| format!("Failed to parse policy: {}", errors.join(", ")))
+        });
+        annotate("audit-violations", &|| would_violate(policy.audit));
+        if request.key.resource == PODS {
+            annotate("enforce-policy", &|| Some(policy.enforce.to_string()));
+            if let Some(found) = describe(policy.enforce, pod) {
+                return Err(request.forbidden(&format!("violates {found}")));
             }
         }
-        _ => Ok(()),
+        Ok(match request.origin {
+            Origin::Client => Vec::from_iter(would_violate(policy.warn)),
+            _ => Vec::new(),
+        })
     }
-}
-
-fn warnings(request: &Attributes, object: &Value, cluster: &Overlay) -> Vec<String> {
-    let pod = match &*request.key.resource {
-        NAMESPACES => return existing_violations(request, object, cluster),
-        PODS => Some(object).filter(|pod| is_significant(request, pod)),
-        resource => template_path(resource).and_then(|path| object.pointer(path)),
-    };
-    let found = pod.and_then(|pod| describe(policy_for(request, cluster).warn, pod));
-    Vec::from_iter(found.map(|found| format!("would violate {found}")))
 }
 
 fn template_path(resource: &str) -> Option<&'static str> {
@@ -100,15 +107,6 @@ fn template_path(resource: &str) -> Option<&'static str> {
         | "batch/jobs" => Some("/spec/template"),
         _ => None,
     }
-}
-
-fn policy_for(request: &Attributes, cluster: &Overlay) -> Policy {
-    let namespace = cluster.get(&Key::namespace_object(request.key.namespace.clone()));
-    Policy::of(
-        &namespace
-            .map(|namespace| namespace.to_value())
-            .unwrap_or_default(),
-    )
 }
 
 /// A create, or an update that runs new code. Other updates stay possible for a pod that is older than its namespace's policy.
@@ -139,51 +137,4 @@ fn describe(standard: Standard, pod: &Value) -> Option<String> {
     let found = violations(standard, pod).into_iter();
     let found = Vec::from_iter(found.map(|one| format!("{} ({})", one.reason, one.detail)));
     (!found.is_empty()).then(|| format!("PodSecurity \"{standard}\": {}", found.join(", ")))
-}
-
-/// The warnings for a namespace whose enforced standard may have become stricter.
-fn existing_violations(request: &Attributes, namespace: &Value, cluster: &Overlay) -> Vec<String> {
-    let (standard, name) = (Policy::of(namespace).enforce, &request.key.name);
-    let was_as_strict = request.old.is_none_or(|old| {
-        let before = Policy::of(old).enforce;
-        before.minor == standard.minor && before.level >= standard.level
-    });
-    if was_as_strict || standard.level == Level::Privileged {
-        return Vec::new();
-    }
-    // For each list of reasons, the first pod and how many others.
-    let mut groups: BTreeMap<String, (&str, usize)> = BTreeMap::new();
-    for pod in cluster.list(PODS, name).take(MAX_EXISTING_PODS) {
-        let reasons = Vec::from_iter(
-            violations(standard, &pod.to_value())
-                .iter()
-                .map(|one| one.reason),
-        );
-        if !reasons.is_empty() {
-            let group = groups.entry(reasons.join(", "));
-            group
-                .and_modify(|(_, others)| *others += 1)
-                .or_insert((&pod.key.name, 0));
-        }
-    }
-    let mut warnings = Vec::new();
-    let total = cluster.list(PODS, name).count();
-    if total > MAX_EXISTING_PODS {
-        warnings.push(format!(
-            "new PodSecurity enforce level only checked against the first {MAX_EXISTING_PODS} of {total} existing pods"
-        ));
-    }
-    if !groups.is_empty() {
-        warnings.push(format!(
-            "existing pods in namespace \"{name}\" violate the new PodSecurity enforce level \"{standard}\""
-        ));
-    }
-    let mut lines = Vec::from_iter(groups.iter().map(|(reasons, (pod, others))| match others {
-        0 => format!("{pod}: {reasons}"),
-        1 => format!("{pod} (and 1 other pod): {reasons}"),
-        _ => format!("{pod} (and {others} other pods): {reasons}"),
-    }));
-    lines.sort();
-    warnings.extend(lines);
-    warnings
 }

@@ -26,6 +26,10 @@ impl Plugin for ResourceQuota {
         can_use_more && !request.key.namespace.is_empty() && request.origin != Origin::Restore
     }
 
+    fn is_last(&self) -> bool {
+        true
+    }
+
     fn validate(
         &self,
         request: &Attributes,

@@ -1,14 +1,17 @@
 //! ServiceAccount: a new pod's account must exist, and gives the pod its image pull secrets and a mounted token.
+//! A mirror pod has no account and no Secrets.
 
-use super::{Attributes, Overlay, Plugin};
+mod mountable_secrets;
+
+use super::pod_references::{is_mirror, names_secret, projections};
+use super::{Attributes, Effects, Origin, Overlay, Plugin};
 use crate::kind::Checked;
 use crate::resources::core::pod::TOKEN_VOLUME_PREFIX;
-use eventstore::Key;
+use eventstore::{Key, Object};
 use serde_json::{Value, json};
 use types::json::{items, text};
 
 const DEFAULT_ACCOUNT: &str = "default";
-const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
 const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Kubernetes' marker for a token whose life may be extended.
 const TOKEN_S: i64 = 3607;
@@ -17,23 +20,20 @@ pub(super) struct ServiceAccount;
 
 impl Plugin for ServiceAccount {
     fn handles(&self, request: &Attributes) -> bool {
-        request.creates("pods")
+        let adds_container =
+            request.key.resource == "pods" && request.subresource == "ephemeralcontainers";
+        (request.creates("pods") || adds_container) && request.origin != Origin::Restore
     }
 
     fn mutate(&self, request: &Attributes, object: &mut Value, cluster: &Overlay) -> Checked<()> {
-        if object["metadata"]["annotations"]
-            .get(MIRROR_ANNOTATION)
-            .is_some()
-        {
+        if request.old.is_some() {
             return Ok(());
         }
-        let key = account_key(request, object);
-        let Some(account) = cluster.get(&key) else {
-            let (namespace, name) = (&key.namespace, key.name.as_str());
-            return Err(request.forbidden(&format!(
-                "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"
-            )));
-        };
+        if is_mirror(object) {
+            return check_mirror(object).map_err(|why| request.forbidden(why));
+        }
+        let account = account_of(request, object, cluster)?;
+        let key = &account.key;
         let account = account.to_value();
         let spec = &mut object["spec"];
         spec["serviceAccountName"] = json!(&*key.name);
@@ -49,6 +49,21 @@ impl Plugin for ServiceAccount {
         Ok(())
     }
 
+    fn validate(
+        &self,
+        request: &Attributes,
+        pod: &Value,
+        cluster: &Overlay,
+        _: &mut Effects,
+    ) -> Checked<()> {
+        if is_mirror(pod) {
+            return check_mirror(pod).map_err(|why| request.forbidden(why));
+        }
+        let account = account_of(request, pod, cluster)?;
+        mountable_secrets::check(account, pod, request.old.is_some())
+            .map_err(|why| request.forbidden(&why))
+    }
+
     /// A controller creates the default account right after its namespace.
     fn is_early(&self, request: &Attributes, object: &Value, cluster: &Overlay) -> bool {
         let account = account_key(request, object);
@@ -57,6 +72,29 @@ impl Plugin for ServiceAccount {
             && namespace.is_some_and(|namespace| !namespace.is_terminating())
             && cluster.get(&account).is_none()
     }
+}
+
+fn check_mirror(pod: &Value) -> Result<(), &'static str> {
+    let mut sources = items(&pod["spec"]["volumes"]).iter().flat_map(projections);
+    if !text(&pod["spec"]["serviceAccountName"]).is_empty() {
+        Err("a mirror pod may not reference service accounts")
+    } else if names_secret(pod) {
+        Err("a mirror pod may not reference secrets")
+    } else if sources.any(|source| !source["serviceAccountToken"].is_null()) {
+        Err("a mirror pod may not use ServiceAccountToken volume projections")
+    } else {
+        Ok(())
+    }
+}
+
+fn account_of<'a>(request: &Attributes, pod: &Value, cluster: &'a Overlay) -> Checked<&'a Object> {
+    let key = account_key(request, pod);
+    cluster.get(&key).map(AsRef::as_ref).ok_or_else(|| {
+        let (namespace, name) = (&key.namespace, key.name.as_str());
+        request.forbidden(&format!(
+            "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"
+        ))
+    })
 }
 
 fn account_key(request: &Attributes, pod: &Value) -> Key {

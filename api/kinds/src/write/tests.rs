@@ -4,10 +4,13 @@ mod addresses;
 mod classes;
 mod evictions;
 mod limit_ranges;
+mod node_restriction;
+mod pod_plugins;
 mod pod_security;
 mod quotas;
 mod replicas;
 mod requests;
+mod status_and_param_rights;
 
 use super::*;
 use crate::admission::{Attributes, Chain, Effects, Plugin, Random};

@@ -1,10 +1,10 @@
-//! The Pod Security policy that a namespace's labels express.
+//! The Pod Security policy that a namespace's labels express, on top of the server's defaults.
 
 use serde_json::Value;
 use std::fmt;
 use types::field_error::FieldError;
 
-const PREFIX: &str = "pod-security.kubernetes.io/";
+pub(super) const PREFIX: &str = "pod-security.kubernetes.io/";
 const LEVELS: [(&str, Level); 3] = [
     ("privileged", Level::Privileged),
     ("baseline", Level::Baseline),
@@ -27,49 +27,75 @@ pub(super) struct Standard {
     pub minor: Option<u32>,
 }
 
+#[derive(Clone, Debug, Default)]
 pub(super) struct Policy {
     pub enforce: Standard,
+    pub audit: Standard,
     pub warn: Standard,
     /// Of the labels with invalid values.
     pub errors: Vec<FieldError>,
 }
 
 impl Policy {
-    pub fn of(namespace: &Value) -> Self {
+    pub fn of(namespace: &Value, defaults: &Self) -> Self {
         let mut labels = Labels {
             labels: &namespace["metadata"]["labels"],
+            prefix: PREFIX,
             errors: Vec::new(),
         };
-        // An invalid level that is stored already must not let everything in.
-        let enforce = labels.standard("enforce", Level::Restricted);
-        labels.standard("audit", Level::Privileged);
-        let mut warn = labels.standard("warn", Level::Privileged);
-        if labels.get("warn").is_none() && enforce.level > warn.level {
-            warn.level = enforce.level;
+        let mut policy = labels.policy(defaults);
+        let is_raised = labels.get("enforce").is_some() && policy.enforce.level > policy.warn.level;
+        if labels.get("warn").is_none() && is_raised {
+            policy.warn.level = policy.enforce.level;
             if labels.get("warn-version").is_none() {
-                warn.minor = enforce.minor;
+                policy.warn.minor = policy.enforce.minor;
             }
         }
-        Self {
-            enforce,
-            warn,
-            errors: labels.errors,
-        }
+        policy
+    }
+
+    /// Reads `defaults` of a PodSecurityConfiguration, which has the labels' names without their prefix.
+    pub fn of_defaults(defaults: &Value) -> Self {
+        let mut labels = Labels {
+            labels: defaults,
+            prefix: "",
+            errors: Vec::new(),
+        };
+        labels.policy(&Self::default())
+    }
+
+    pub fn modes(&self) -> [(&'static str, Standard); 3] {
+        [
+            ("enforce", self.enforce),
+            ("audit", self.audit),
+            ("warn", self.warn),
+        ]
     }
 }
 
 struct Labels<'a> {
     labels: &'a Value,
+    prefix: &'static str,
     errors: Vec<FieldError>,
 }
 
 impl<'a> Labels<'a> {
     fn get(&self, name: &str) -> Option<&'a str> {
-        self.labels[format!("{PREFIX}{name}")].as_str()
+        self.labels[format!("{}{name}", self.prefix)].as_str()
     }
 
-    fn standard(&mut self, mode: &str, if_invalid: Level) -> Standard {
-        let level = self.get(mode).map_or(Level::Privileged, |value| {
+    fn policy(&mut self, defaults: &Policy) -> Policy {
+        Policy {
+            // An invalid level that is stored already must not let everything in.
+            enforce: self.standard("enforce", defaults.enforce, Level::Restricted),
+            audit: self.standard("audit", defaults.audit, Level::Privileged),
+            warn: self.standard("warn", defaults.warn, Level::Privileged),
+            errors: std::mem::take(&mut self.errors),
+        }
+    }
+
+    fn standard(&mut self, mode: &str, default: Standard, if_invalid: Level) -> Standard {
+        let level = self.get(mode).map_or(default.level, |value| {
             let known = LEVELS.iter().find(|(name, _)| *name == value);
             if known.is_none() {
                 self.reject(
@@ -81,13 +107,12 @@ impl<'a> Labels<'a> {
             known.map_or(if_invalid, |(_, level)| *level)
         });
         let name = format!("{mode}-version");
-        let version = self.get(&name).filter(|value| *value != "latest");
-        let minor = version.and_then(|value| {
+        let minor = self.get(&name).map_or(default.minor, |value| {
             let minor = value
                 .strip_prefix("v1.")
                 .and_then(|minor| minor.parse().ok());
             let minor = minor.filter(|minor: &u32| format!("v1.{minor}") == value);
-            if minor.is_none() {
+            if minor.is_none() && value != "latest" {
                 self.reject(&name, value, r#"must be "latest" or "v1.x""#);
             }
             minor
@@ -96,7 +121,10 @@ impl<'a> Labels<'a> {
     }
 
     fn reject(&mut self, name: &str, value: &str, why: &str) {
-        let path = format!("metadata.labels[{PREFIX}{name}]");
+        let path = match self.prefix {
+            "" => format!("defaults.{name}"),
+            prefix => format!("metadata.labels[{prefix}{name}]"),
+        };
         self.errors.push(FieldError::invalid(path, value, why));
     }
 }

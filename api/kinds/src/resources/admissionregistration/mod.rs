@@ -1,4 +1,4 @@
-//! The group `admissionregistration.k8s.io`. Its objects are validated and stored; admission does not act on them yet.
+//! The group `admissionregistration.k8s.io`. Its objects are validated here, and `admission::dynamic` acts on them.
 
 pub mod binding;
 mod matching;

@@ -1,6 +1,9 @@
 //! Pod Security through the write path: each check, the versions, and the modes.
 
 use super::*;
+use crate::admission::PodSecurityConfig;
+use crate::admission::fake_requester::FakeRequester;
+use crate::resources::sample::{patched, yaml};
 
 fn namespace(labels: &[(&str, &str)]) -> Value {
     let mut namespace = json!({"metadata": {"name": "default"}});
@@ -163,4 +166,97 @@ fn raising_the_level_warns_of_existing_pods_and_refuses_only_new_code() {
         attempt(&cluster, write("podtemplates", "t", Create(template))).unwrap(),
         [warning]
     );
+}
+
+fn configuration(fields: &str) -> Result<PodSecurityConfig, String> {
+    let header =
+        "{apiVersion: pod-security.admission.config.k8s.io/v1, kind: PodSecurityConfiguration}";
+    PodSecurityConfig::read(patched(&yaml(header), fields))
+}
+
+#[test]
+fn defaults_exemptions_and_the_audit_mode_annotate_the_request() {
+    let would = |standard: &str| {
+        format!(
+            "audit-violations=would violate PodSecurity \"{standard}\": host namespaces (hostPID=true)"
+        )
+    };
+    let enforced = |standard: &str| format!("enforce-policy={standard}");
+    let strict = |exemptions: &str| {
+        format!("{{defaults: {{enforce: baseline}}, exemptions: {{{exemptions}}}}}")
+    };
+    let invalid = "error=Failed to parse policy: metadata.labels[pod-security.kubernetes.io/audit]: Invalid value: \"x\": must be one of privileged, baseline, restricted";
+    // The configuration, the labels, the resource, whether it is admitted, and the annotations.
+    #[rustfmt::skip]
+    let rows: [(String, &[_], _, _, Vec<String>); 10] = [
+        ("{}".into(), &[], "pods", true, vec![enforced("privileged:latest")]),
+        ("{}".into(), &[("audit", "baseline"), ("audit-version", "v1.30")], "pods", true, vec![would("baseline:v1.30"), enforced("privileged:latest")]),
+        ("{}".into(), &[("audit", "baseline"), ("enforce", "baseline")], "podtemplates", true, vec![would("baseline:latest")]),
+        ("{}".into(), &[("audit", "x")], "pods", true, vec![enforced("privileged:latest"), invalid.into()]),
+        ("{defaults: {enforce: baseline, enforce-version: v1.30, audit: baseline}}".into(), &[], "pods", false, vec![would("baseline:latest"), enforced("baseline:v1.30")]),
+        (strict(""), &[("enforce", "privileged")], "pods", true, vec![enforced("privileged:latest")]),
+        (strict("namespaces: [default]"), &[], "pods", true, vec!["exempt=namespace".into()]),
+        (strict("usernames: [ann]"), &[], "pods", true, vec!["exempt=user".into()]),
+        (strict("runtimeClasses: [kata]"), &[], "pods", true, vec!["exempt=runtimeClass".into()]),
+        (strict("namespaces: [a], usernames: [a], runtimeClasses: [a]"), &[], "pods", false, vec![enforced("baseline:latest")]),
+    ];
+    for (fields, labels, resource, is_admitted, expected) in rows {
+        let mut cluster = cluster(Origin::Client, labels);
+        cluster
+            .create("node.k8s.io/runtimeclasses", "kata", "{handler: kata}")
+            .unwrap();
+        let requester = Arc::new(FakeRequester::new("ann", "ops", &[]));
+        cluster.env.plugins = Arc::new(Chain::configured(300, configuration(&fields).unwrap()));
+        cluster.env.requester = Some(requester.clone());
+        let mut object = pod(
+            &json!({"hostPID": true, "runtimeClassName": "kata"}),
+            &json!({}),
+        );
+        if resource != "pods" {
+            object = json!({"metadata": object["metadata"], "template": {"spec": object["spec"]}});
+        }
+        let result = attempt(&cluster, write(resource, "p", Create(object)));
+        let expected = expected
+            .iter()
+            .map(|one| format!("pod-security.kubernetes.io/{one}"));
+        assert_eq!(
+            (result.is_ok(), requester.take_annotations()),
+            (is_admitted, expected.collect()),
+            "{fields} {labels:?}"
+        );
+    }
+}
+
+#[test]
+fn labels_on_an_exempt_namespace_are_warned_about() {
+    let mut cluster = cluster(Origin::Client, &[]);
+    let config = configuration("{exemptions: {namespaces: [default]}}").unwrap();
+    cluster.env.plugins = Arc::new(Chain::configured(300, config));
+    let labels = namespace(&[("enforce", "baseline"), ("audit", "restricted")]);
+    let mut relabel = write("namespaces", "default", Update(labels));
+    relabel.key = Key::namespace_object("default");
+    assert_eq!(
+        attempt(&cluster, relabel).unwrap(),
+        [
+            "namespace \"default\" is exempt from Pod Security, and the policy (enforce=baseline:latest, audit=restricted:latest) will be ignored"
+        ]
+    );
+}
+
+#[test]
+fn a_bad_configuration_names_its_field() {
+    #[rustfmt::skip]
+    let rows = [
+        ("{kind: Other}", "expected apiVersion pod-security.admission.config.k8s.io/v1 and kind PodSecurityConfiguration"),
+        ("{default: {}}", "unknown field `default`"),
+        ("{defaults: {enforceVersion: latest}}", "unknown field `defaults.enforceVersion`"),
+        ("{defaults: {warn: strict}}", "defaults.warn: Invalid value: \"strict\""),
+        ("{defaults: {audit-version: '1.30'}}", "defaults.audit-version: Invalid value"),
+        ("{exemptions: {namespaces: [A]}}", "exemptions.namespaces[0]: Invalid value"),
+        ("{exemptions: {usernames: [a, a]}}", "exemptions.usernames[1]: Duplicate value"),
+    ];
+    for (fields, expected) in rows {
+        let error = configuration(fields).unwrap_err();
+        assert!(error.starts_with(expected), "{error}");
+    }
 }
