@@ -1,27 +1,29 @@
-//! A new CertificateSigningRequest records who asked, and may not ask the API's signer for the group `system:masters`
-//! (Kubernetes: `CertificateSubjectRestriction`).
+//! A new CertificateSigningRequest records who asked, and may not ask the API's signer for a reserved group. Approving and signing need
+//! a right on the signer (Kubernetes: `CertificateSubjectRestriction`, `CertificateApproval`, `CertificateSigning`).
 
-use super::{Attributes, Effects, Overlay, Plugin};
+use super::{Attributes, Effects, Overlay, Plugin, Verb};
+use crate::access::Access;
 use crate::kind::Checked;
-use crate::resources::certificates::request::{RESOURCE, pem};
+use crate::resources::certificates::request::{CLIENT_SIGNER, RESERVED_GROUPS, RESOURCE, pem};
 use eventstore::Actor;
 use serde_json::{Value, json};
-use types::json::take_from;
+use types::json::{go_quote, items, take_from, text};
 
 const IDENTITY_FIELDS: [&str; 4] = ["username", "uid", "groups", "extra"];
-const CLIENT_SIGNER: &str = "kubernetes.io/kube-apiserver-client";
 
 pub(super) struct SigningRequests;
 
 impl Plugin for SigningRequests {
     fn handles(&self, request: &Attributes) -> bool {
-        request.creates(RESOURCE)
+        request.verb != Verb::Delete && &*request.key.resource == RESOURCE
     }
 
     fn mutate(&self, request: &Attributes, object: &mut Value, _: &Overlay) -> Checked<()> {
-        let identity = identity(request.actor);
-        for key in IDENTITY_FIELDS {
-            take_from(&identity, &mut object["spec"], key);
+        if request.verb == Verb::Create {
+            let identity = identity(request);
+            for key in IDENTITY_FIELDS {
+                take_from(&identity, &mut object["spec"], key);
+            }
         }
         Ok(())
     }
@@ -33,30 +35,66 @@ impl Plugin for SigningRequests {
         _: &Overlay,
         _: &mut Effects,
     ) -> Checked<()> {
-        let (spec, identity) = (&object["spec"], identity(request.actor));
-        if let Some(key) = IDENTITY_FIELDS
-            .iter()
-            .find(|key| spec[**key] != identity[**key])
-        {
-            return Err(
-                request.forbidden(&format!("an admission webhook may not change spec.{key}"))
-            );
+        let Some(old) = request.old else {
+            return validate_create(request, &object["spec"]);
+        };
+        let (before, after) = (&old["status"], &object["status"]);
+        let signs = before["certificate"] != after["certificate"]
+            || items(&before["conditions"]) != items(&after["conditions"]);
+        let signer = text(&old["spec"]["signerName"]);
+        match request.subresource {
+            "approval" => require_right(request, "approve", signer),
+            "status" if signs => require_right(request, "sign", signer),
+            _ => Ok(()),
         }
-        let asks_for_masters =
-            |groups: Vec<String>| groups.iter().any(|group| group == "system:masters");
-        if spec["signerName"] == CLIENT_SIGNER
-            && pem::organizations(&spec["request"]).is_ok_and(asks_for_masters)
-        {
-            return Err(request.forbidden(&format!(
-                "use of {CLIENT_SIGNER} signer with system:masters group is not allowed"
-            )));
-        }
-        Ok(())
     }
 }
 
-fn identity(actor: &Actor) -> Value {
-    match actor {
+fn validate_create(request: &Attributes, spec: &Value) -> Checked<()> {
+    let identity = identity(request);
+    let mut fields = IDENTITY_FIELDS.iter();
+    if let Some(key) = fields.find(|key| spec[**key] != identity[**key]) {
+        return Err(request.forbidden(&format!("an admission webhook may not change spec.{key}")));
+    }
+    if spec["signerName"] != CLIENT_SIGNER {
+        return Ok(());
+    }
+    let groups = pem::organizations(&spec["request"]).unwrap_or_default();
+    let mut groups = groups.iter();
+    match groups.find(|group| RESERVED_GROUPS.contains(&group.as_str())) {
+        Some(group) => Err(request.forbidden(&format!(
+            "use of {CLIENT_SIGNER} signer with {group} group is not allowed"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The right is on the signer's name, or on `DOMAIN/*`. The built-in approver and signers have no requester.
+fn require_right(request: &Attributes, verb: &str, signer: &str) -> Checked<()> {
+    let Some(requester) = request.requester else {
+        return Ok(());
+    };
+    let may = |name: &str| {
+        requester.may(&Access {
+            version: "*".to_owned(),
+            ..Access::to(verb, "certificates.k8s.io", "signers", "", name)
+        })
+    };
+    let domain = signer.split('/').next().unwrap_or_default();
+    if may(signer) || may(&format!("{domain}/*")) {
+        return Ok(());
+    }
+    Err(request.forbidden(&format!(
+        "user not permitted to {verb} requests with signerName {}",
+        go_quote(signer)
+    )))
+}
+
+fn identity(request: &Attributes) -> Value {
+    if let Some(requester) = request.requester {
+        return requester.user().to_value();
+    }
+    match request.actor {
         Actor::User { user, groups, .. } if groups.is_empty() => json!({"username": user}),
         Actor::User { user, groups, .. } => json!({"username": user, "groups": groups}),
         Actor::Reconciler { .. } | Actor::Agent { .. } | Actor::Server { .. } => json!({}),

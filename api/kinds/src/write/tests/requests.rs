@@ -1,6 +1,7 @@
 //! The plugins for certificate signing requests and device claims.
 
 use super::*;
+use crate::access::{Access, Decision, Requester, User};
 use crate::kind::Subresource;
 use crate::resources::certificates::request::{RESOURCE, tests::fields};
 use crate::resources::sample::patched;
@@ -57,6 +58,75 @@ fn a_signing_request_records_who_asked_and_is_approved_by_its_subresource() {
                 .len(),
             changes
         );
+    }
+}
+
+/// A user who may do one verb to one signer.
+struct Entitled(User, &'static str, &'static str);
+
+impl Requester for Entitled {
+    fn user(&self) -> &User {
+        &self.0
+    }
+
+    fn decide(&self, _: &User, access: &Access) -> Decision {
+        match (&*access.verb, &*access.resource, &*access.name) == (self.1, "signers", self.2) {
+            true => Decision::Allow(String::new()),
+            false => Decision::NoOpinion(String::new()),
+        }
+    }
+
+    fn annotate(&self, _: &str, _: String) {}
+}
+
+#[test]
+fn approving_and_signing_need_a_right_on_the_signer() {
+    let ann = User {
+        name: "ann".into(),
+        uid: "7".into(),
+        extra: [("scope".to_owned(), vec!["a".to_owned()])].into(),
+        ..User::default()
+    };
+    let mut cluster = Cluster::new(Origin::Client);
+    cluster.env.requester = Some(Arc::new(Entitled(ann.clone(), "", "")));
+    let request = patched(&named("a"), &fields("a.io/a"));
+    let request = patched(&request, "{metadata: {namespace: null}}");
+    let created = cluster.submit(RESOURCE, "a", Create(request)).unwrap();
+    let identity = "{spec: {username: ann, uid: '7', extra: {scope: [a]}}}";
+    assert_eq!(patched(&created, identity), created);
+
+    let stored = cluster.find(RESOURCE, "a").unwrap();
+    let approve = "{status: {conditions: [{type: Approved, status: 'True'}]}}";
+    let fail = "{status: {conditions: [{type: Failed, status: 'True'}]}}";
+    // The right that ann has, her change, and the verb that is refused.
+    for (verb, signer, patch, refused) in [
+        ("approve", "a.io/a", approve, None),
+        ("approve", "a.io/*", approve, None),
+        ("approve", "a.io/b", approve, Some("approve")),
+        ("sign", "a.io/a", approve, Some("approve")),
+        ("sign", "a.io/a", fail, None),
+        ("sign", "a.io/*", fail, None),
+        ("approve", "a.io/a", fail, Some("sign")),
+        ("", "", "{metadata: {annotations: {a: b}}}", None),
+    ] {
+        cluster.env.requester = Some(Arc::new(Entitled(ann.clone(), verb, signer)));
+        let (part, operation) = match patch == approve {
+            true => (Some(Subresource::Approval), Update(patched(&stored, patch))),
+            false => (None, Operation::Status(patched(&stored, patch))),
+        };
+        let write = Write {
+            key: Key::new(RESOURCE, "", "a"),
+            part,
+            ..write(RESOURCE, "a", operation)
+        };
+        let refusal = cluster.prepare(cluster.overlay(), vec![write]).err();
+        let expected = refused.map(|verb| {
+            format!(
+                "certificatesigningrequests.certificates.k8s.io \"a\" is forbidden: user not permitted to {verb} requests with signerName \"a.io/a\""
+            )
+        });
+        let refusal = refusal.map(|refusal| refusal.to_string());
+        assert_eq!(refusal, expected, "{verb} {signer} {patch}");
     }
 }
 

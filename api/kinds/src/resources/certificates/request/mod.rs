@@ -20,6 +20,13 @@ use types::names;
 
 /// The name in the store.
 pub const RESOURCE: &str = "certificates.k8s.io/certificatesigningrequests";
+pub const CLIENT_SIGNER: &str = "kubernetes.io/kube-apiserver-client";
+/// The groups that the client signer never grants. The last two would let a user act as a server, or as any simulated node.
+pub const RESERVED_GROUPS: [&str; 3] = [
+    "system:masters",
+    "system:reckon:servers",
+    "system:simulated-nodes",
+];
 const EXPIRATION_MIN_S: i64 = 600;
 const SIGNER_DOMAIN_MAX: usize = 253;
 const SIGNER_NAME_MAX: usize = 571;
@@ -128,7 +135,7 @@ fn cells(request: &Value, now_ms: i64) -> Vec<Value> {
 
 fn validate(request: &Value) -> Vec<FieldError> {
     let (spec, mut found) = (&request["spec"], Findings::new());
-    if let Err(why) = pem::organizations(&spec["request"]) {
+    if let Err(why) = pem::verify(&spec["request"]) {
         found.invalid("spec.request", spec["request"].clone(), why);
     }
     found.requires_fields("spec", spec, &["usages"]);

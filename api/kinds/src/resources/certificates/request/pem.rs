@@ -5,7 +5,11 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 use types::json::text;
 use x509_parser::pem::Pem;
-use x509_parser::prelude::{FromDer, X509Certificate, X509CertificationRequest};
+use x509_parser::prelude::{FromDer, X509Certificate, X509CertificationRequest, X509Error};
+use x509_parser::public_key::PublicKey;
+
+const RSA_BYTES_MIN: usize = 2048 / 8;
+const UNSUPPORTED: &str = "the key or signature algorithm is not supported: use RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384 and SHA-256 or SHA-384, or Ed25519";
 
 /// The blocks of a base64 field, up to the first that is malformed.
 fn blocks(field: &Value) -> Vec<Pem> {
@@ -13,21 +17,45 @@ fn blocks(field: &Value) -> Vec<Pem> {
     Pem::iter_from_buffer(&data).map_while(Result::ok).collect()
 }
 
-/// The organizations of the request's subject, which a client certificate turns into groups. The signature is left to the signer.
-pub fn organizations(request: &Value) -> Result<Vec<String>, String> {
-    let blocks = blocks(request);
-    let block = blocks
-        .first()
-        .filter(|block| block.label == "CERTIFICATE REQUEST");
-    let block = block.ok_or("PEM block type must be CERTIFICATE REQUEST")?;
-    let (_, request) = X509CertificationRequest::from_der(&block.contents)
+/// The DER bytes of `spec.request`.
+pub fn request_der(field: &Value) -> Result<Vec<u8>, String> {
+    let block = blocks(field).into_iter().next();
+    let block = block.filter(|block| block.label == "CERTIFICATE REQUEST");
+    Ok(block
+        .ok_or("PEM block type must be CERTIFICATE REQUEST")?
+        .contents)
+}
+
+pub fn parse(der: &[u8]) -> Result<X509CertificationRequest<'_>, String> {
+    let (_, request) = X509CertificationRequest::from_der(der)
         .map_err(|error| format!("malformed certificate request: {error}"))?;
-    let organizations = request
-        .certification_request_info
-        .subject
-        .iter_organization();
+    Ok(request)
+}
+
+/// Checks that the request is signed by its own key, which proves that the requester holds that key.
+pub fn verify(field: &Value) -> Result<(), String> {
+    let der = request_der(field)?;
+    let request = parse(&der)?;
+    let key = request.certification_request_info.subject_pki.parsed();
+    let why = match (request.verify_signature(), key) {
+        (Ok(()), _) => return Ok(()),
+        (Err(X509Error::SignatureUnsupportedAlgorithm), _) => UNSUPPORTED,
+        (Err(_), Ok(PublicKey::RSA(key))) if key.modulus.len() < RSA_BYTES_MIN => UNSUPPORTED,
+        (Err(_), Ok(PublicKey::RSA(_))) => "crypto/rsa: verification error",
+        (Err(_), Ok(PublicKey::EC(_))) => "x509: ECDSA verification failure",
+        (Err(_), _) => "x509: Ed25519 verification failure",
+    };
+    Err(why.to_owned())
+}
+
+/// The organizations of the request's subject, which a client certificate turns into groups.
+pub fn organizations(request: &Value) -> Result<Vec<String>, String> {
+    let der = request_der(request)?;
+    let request = parse(&der)?;
+    let subject = &request.certification_request_info.subject;
     // Without its zero bytes, an ASCII name reads the same in every string type.
-    Ok(organizations
+    Ok(subject
+        .iter_organization()
         .map(|name| String::from_utf8_lossy(name.as_slice()).replace('\0', ""))
         .collect())
 }

@@ -73,7 +73,13 @@ fn approve(request: &Sample, patch: &str, expected: &[&str]) -> Sample {
 fn the_spec_is_validated_and_never_changes() {
     let garbled = BASE64_STANDARD
         .encode("-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n");
+    // Another common name under the same signature.
+    let forged = BASE64_STANDARD.encode(REQUEST.replace("A2Fu\n", "A2Ju\n"));
     request().check_creates(&[
+        (
+            &format!("{{spec: {{request: '{forged}'}}}}"),
+            &["spec.request: Ed25519 verification failure"],
+        ),
         (
             "{spec: null}",
             &[
