@@ -1,7 +1,7 @@
 //! The cluster's certificates: one certificate authority (CA) signs those of servers, agents and the administrator.
 //!
-//! Each start reuses them, and reissues with the same key any certificate whose expiry differs from the CA's or whose names changed. The CA
-//! key never changes, because copied kubeconfigs must keep working. An unusable key or CA is reported and never replaced.
+//! Each start reuses them, and reissues with the same key any certificate whose issuer or expiry differs from the CA's or whose names
+//! changed. Only an operator changes the CA key, because copied kubeconfigs must keep working. An unusable key or CA is reported and never replaced.
 
 pub mod saved;
 
@@ -19,6 +19,8 @@ use rcgen::{
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
+use server::authority::issued::serial_number;
+use server::authority::renewal::is_issued_by;
 use server::authority::{RENEW_S, SERVED_NAMES, SERVERS_GROUP};
 use x509_parser::extensions::GeneralName;
 
@@ -31,6 +33,8 @@ const AUTHORITY_S: i64 = 3_650 * DAY_S;
 
 /// The common name of the authorities that Reckon creates. It renews no others.
 const AUTHORITY_NAME: &str = "reckon-ca";
+
+const PEM_END: &str = "-----END CERTIFICATE-----";
 
 /// The directory that holds `pki/`, and the owner of new files.
 struct Directory {
@@ -53,6 +57,7 @@ impl Directory {
 pub struct Pki {
     directory: Directory,
     now_s: i64,
+    now_ms: i64,
     authority: Issuer<'static, KeyPair>,
     authority_pem: String,
     /// The authority's end, and that of all that it signs.
@@ -94,7 +99,7 @@ impl Pki {
         };
         let (authority_pem, ends_s) = match (known, lasting) {
             (Some(pem), Some(ends_s)) => (pem, ends_s),
-            _ => {
+            (known, _) => {
                 let ends_s = now_s + AUTHORITY_S;
                 let mut params = params(AUTHORITY_NAME, None, now_s, ends_s);
                 params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -103,10 +108,13 @@ impl Pki {
                     KeyUsagePurpose::CrlSign,
                     KeyUsagePurpose::DigitalSignature,
                 ];
-                let pem = params
+                let mut pem = params
                     .self_signed(&key)
                     .context("failed to sign the CA certificate")?
                     .pem();
+                // The other CAs of a bundle stay.
+                let others = known.as_deref().and_then(|it| it.split_once(PEM_END));
+                pem.push_str(others.map_or("", |(_, others)| others.trim_start()));
                 directory.write("pki/ca.crt", pem.as_bytes(), 0o644)?;
                 (pem, ends_s)
             }
@@ -116,6 +124,7 @@ impl Pki {
         Ok(Self {
             directory,
             now_s,
+            now_ms: now.timestamp_millis(),
             authority,
             authority_pem,
             ends_s,
@@ -175,6 +184,7 @@ impl Pki {
         let fits = |pem: &String| {
             CertificateInfo::parse(pem).is_some_and(|info| {
                 info.key == key.public_key_raw()
+                    && is_issued_by(pem.as_bytes(), self.authority_pem.as_bytes())
                     && info.begins_s <= self.now_s
                     && info.ends_s == self.ends_s
                     && names.as_ref().is_none_or(|names| info.names == *names)
@@ -188,6 +198,8 @@ impl Pki {
                 params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
                 params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
                 params.use_authority_key_identifier_extension = true;
+                let serial = serial_number(self.now_ms).map_err(anyhow::Error::msg)?;
+                params.serial_number = Some(serial);
                 if let Some(names) = names {
                     params
                         .extended_key_usages

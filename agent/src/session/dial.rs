@@ -3,6 +3,7 @@
 //! A dialer makes one attempt. Retries and the choice of server are in `link`.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -74,7 +75,7 @@ pub trait Dialer: Send + Sync {
 pub type ClusterUpdates = BoxStream<'static, Result<ClusterUpdate, DialError>>;
 
 /// Who the agent is to a server, in PEM.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
     /// What the server's certificate must chain to.
     pub ca_pem: Vec<u8>,
@@ -86,26 +87,37 @@ pub struct Credentials {
 /// The real dialer. Sessions to the same server share one HTTP/2 connection while it lives, so that a thousand simulated nodes
 /// cost one socket.
 pub struct TonicDialer {
-    tls: ClientTlsConfig,
+    tls: RwLock<ClientTlsConfig>,
+    /// The channels were opened with other credentials.
+    is_stale: AtomicBool,
     channels: Arc<Mutex<HashMap<String, Channel>>>,
     last_dialled: Mutex<String>,
     learned: RwLock<Vec<String>>,
 }
 
+impl Credentials {
+    fn tls(&self) -> ClientTlsConfig {
+        ClientTlsConfig::new()
+            .ca_certificate(Certificate::from_pem(&self.ca_pem))
+            .identity(Identity::from_pem(&self.certificate_pem, &self.key_pem))
+    }
+}
+
 impl TonicDialer {
     pub fn new(credentials: &Credentials) -> Self {
-        let tls = ClientTlsConfig::new()
-            .ca_certificate(Certificate::from_pem(&credentials.ca_pem))
-            .identity(Identity::from_pem(
-                &credentials.certificate_pem,
-                &credentials.key_pem,
-            ));
         TonicDialer {
-            tls,
+            tls: RwLock::new(credentials.tls()),
+            is_stale: AtomicBool::new(false),
             channels: Arc::default(),
             last_dialled: Mutex::default(),
             learned: RwLock::default(),
         }
+    }
+
+    /// For the next session. The open one keeps its connection, which a server closes when the old certificate is no longer valid.
+    pub fn set_credentials(&self, credentials: &Credentials) {
+        *self.tls.write().unwrap_or_else(PoisonError::into_inner) = credentials.tls();
+        self.is_stale.store(true, Ordering::SeqCst);
     }
 
     /// Replaces the URLs of the servers that are dialled besides the configured ones.
@@ -118,9 +130,14 @@ impl TonicDialer {
         if let Some(channel) = channels.get(server) {
             return Ok(channel.clone());
         }
+        let tls = self
+            .tls
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         let channel = Endpoint::from_shared(server.to_owned())
             .map_err(|error| DialError::Config(error.to_string()))?
-            .tls_config(self.tls.clone())
+            .tls_config(tls)
             .map_err(|error| DialError::Config(describe(&error)))?
             .connect_timeout(Duration::from_secs(5))
             .http2_keep_alive_interval(Duration::from_secs(5))
@@ -142,6 +159,9 @@ impl TonicDialer {
 impl Dialer for TonicDialer {
     /// `server` is an https URL: `https://127.0.0.1:6443`.
     async fn dial(&self, server: &str) -> Result<Connection, DialError> {
+        if self.is_stale.swap(false, Ordering::SeqCst) {
+            self.channels.lock().await.clear();
+        }
         let channel = self.channel(server).await?;
         server.clone_into(&mut *self.last_dialled.lock().await);
         let mut client = AgentsClient::new(channel)

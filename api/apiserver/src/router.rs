@@ -84,6 +84,10 @@ impl Api {
         }))
     }
 
+    pub fn state(&self) -> &ApiState {
+        &self.0.state
+    }
+
     pub fn registry(&self) -> &Registry {
         self.0.state.registry()
     }

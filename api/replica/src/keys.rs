@@ -4,3 +4,5 @@
 pub const MEMBERS: &str = "~members";
 /// The values of the key-value service.
 pub const KEY_VALUES: &str = "~log";
+/// Revoked certificates. A restore keeps all of them, whatever moment it goes back to.
+pub const REVOCATIONS: &str = "~revocations";

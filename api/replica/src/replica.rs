@@ -13,8 +13,8 @@ use eventstore::{Actor, Cause, Entry, Position, Time, View};
 use eventstore_disk::Store;
 use raft::Node;
 use seams::Seams;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -43,8 +43,8 @@ pub(crate) struct Inner {
     pruning: CompactionStats,
     disk_monitor: DiskMonitor,
     pins: Pins,
-    /// Unix time. Told by whoever listens with the certificate; in the simulation there is none.
-    pub(crate) certificate_ends_s: OnceLock<i64>,
+    /// Unix time. `i64::MAX` without a certificate, as in the simulation.
+    pub(crate) certificate_ends_s: AtomicI64,
 }
 
 /// How a server's inside is started.
@@ -107,7 +107,7 @@ impl Replica {
             pruning: CompactionStats::default(),
             disk_monitor,
             pins: Pins::default(),
-            certificate_ends_s: OnceLock::new(),
+            certificate_ends_s: AtomicI64::new(i64::MAX),
         })))
     }
 

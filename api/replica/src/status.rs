@@ -5,6 +5,7 @@ use crate::disk_space::DiskUsage;
 use eventstore::Time;
 use raft::Role;
 use serde::Serialize;
+use std::sync::atomic::Ordering;
 
 /// By how much a wall clock may be off before it is said: what a network's delays explain is not worth a word.
 const CLOCK_OFF_MS: u64 = 5_000;
@@ -68,9 +69,9 @@ fn clock_off(name: &str, off_ms: i64) -> Option<String> {
 
 fn certificate_ends(name: &str, ends_s: i64, now_s: i64) -> Option<String> {
     let ends = Time::from_s(ends_s);
-    (ends_s - now_s < CERTIFICATE_ENDS_S).then(|| {
+    (ends_s.saturating_sub(now_s) < CERTIFICATE_ENDS_S).then(|| {
         format!(
-            "{name}'s certificate expires at {ends}; after that, clients and other servers cannot connect to it. Restart it to renew the certificate: 'reckon up' issues a new one, and a server that joined with a token gets one from the servers in --join. Replace a certificate given with --cert yourself"
+            "{name}'s certificate expires at {ends}; after that, clients and other servers cannot connect to it. Its log says why a renewal failed. Replace a certificate given with --cert yourself; no restart is needed"
         )
     })
 }
@@ -83,13 +84,12 @@ impl Replica {
 
     /// Takes in when the certificate ends that this server listens with.
     pub fn set_certificate_expiry(&self, at_s: i64) {
-        // It is read once, at the start.
-        let _ = self.0.certificate_ends_s.set(at_s);
+        self.0.certificate_ends_s.store(at_s, Ordering::Relaxed);
     }
 
     /// What is to be said of that certificate. By the wall clock, as its end is.
     pub fn certificate_warning(&self) -> Option<String> {
-        let ends_s = *self.0.certificate_ends_s.get()?;
+        let ends_s = self.0.certificate_ends_s.load(Ordering::Relaxed);
         let now_s = self.seams().clock.wall_ms() as i64 / 1_000;
         certificate_ends(self.name(), ends_s, now_s)
     }

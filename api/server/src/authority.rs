@@ -1,10 +1,21 @@
 //! The cluster's certificate authority, on a server that has its key: signs certificates for joining servers and nodes, and for users.
 //!
-//! Only the public key is taken from a request; the server decides the subject and the names. Certificates of servers and nodes last as
-//! long as the authority: none can be revoked, so an earlier expiry would only take down machines that were not restarted in time.
+//! Only the public key is taken from a request; the server decides the subject and the names. The certificates of a join last as long as
+//! the authority, because servers and agents of an earlier release do not renew theirs while they run.
 
 pub mod check;
+pub mod issued;
+pub mod renewal;
+pub(crate) mod request;
 mod subject;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+mod trust;
+
+pub use issued::Issued;
+pub use trust::{CurrentTrust, Trust};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use eventstore::Digest;
@@ -78,6 +89,22 @@ pub(crate) fn key_of(request_pem: &str) -> Result<Digest, String> {
     Ok(Digest::of(&[request.public_key.der_bytes()]))
 }
 
+/// The time at which a certificate is signed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Now {
+    /// For its validity.
+    pub unix_s: i64,
+    /// For its serial number, which revocations are compared with.
+    pub issued_ms: i64,
+}
+
+/// `unix_s`: Unix times.
+fn set_validity(params: &mut CertificateParams, unix_s: Range<i64>) {
+    let at = |s: i64| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(s.max(0) as u64);
+    params.not_before = at(unix_s.start);
+    params.not_after = at(unix_s.end);
+}
+
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     ends_s: i64,
@@ -116,13 +143,13 @@ impl Authority {
         self.issuer.key().serialize_pem()
     }
 
-    /// A certificate for serving as `name` at `host`, and for being a client of the other servers. `now_s`: Unix time.
+    /// A certificate for serving as `name` at `host`, and for being a client of the other servers.
     pub(crate) fn sign_server(
         &self,
         request_pem: &str,
         name: &str,
         host: &str,
-        now_s: i64,
+        now: Now,
     ) -> Result<Signed, String> {
         let mut names = vec![name.to_owned(), host.to_owned()];
         names.extend(SERVED_NAMES.map(str::to_owned));
@@ -131,7 +158,7 @@ impl Authority {
         let mut params = CertificateParams::new(names).map_err(|error| error.to_string())?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         let groups = [SERVERS_GROUP.to_owned()];
-        self.sign(request_pem, params, name, &groups, now_s..self.ends_s)
+        self.sign(request_pem, params, name, &groups, now, self.ends_s)
     }
 
     /// A client certificate that lasts `ttl_s` seconds, but no longer than the authority.
@@ -140,12 +167,12 @@ impl Authority {
         request_pem: &str,
         user: &str,
         groups: &[String],
-        now_s: i64,
+        now: Now,
         ttl_s: u64,
     ) -> Result<Signed, String> {
-        let ends_s = now_s.saturating_add_unsigned(ttl_s).min(self.ends_s);
+        let ends_s = now.unix_s.saturating_add_unsigned(ttl_s).min(self.ends_s);
         let params = CertificateParams::default();
-        self.sign(request_pem, params, user, groups, now_s..ends_s)
+        self.sign(request_pem, params, user, groups, now, ends_s)
     }
 
     fn sign(
@@ -154,7 +181,8 @@ impl Authority {
         mut params: CertificateParams,
         common_name: &str,
         groups: &[String],
-        valid_s: Range<i64>,
+        now: Now,
+        ends_s: i64,
     ) -> Result<Signed, String> {
         let request = CertificateSigningRequestParams::from_pem(request_pem)
             .map_err(|error| error.to_string())?;
@@ -163,15 +191,13 @@ impl Authority {
             .extended_key_usages
             .insert(0, ExtendedKeyUsagePurpose::ClientAuth);
         params.use_authority_key_identifier_extension = true;
-        let at = |unix_s: i64| {
-            rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_s.max(0) as u64)
-        };
-        params.not_before = at(valid_s.start - VALID_BEFORE_S);
-        params.not_after = at(valid_s.end);
+        params.serial_number = Some(issued::serial_number(now.issued_ms)?);
+        set_validity(&mut params, now.unix_s - VALID_BEFORE_S..ends_s);
         let unnamed = params
             .signed_by(&request.public_key, &self.issuer)
             .map_err(|error| error.to_string())?;
-        let der = subject::replace(unnamed.der(), common_name, groups, self.issuer.key())?;
+        let subject = subject::of(common_name, groups);
+        let der = subject::replace(unnamed.der(), &subject, self.issuer.key())?;
         Ok(Signed {
             certificate_pem: certificate_pem(&der),
             key: Digest::of(&[request.public_key.der_bytes()]),

@@ -3,10 +3,12 @@
 mod authentication;
 mod authorization;
 mod security;
+mod signing;
 
 pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
 pub use authorization::AuthorizationConfig;
 pub use security::SecurityConfig;
+pub use signing::SigningConfig;
 
 use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;

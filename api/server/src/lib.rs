@@ -9,14 +9,18 @@ pub mod authority;
 mod bootstrap;
 pub mod config;
 pub mod controller_loop;
+mod credentials;
 mod https;
 pub mod listener;
 pub mod log;
 mod members;
 mod metrics;
+mod peer_certificates;
 pub mod peers;
+pub mod revocation;
 mod security;
 pub mod server;
+mod signer;
 mod tls;
 mod webhook_client;
 

@@ -1,16 +1,19 @@
 //! One server as a process: its parts started in order, one HTTPS port for API, agents, peers and the plain log, and a clean stop.
 
 use crate::agents::Hub;
-use crate::authority::{self, Authority};
+use crate::authority::{self, Authority, CurrentTrust, Trust};
 use crate::controller_loop::{self, BrokenDecisions, LeaderError};
+use crate::credentials::Credentials;
 use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
 use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
+use crate::revocation::{self, Connections};
+use crate::signer::Signers;
 use crate::tls::{self, FrontProxyCa, TlsError};
 use crate::webhook_client::HttpsWebhookClient;
-use crate::{Config, bootstrap};
+use crate::{Config, bootstrap, peer_certificates};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::{Api, Extensions, Settings};
@@ -33,6 +36,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::timeout;
 
@@ -130,7 +134,8 @@ pub async fn run_on(
     let front_proxy =
         front_proxy.map(|proxy| FrontProxyCa::start(&proxy.ca, &identity.ca_pem, &mut background));
     let front_proxy = front_proxy.transpose().map_err(RunError::Place)?;
-    let acceptor = identity.acceptor(front_proxy.as_ref())?;
+    let make_acceptor = move |identity: &tls::Identity| identity.acceptor(front_proxy.as_ref());
+    let (acceptor, current_acceptor) = watch::channel(make_acceptor(&identity)?);
     let directory = Arc::new(FileDirectory::open(&config.data_dir)?);
     let task_group = TaskGroup::new();
     let network = Arc::new(TonicNetwork::new(identity.peer_tls(), task_group.clone()));
@@ -156,10 +161,28 @@ pub async fn run_on(
     }
     let webhooks = HttpsWebhookClient::new(parts.replica.clone(), Arc::new(parts.hub.clone()));
     parts.api.registry().set_webhook_client(Arc::new(webhooks));
-    tokio::spawn(warn_of_certificate_expiry(
-        parts.replica.clone(),
-        identity.cert_pem,
-    ));
+    let credentials = Credentials {
+        config: config.clone(),
+        replica: parts.replica.clone(),
+        network: network.clone(),
+        trust: parts.trust.clone(),
+        connections: parts.connections.clone(),
+        acceptor,
+        make_acceptor: Box::new(make_acceptor),
+    };
+    let signers = Signers {
+        api: parts.api.clone(),
+        trust: parts.trust.clone(),
+        connections: parts.connections.clone(),
+        duration_s: config.security.signing.duration_s,
+    };
+    let removed = revocation::removed::run(parts.replica.clone(), parts.connections.clone());
+    background.extend([
+        credentials.start(identity),
+        tokio::spawn(signers.run()).abort_handle(),
+        tokio::spawn(removed).abort_handle(),
+        tokio::spawn(warn_of_certificate_expiry(parts.replica.clone())).abort_handle(),
+    ]);
     tokio::spawn(crate::api_endpoints::run(
         parts.api.registry().clone(),
         config.clone(),
@@ -173,9 +196,15 @@ pub async fn run_on(
         peers,
         task_group,
         drain: drain.clone(),
+        connections: parts.connections.clone(),
     };
     tracing::info!(name = config.name, listen = %config.listen, "serving");
-    let accepting = tokio::spawn(listener::accept(socket, acceptor, services, limits()));
+    let accepting = tokio::spawn(listener::accept(
+        socket,
+        current_acceptor,
+        services,
+        limits(),
+    ));
     let result = tokio::select! {
         () = stop => {
             drain.run().await;
@@ -204,6 +233,8 @@ pub struct Parts {
     pub replica: Replica,
     pub hub: Hub,
     pub api: Api,
+    trust: CurrentTrust,
+    connections: Connections,
     /// The state of the archive, if there is one.
     pub archiving: archive::SharedStatus,
     /// The decisions that the controller loop has set aside.
@@ -262,9 +293,16 @@ impl Parts {
         let settings = Settings {
             advertise: config.advertise.clone(),
         };
-        let members = MemberRoutes(members::Settings {
-            authority: authority_of(config, &root_ca_pem)?,
+        let trust = CurrentTrust::new(Arc::new(Trust {
+            authority: authority_of(config, &root_ca_pem)?.map(Arc::new),
             ca_pem: root_ca_pem.clone(),
+            own: None,
+        }));
+        peer_certificates::listen(&replica, trust.clone());
+        let connections = Connections::default();
+        let members = MemberRoutes(members::Settings {
+            trust: trust.clone(),
+            connections: connections.clone(),
             flags: config.flags(),
         });
         let history = HistoryRoutes {
@@ -302,11 +340,14 @@ impl Parts {
             hub.clone(),
             reconcilers,
             broken.clone(),
+            trust.subscribe(),
         ));
         Ok(Self {
             replica,
             hub,
             api,
+            trust,
+            connections,
             archiving,
             broken,
             leading,
@@ -325,14 +366,7 @@ impl Parts {
 }
 
 /// `reckon status` says it as well, but not everybody asks.
-async fn warn_of_certificate_expiry(replica: Replica, pem: Vec<u8>) {
-    match authority::ends_s(&pem) {
-        Ok(ends_s) => replica.set_certificate_expiry(ends_s),
-        Err(error) => {
-            tracing::warn!(error, "failed to read the certificate's expiry time");
-            return;
-        }
-    }
+async fn warn_of_certificate_expiry(replica: Replica) {
     loop {
         if let Some(warning) = replica.certificate_warning() {
             tracing::warn!("{warning}");

@@ -30,6 +30,7 @@ pub enum TlsError {
 }
 
 /// A server's certificate and key, and the authority of all.
+#[derive(PartialEq)]
 pub struct Identity {
     pub ca_pem: Vec<u8>,
     pub cert_pem: Vec<u8>,

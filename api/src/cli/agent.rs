@@ -1,22 +1,21 @@
 //! `reckon agent`: one node with real containers, or any number of simulated ones.
 
 mod cloud;
+mod cluster_name;
 mod credentials;
 mod network;
+mod rotation;
 
 pub use cloud::Provider;
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent::{AgentConfig, SimulatedConfig, StopMode, run_simulated};
 use anyhow::{Context, Result, bail};
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
-use sha2::{Digest, Sha256};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::join::TokenArgs;
@@ -150,7 +149,15 @@ async fn real(args: Args) -> Result<ExitCode> {
     };
     let cluster = match args.cluster {
         Some(cluster) => cluster,
-        None => authority_digest(&node.ca)?,
+        None => std::fs::read(&node.ca)
+            .map_err(anyhow::Error::from)
+            .and_then(|bundle| cluster_name::of(&args.data_dir, &bundle))
+            .with_context(|| {
+                format!(
+                    "failed to read a PEM certificate from {}",
+                    node.ca.display()
+                )
+            })?,
     };
     let config = AgentConfig {
         node_name: node.name,
@@ -186,18 +193,6 @@ async fn real(args: Args) -> Result<ExitCode> {
 
 fn wall_clock() -> agent::WallClock {
     Arc::new(|| std::time::SystemTime::now().into())
-}
-
-/// Of the authority's public key, which stays when its certificate is renewed.
-fn authority_digest(ca: &Path) -> Result<String> {
-    let unusable = || format!("failed to read a PEM certificate from {}", ca.display());
-    let der = CertificateDer::from_pem_file(ca).with_context(unusable)?;
-    let (_, certificate) = x509_parser::parse_x509_certificate(&der).with_context(unusable)?;
-    let digest = Sha256::digest(certificate.public_key().raw);
-    Ok(digest[..6]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect())
 }
 
 fn label(text: &str) -> Result<(String, String), String> {

@@ -1,10 +1,25 @@
-//! The check of a server's or an agent's own certificate at start.
+//! The check of a server's or an agent's own certificate at start, and the pace of its renewal.
+
+use std::time::Duration;
 
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use server::authority::check::{self, Usage};
+use server::authority::renewal::Due;
 
 use super::join::Files;
+
+const RETRY_MIN_S: i64 = 10;
+const RETRY_MAX_S: i64 = 3_600;
+
+/// The time until the next attempt at a renewal, or until the next check if none is due.
+pub fn retry_after(due: Option<Due>) -> Duration {
+    let seconds = match due {
+        Some(Due::Expiring { left_s, .. }) => (left_s / 10).clamp(RETRY_MIN_S, RETRY_MAX_S),
+        Some(Due::OtherAuthority) | None => RETRY_MIN_S,
+    };
+    Duration::from_secs(seconds as u64)
+}
 
 pub fn common_name(files: &Files) -> Option<String> {
     let der = CertificateDer::from_pem_file(&files.cert).ok()?;

@@ -153,8 +153,8 @@ async fn until_admitted<T>(
     }
 }
 
-/// Gets another certificate for a server that came in by a token, when its own ends before the authority does, or the authority's end is near.
-/// Where nobody answers who can sign, as when all servers are started at once, the next start asks again. Only one whose certificate has
+/// Gets another certificate for a server that came in by a token, when its own ends before the authority does, the authority's end is near, or
+/// the authority is being replaced. If no server can sign, as when all are started at once, the running server asks again. Only one whose certificate has
 /// ended waits for them: it could talk to nobody.
 pub async fn renew(data_dir: &Path, servers: &[String]) {
     let own = files(data_dir);
@@ -165,7 +165,9 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
     };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let left_s = ends_s - now.map_or(0, |now| now.as_secs() as i64);
-    if ends_s >= authority_ends_s && left_s >= authority::RENEW_S {
+    let [chain, bundle] = [&own.cert, &own.ca].map(|path| fs::read(path).unwrap_or_default());
+    let is_current = authority::renewal::is_issued_by(&chain, &bundle);
+    if is_current && ends_s >= authority_ends_s && left_s >= authority::RENEW_S {
         return;
     }
     let wait = if left_s > 0 {
@@ -190,7 +192,7 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
                 let error = format!("{error:#}");
                 tracing::warn!(
                     error,
-                    "failed to renew the server certificate; retrying at the next start"
+                    "failed to renew the server certificate; retrying later"
                 );
                 return;
             }

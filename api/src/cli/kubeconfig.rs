@@ -15,7 +15,7 @@ use crate::kubeconfig::{ALIAS, NamedUser};
 use crate::output::{self, Format};
 use crate::{address, kubeconfig};
 
-/// The groups that may do more than discovery.
+/// The groups that have rights without a binding of their own.
 const PRIVILEGED_GROUPS: [&str; 2] = ["system:masters", "system:monitoring"];
 
 #[derive(clap::Args)]
@@ -24,7 +24,7 @@ Examples:
   reckon kubeconfig --user alice --group system:masters --ttl 90d > alice.kubeconfig
   reckon kubeconfig --user prometheus --group system:monitoring --server https://lb.example:6443
 
-The output contains a private key. The certificate cannot be revoked, so keep --ttl short.")]
+The output contains a private key. To take the access away, run 'reckon certificate revoke user/NAME'.")]
 pub struct Args {
     /// The user name, as recorded in the history
     #[arg(long, value_name = "NAME")]
@@ -100,7 +100,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let mut groups = args.group.iter();
     if !groups.any(|group| PRIVILEGED_GROUPS.contains(&group.as_str())) {
         output::eprint_line(
-            "warning: there is no RBAC yet, so a user outside system:masters and system:monitoring can only use discovery",
+            "Grant this user rights with a RoleBinding or ClusterRoleBinding, for example by 'kubectl create rolebinding'.",
         );
     }
     Ok(ExitCode::SUCCESS)

@@ -26,6 +26,7 @@ mod progress;
 mod replay;
 mod resource;
 mod restore;
+mod revocation;
 mod search;
 mod server;
 mod simulate;
@@ -89,6 +90,8 @@ enum Command {
     Token(token::Args),
     /// Print a kubeconfig with a new client certificate for a user
     Kubeconfig(kubeconfig::Args),
+    /// Revoke certificates, and list the revocations
+    Certificate(revocation::Args),
     /// Apply a set of manifests as one event, or not at all
     Apply(apply::Args),
     /// List who changed an object, a kind, a namespace or the cluster, and when
@@ -140,6 +143,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Member(args) => block_on(member::run(args)),
         Command::Token(args) => block_on(token::run(args)),
         Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
+        Command::Certificate(args) => block_on(revocation::run(args)),
         Command::Apply(args) => block_on(apply::run(args)),
         Command::History(args) => block_on(history::run(args)),
         Command::Export(args) => block_on(export::run(args)),

@@ -3,6 +3,7 @@
 mod first_tokens;
 mod identity;
 mod pod_access;
+mod renewal;
 mod security;
 mod setup;
 mod tunables;
@@ -166,7 +167,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         .context("failed to start the async runtime")?;
     let ended = runtime.block_on(async {
         let mut stop = Box::pin(super::shutdown_signal()?);
-        let init = args.init;
+        let (init, renewal) = (args.init, renewal::Renewal::of(&args));
         let config = tokio::select! {
             config = setup::config(args) => config?,
             () = &mut stop => return Ok(ExitCode::SUCCESS),
@@ -175,6 +176,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
             first_tokens::start(&config)?;
         }
         pod_access::start(&config).await;
+        tokio::spawn(renewal.run(config.clone()));
         // Not here, on the thread that waits for it: whatever it follows would wake this one and then one of the runtime's.
         match tokio::spawn(server::run(config, stop)).await? {
             Err(error) if error.is_removal() => {

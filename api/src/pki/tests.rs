@@ -137,6 +137,22 @@ fn a_foreign_authority_is_not_renewed() {
 }
 
 #[test]
+fn a_new_first_ca_reissues_all_and_its_renewal_keeps_the_bundle() {
+    let (ours, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
+    let [old_ca, old_server, old_key, _] = pems(ours.path(), now, &[]);
+    let new = Pki::open(other.path(), None, now).unwrap();
+    let bundle = new.authority_pem().to_owned() + &old_ca;
+    fs::write(ours.path().join("pki/ca.crt"), &bundle).unwrap();
+    fs::copy(new.authority_key(), ours.path().join("pki/ca.key")).unwrap();
+    let [_, server, key, admin] = pems(ours.path(), now, &[]);
+    let is_new = |pem: &str| is_issued_by(pem.as_bytes(), bundle.as_bytes());
+    assert!(is_new(&server) && is_new(&admin) && !is_new(&old_server) && key == old_key);
+    let [renewed, ..] = pems(ours.path(), now + TimeDelta::days(3_300), &[]);
+    assert!(renewed != bundle && renewed.ends_with(&old_ca));
+}
+
+#[test]
 fn keys_are_the_owners_alone() {
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path();

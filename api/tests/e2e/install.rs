@@ -2,6 +2,6 @@
 
 mod agents;
 mod certificates;
-mod host;
+pub mod host;
 mod packages;
 mod servers;

@@ -53,6 +53,7 @@ mod replay;
 mod restore;
 mod retention;
 mod rollout;
+mod security;
 mod servers_killed;
 mod simulate;
 mod streams;

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use rustls::client::danger::ServerCertVerifier;
 use seams::{
     ByteStream, Handler, MESSAGE_BYTES_MAX, Network, NetworkError, Peer, RefusalCode, TaskGroup,
 };
@@ -52,7 +53,8 @@ pub struct PeerTls {
 
 /// Calls other servers, and takes their calls through [`TonicNetwork::service`].
 pub struct TonicNetwork {
-    tls: ClientTlsConfig,
+    /// Locked after `connections`.
+    tls: Mutex<(ClientTlsConfig, Option<Arc<dyn ServerCertVerifier>>)>,
     connections: Mutex<Vec<Arc<Connection>>>,
     handlers: Handlers,
     task_group: TaskGroup,
@@ -83,12 +85,21 @@ impl TonicNetwork {
             .ca_certificate(Certificate::from_pem(tls.ca))
             .identity(Identity::from_pem(tls.certificate, tls.key));
         Self {
-            tls,
+            tls: Mutex::new((tls, None)),
             connections: Mutex::default(),
             handlers: Arc::default(),
             warnings: Warnings::default(),
             task_group,
         }
+    }
+
+    /// Later calls use new connections, with this certificate and key (PEM) and this check of the peer's. Calls under way finish.
+    pub fn set_tls(&self, certificate: &[u8], key: &[u8], verifier: Arc<dyn ServerCertVerifier>) {
+        let tls = ClientTlsConfig::new().identity(Identity::from_pem(certificate, key));
+        let connections = self.connections.lock();
+        let mut connections = connections.unwrap_or_else(PoisonError::into_inner);
+        *self.tls.lock().unwrap_or_else(PoisonError::into_inner) = (tls, Some(verifier));
+        connections.clear();
     }
 
     /// What the listener mounts. It answers as soon as [`Network::serve`] has been called.
@@ -114,9 +125,17 @@ impl TonicNetwork {
             peer: to.to_string(),
             reason: cause(&error),
         };
+        let (tls, verifier) = self
+            .tls
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        let tls = tls.domain_name(&to.name);
         let endpoint = Endpoint::from_shared(format!("https://{}", to.address))
-            .map_err(invalid)?
-            .tls_config(self.tls.clone().domain_name(&to.name))
+            .and_then(|endpoint| match verifier {
+                Some(verifier) => endpoint.tls_config_with_verifier(tls, verifier),
+                None => endpoint.tls_config(tls),
+            })
             .map_err(invalid)?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)

@@ -183,6 +183,18 @@ fn is_valid_for(der: &CertificateDer, name: &str) -> bool {
     }
 }
 
+/// Verifies a certificate and its intermediates as a server verifies its clients.
+pub(crate) fn verify_chain(
+    chain: &[CertificateDer],
+    ca_pem: &[u8],
+    now: UnixTime,
+) -> Result<(), rustls::Error> {
+    let (der, intermediates) = chain
+        .split_first()
+        .ok_or(rustls::Error::NoCertificatesPresented)?;
+    verify(der, intermediates, ca_pem, now)
+}
+
 /// As a server verifies its clients.
 fn verify(
     der: &CertificateDer,

@@ -14,26 +14,29 @@ const ORGANIZATION: [u8; 3] = [0x55, 0x04, 0x0a];
 /// The position of the subject in a v3 TBSCertificate (RFC 5280, 4.1).
 const SUBJECT_FIELD: usize = 5;
 
+/// A subject as DER.
+pub(super) fn of(common_name: &str, organizations: &[String]) -> Vec<u8> {
+    let mut attributes = attribute(COMMON_NAME, common_name);
+    for organization in organizations {
+        attributes.extend(attribute(ORGANIZATION, organization));
+    }
+    encode(SEQUENCE, &[&attributes])
+}
+
 /// `certificate` (DER) with another subject, signed again with the issuer's `key`.
 pub(super) fn replace(
     certificate: &[u8],
-    common_name: &str,
-    organizations: &[String],
+    subject: &[u8],
     key: &impl SigningKey,
 ) -> Result<Vec<u8>, String> {
     let parts = elements(certificate)?;
     let [signed, algorithm, _] = parts[..] else {
         return Err("a certificate has three parts".to_owned());
     };
-    let mut attributes = attribute(COMMON_NAME, common_name);
-    for organization in organizations {
-        attributes.extend(attribute(ORGANIZATION, organization));
-    }
-    let subject = encode(SEQUENCE, &[&attributes]);
     let mut fields = elements(signed)?;
     *fields
         .get_mut(SUBJECT_FIELD)
-        .ok_or("the certificate has no subject")? = &subject;
+        .ok_or("the certificate has no subject")? = subject;
     let signed = encode(SEQUENCE, &fields);
     let signature = key.sign(&signed).map_err(|error| error.to_string())?;
     // A bit string starts with the number of unused bits.

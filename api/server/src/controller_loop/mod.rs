@@ -12,6 +12,7 @@ mod term;
 pub use broken::BrokenDecisions;
 
 use crate::agents::Hub;
+use crate::authority::Trust;
 use eventstore::Event;
 use eventstore_disk::Events;
 use propose::Proposer;
@@ -19,6 +20,7 @@ use reconcilers::{Config, Reconcilers, ServedKind, World, all_indexes};
 use std::sync::Arc;
 use std::time::Duration;
 use term::{Shared, Term};
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 /// Events folded at once.
@@ -60,7 +62,12 @@ pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> 
 }
 
 /// Runs until the task is aborted.
-pub async fn run(hub: Hub, mut config: Config, broken: BrokenDecisions) -> Result<(), LeaderError> {
+pub async fn run(
+    hub: Hub,
+    mut config: Config,
+    broken: BrokenDecisions,
+    mut trust: watch::Receiver<Arc<Trust>>,
+) -> Result<(), LeaderError> {
     let registry = hub.registry().clone();
     let mut collector = readings::Collector::new(hub);
     // The reconcilers read the custom kinds from their definitions.
@@ -89,6 +96,9 @@ pub async fn run(hub: Hub, mut config: Config, broken: BrokenDecisions) -> Resul
     drop(view);
     loop {
         this.wait(&mut events).await?;
+        if trust.has_changed().unwrap_or(false) {
+            this.set_root_ca(&trust.borrow_and_update().ca_pem);
+        }
         this.follow_leadership().await;
         if let Some(term) = &mut this.term {
             collector.poll(&this.world, &this.wanted.kinds);
@@ -137,6 +147,14 @@ impl ControllerLoop {
         }
     }
 
+    /// A leader then stores its configuration and starts its controllers again, as at the start of its term.
+    fn set_root_ca(&mut self, pem: &str) {
+        if self.wanted.root_ca_pem != pem {
+            pem.clone_into(&mut self.wanted.root_ca_pem);
+            self.term = None;
+        }
+    }
+
     /// A server decides while it leads and has applied an entry of its term.
     async fn follow_leadership(&mut self) {
         let replica = self.shared.registry.replica().clone();
@@ -150,7 +168,7 @@ impl ControllerLoop {
         self.shared.broken.clear();
         self.term = None;
         let Some(number) = number else { return };
-        // Only a leader writes the configuration, and apply fences earlier ones, so it stays as it is for the rest of the term.
+        // Only a leader writes the configuration, and apply fences earlier ones, so it stays as it is until `set_root_ca`.
         let stored = view.get(&World::config_key());
         let differs = stored.and_then(|stored| Config::read(stored)).as_ref() != Some(&self.wanted);
         // The heartbeat monitor gives nodes a fresh grace period from the configuration's revision on.

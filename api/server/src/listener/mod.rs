@@ -10,6 +10,7 @@ mod connection;
 mod drain;
 mod limits;
 mod peer;
+mod revoked;
 mod route;
 mod slots;
 mod warnings;
@@ -18,6 +19,7 @@ pub(crate) use drain::Drain;
 pub use limits::Limits;
 pub(crate) use route::Services;
 
+use crate::authority::Issued;
 use crate::tls::Acceptor;
 use apiserver::request::ClientCertificate;
 use connection::Client;
@@ -28,6 +30,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use warnings::Warnings;
 
@@ -49,7 +52,7 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 struct Listener {
-    acceptor: Acceptor,
+    acceptor: watch::Receiver<Acceptor>,
     services: Services,
     limits: Limits,
     warnings: Warnings,
@@ -63,7 +66,7 @@ struct Listener {
 /// Accepts connections until it is dropped. It never waits for a slot, because the next connection may be a peer's.
 pub(crate) async fn accept(
     socket: TcpListener,
-    acceptor: Acceptor,
+    acceptor: watch::Receiver<Acceptor>,
     services: Services,
     limits: Limits,
 ) {
@@ -101,22 +104,25 @@ type Socket = Slotted<TcpStream>;
 
 impl Listener {
     async fn serve(self: Arc<Self>, socket: Socket, address: SocketAddr) {
-        let handshake = timeout(
-            self.limits.handshake_timeout,
-            self.acceptor.tls.accept(socket),
-        )
-        .await;
+        let acceptor = self.acceptor.borrow().clone();
+        let handshake = timeout(self.limits.handshake_timeout, acceptor.tls.accept(socket)).await;
         let mut stream = match handshake.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
             Ok(stream) => stream,
             Err(error) => return self.handshake_failed(address, &error),
         };
         let (socket, session) = stream.get_mut();
         let chain = session.peer_certificates().unwrap_or_default();
-        let caller = match self.acceptor.caller(address, chain) {
+        let caller = match acceptor.caller(address, chain) {
             Ok(caller) => caller,
             Err(error) => return self.handshake_failed(address, &io::Error::other(error)),
         };
         let (certificate, der) = (caller.certificate.clone(), chain.first());
+        let issued = der.filter(|_| certificate.is_some());
+        let issued = issued.and_then(|der| Issued::from_der(der));
+        if let Some(refusal) = issued.as_ref().and_then(|it| self.refusal(it, address)) {
+            socket.replace_slot(self.anonymous.take(source(address.ip())));
+            return revoked::serve(stream, refusal).await;
+        }
         let peer = certificate
             .as_deref()
             .zip(der)
@@ -132,10 +138,31 @@ impl Listener {
                 pool.take(certificate.common_name.clone())
             }
         };
+        let connections = &self.services.connections;
+        socket.registration =
+            issued.map(|issued| connections.register(issued, chain.to_vec(), slot.closer()));
         let evicted = slot.evicted();
         socket.replace_slot(slot);
         let client = Client { caller, peer };
         connection::serve(self, stream, client, evicted).await;
+    }
+
+    /// What the client is told, if its certificate is revoked.
+    fn refusal(&self, certificate: &Issued, address: SocketAddr) -> Option<String> {
+        let Services {
+            connections,
+            replica,
+            ..
+        } = &self.services;
+        let message = connections
+            .revocations(&replica.view())
+            .find(certificate)?
+            .message();
+        let Issued { name, serial, .. } = certificate;
+        if let Some(suppressed) = self.warnings.admit(address.ip(), serial.clone()) {
+            tracing::warn!(remote = %address, name, serial, suppressed, "rejected a revoked certificate");
+        }
+        Some(message)
     }
 
     fn handshake_failed(&self, address: SocketAddr, error: &io::Error) {

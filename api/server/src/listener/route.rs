@@ -6,6 +6,7 @@ use super::{Drain, Listener};
 use crate::agents::{AgentIdentity, Hub};
 use crate::authority::SERVERS_GROUP;
 use crate::log::{self, Log};
+use crate::revocation::Connections;
 use apiserver::Api;
 use apiserver::response::Body;
 use futures::future::BoxFuture;
@@ -31,6 +32,7 @@ pub(crate) struct Services {
     pub peers: PeerService,
     pub task_group: TaskGroup,
     pub drain: Drain,
+    pub connections: Connections,
 }
 
 /// Boxed by service, because hyper moves a request's future and the API's is large.

@@ -3,6 +3,7 @@
 //! A full pool evicts the oldest connection of the holder that has the most. Refusing the newcomer instead would let one
 //! client lock out all others of its class.
 
+use crate::revocation::Registration;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -94,6 +95,11 @@ impl State {
 }
 
 impl Slot {
+    /// Cancelling it closes the connection, as an eviction does.
+    pub fn closer(&self) -> CancellationToken {
+        self.evicted.clone()
+    }
+
     /// Resolves when the slot has been given to another connection.
     pub fn evicted(&self) -> WaitForCancellationFutureOwned {
         self.evicted.clone().cancelled_owned()
@@ -112,6 +118,7 @@ pub(super) struct Slotted<T> {
     stream: T,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
     _slot: Slot,
+    pub registration: Option<Registration>,
 }
 
 impl<T> Slotted<T> {
@@ -120,6 +127,7 @@ impl<T> Slotted<T> {
             stream,
             evicted: Box::pin(slot.evicted()),
             _slot: slot,
+            registration: None,
         }
     }
 
@@ -137,7 +145,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Slotted<T> {
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.stream).poll_read(context, into);
         if read.is_pending() && self.evicted.as_mut().poll(context).is_ready() {
-            return Poll::Ready(Err(io::Error::other("too many connections")));
+            return Poll::Ready(Err(io::Error::other("the server closed the connection")));
         }
         read
     }

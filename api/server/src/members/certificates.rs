@@ -1,15 +1,18 @@
 //! `POST /reckon/v1/certificates`: an administrator has a user's key signed. The log records who asked for which user and groups.
 
-use super::{Settings, body, servers, write};
-use crate::authority::{self, Authority, NODE_USER_PREFIX, NODES_GROUP, SERVERS_GROUP};
+use super::{Settings, body, forbidden, servers, write};
+use crate::authority::{Authority, Issued, NODE_USER_PREFIX, NODES_GROUP, Now, SERVERS_GROUP};
+use apiserver::filters::authorization;
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
-use eventstore::{Digest, Intent, Key, Time};
+use eventstore::{Digest, Intent, Key, Time, View};
+use kinds::access::Access;
 use kinds::error::StatusError;
 use replica::Draft;
 use replica::membership::stored;
 use serde::Deserialize;
 use serde_json::json;
+use std::sync::Arc;
 
 /// Hidden from the API. One object for each user; its history lists the certificates.
 const RESOURCE: &str = "~user-certificates";
@@ -34,15 +37,22 @@ pub(super) async fn create(
     let asked: Create = body(call)?;
     validate(&asked).map_err(StatusError::bad_request)?;
     let Create { user, groups, .. } = &asked;
+    // A certificate is a lasting impersonation.
+    let names = groups.iter().map(|group| ("groups", group));
+    for (resource, name) in names.chain([("users", user)]).collect::<Vec<_>>() {
+        let access = Access::to("impersonate", "", resource, "", name);
+        authorization::authorize(&call.api, &call.user, &access).await?;
+    }
     let (request, ttl_s) = (&asked.certificate_request, asked.ttl_seconds);
     let signed = authority(call, settings)?
-        .sign_client(request, user, groups, now_s(call), ttl_s)
+        .sign_client(request, user, groups, now(call, settings), ttl_s)
         .map_err(invalid_request)?;
-    let ends_s = authority::ends_s(signed.certificate_pem.as_bytes());
-    let ends_s = ends_s.map_err(|why| StatusError::internal(&why))?;
+    let Issued { serial, ends_s, .. } = Issued::from_pem(signed.certificate_pem.as_bytes())
+        .ok_or_else(|| StatusError::internal("failed to read the new certificate"))?;
     let expires = Time::from_ms(ends_s * 1_000).to_string();
-    let record =
-        json!({"user": user, "groups": groups, "expires": expires, "key": signed.key.to_string()});
+    let record = json!({
+        "user": user, "groups": groups, "expires": expires, "key": signed.key.to_string(), "serial": serial,
+    });
     let key = Key::new(RESOURCE, "", Digest::of(&[user.as_bytes()]).to_string());
     write::objects(call.replica(), &mut call.request(), call.deadline, |view| {
         let expectations = vec![stored::unchanged(view, key.clone())];
@@ -59,8 +69,8 @@ pub(super) async fn create(
         "issued a user certificate"
     );
     let answer = json!({
-        "certificate": signed.certificate_pem, "expires": expires,
-        "authority": settings.ca_pem, "servers": servers(call.replica()),
+        "certificate": signed.certificate_pem, "expires": expires, "serial": serial,
+        "authority": settings.ca_pem(), "servers": servers(call.replica()),
     });
     Ok(Reply::json(201, &answer))
 }
@@ -90,11 +100,12 @@ fn validate(asked: &Create) -> Result<(), String> {
 }
 
 /// The authority, if this server has its key.
-pub(super) fn authority<'a>(
+pub(super) fn authority(
     call: &RequestContext,
-    settings: &'a Settings,
-) -> Result<&'a Authority, StatusError> {
-    settings.authority.as_ref().ok_or_else(|| {
+    settings: &Settings,
+) -> Result<Arc<Authority>, StatusError> {
+    let authority = settings.trust.borrow().authority.clone();
+    authority.ok_or_else(|| {
         StatusError::service_unavailable(format!(
             "{} cannot sign certificates because it was started without --ca-key: use another server, or join with a certificate",
             call.replica().name()
@@ -102,10 +113,26 @@ pub(super) fn authority<'a>(
     })
 }
 
-/// Unix time for a new certificate. Clients check it by their wall clocks, which the log's clock may be ahead of.
-pub(super) fn now_s(call: &RequestContext) -> i64 {
-    let wall_s = call.replica().seams().clock.wall_ms() as i64 / 1_000;
-    call.replica().now().s().min(wall_s)
+/// The time for a new certificate.
+pub(super) fn now(call: &RequestContext, settings: &Settings) -> Now {
+    let revocations = settings.connections.revocations(&call.replica().view());
+    revocations.time_of_issue(call.replica())
+}
+
+/// Refuses to sign a revoked key again. `key`: its digest.
+pub(super) fn ensure_unrevoked(
+    settings: &Settings,
+    view: &View,
+    key: &str,
+) -> Result<(), StatusError> {
+    match settings.connections.revocations(view).of_key(key) {
+        None => Ok(()),
+        Some(revocation) => Err(forbidden(format!(
+            "this key was revoked at {} ({}): join with an empty data directory",
+            Time::from_ms(revocation.at_ms),
+            revocation.target
+        ))),
+    }
 }
 
 pub(super) fn invalid_request(why: String) -> StatusError {

@@ -23,6 +23,8 @@ use tokio::time::{sleep, timeout_at};
 mod new_node;
 mod new_server;
 
+pub(super) use new_node::key_of_node;
+
 /// Between two looks at whether it has been taken in.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -129,7 +131,7 @@ fn join_response(
     record: &Record,
     signed: Option<Signed>,
 ) -> Value {
-    let (cluster, authority) = (call.replica().node().cluster(), &settings.ca_pem);
+    let (cluster, authority) = (call.replica().node().cluster(), settings.ca_pem());
     json!({
         "id": record.id, "name": record.name, "address": record.address, "cluster": cluster,
         "certificate": signed.map(|signed| signed.certificate_pem), "authority": authority,
@@ -234,13 +236,20 @@ fn sign(
     record: &Record,
 ) -> Result<Signed, StatusError> {
     let authority = certificates::authority(call, settings)?;
+    let key = authority::key_of(request).map_err(invalid_request)?;
+    certificates::ensure_unrevoked(settings, &call.replica().view(), &key.to_string())?;
     let (host, _) = record
         .address
         .rsplit_once(':')
         .unwrap_or((&record.address, ""));
     let host = host.trim_matches(['[', ']']);
     authority
-        .sign_server(request, &record.name, host, certificates::now_s(call))
+        .sign_server(
+            request,
+            &record.name,
+            host,
+            certificates::now(call, settings),
+        )
         .map_err(invalid_request)
 }
 

@@ -5,6 +5,7 @@
 
 mod certificates;
 mod join;
+mod revocations;
 mod settings;
 mod tokens;
 mod write;
@@ -46,6 +47,7 @@ impl Routes for MemberRoutes {
             "/reckon/v1/join",
             "/reckon/v1/members",
             "/reckon/v1/members/",
+            "/reckon/v1/revocations",
             "/reckon/v1/servers",
             "/reckon/v1/tokens",
             "/reckon/v1/tokens/",
@@ -61,7 +63,7 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     let parts: Vec<&str> = path.split('/').collect();
     match (call.info.verb, parts.as_slice()) {
-        ("get", ["ca"]) => Ok(Reply::json(200, &json!({"certificate": settings.ca_pem}))),
+        ("get", ["ca"]) => Ok(Reply::json(200, &json!({"certificate": settings.ca_pem()}))),
         ("create", ["join"]) => join::serve(call, settings).await,
         ("get", ["members"]) => list(call).await,
         ("create", ["members"]) => add(call, settings).await,
@@ -71,15 +73,18 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
         ("create", ["members", name, "remove"]) => remove(call, name).await,
         ("get", ["servers"]) => Ok(Reply::json(
             200,
-            &json!({"servers": servers(call.replica())}),
+            &json!({"servers": servers(call.replica()), "authority": settings.ca_pem()}),
         )),
         ("get", ["tokens"]) => tokens::list(call).await,
         ("create", ["tokens"]) => tokens::create(call, settings).await,
         ("delete", ["tokens", id]) => tokens::delete(call, id).await,
         ("create", ["certificates"]) => certificates::create(call, settings).await,
-        (_, ["ca" | "join" | "members" | "servers" | "tokens" | "certificates"]) => {
-            Err(StatusError::method_not_allowed())
-        }
+        ("get", ["revocations"]) => revocations::list(call, settings).await,
+        ("create", ["revocations"]) => revocations::create(call, settings).await,
+        (
+            _,
+            ["ca" | "join" | "members" | "servers" | "tokens" | "certificates" | "revocations"],
+        ) => Err(StatusError::method_not_allowed()),
         _ => Err(StatusError::no_such_path()),
     }
 }
@@ -270,7 +275,7 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
     call.put_request(request);
     written?;
     let record = made.ok_or_else(|| StatusError::internal("no member was recorded"))?;
-    let authority = authority::digest(&settings.ca_pem);
+    let authority = authority::digest(&settings.ca_pem());
     let servers: Vec<String> = replica
         .node()
         .status()
@@ -285,7 +290,7 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
             "id": record.id, "name": record.name, "address": record.address, "promote": asked.promote,
             "token": format!("{}.{secret}.{authority}", record.id),
             "expires": eventstore::Time::from_ms(expires_ms).to_string(),
-            "servers": servers, "signs": settings.authority.is_some(), "flags": settings.flags,
+            "servers": servers, "signs": settings.trust.borrow().authority.is_some(), "flags": settings.flags,
         }),
     ))
 }

@@ -1,12 +1,18 @@
-//! The parts of a server's configuration that joining servers and nodes receive.
+//! The parts of a server that the routes for members, joins and certificates need.
 
-use crate::authority::Authority;
+use crate::authority::CurrentTrust;
+use crate::revocation::Connections;
 
 pub(crate) struct Settings {
-    /// The cluster's CA certificate (PEM).
-    pub ca_pem: String,
-    /// The CA with its key, if this server has the key.
-    pub authority: Option<Authority>,
+    pub trust: CurrentTrust,
+    pub connections: Connections,
     /// The flags with which a joining server behaves like this one.
     pub flags: Vec<String>,
+}
+
+impl Settings {
+    /// The cluster's CA bundle.
+    pub fn ca_pem(&self) -> String {
+        self.trust.borrow().ca_pem.clone()
+    }
 }

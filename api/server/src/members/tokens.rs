@@ -131,7 +131,7 @@ pub(super) async fn create(
     // A token is of no use in a cluster where nobody signs.
     certificates::authority(call, settings)?;
     let (pin, _) =
-        authority::pinned(&settings.ca_pem).map_err(|why| StatusError::internal(&why))?;
+        authority::pinned(&settings.ca_pem()).map_err(|why| StatusError::internal(&why))?;
     let secret = hex(&replica.ids().salt().0);
     let token = Token {
         id: format!("{}-{}", role.name(), hex(&replica.ids().salt().0[..4])),

@@ -1,13 +1,13 @@
 //! Where an agent's certificate comes from: the command line, an earlier join, or a join with a token now.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use agent::{Credentials, TonicDialer};
+use agent::TonicDialer;
 use anyhow::{Context, Result, bail};
 use server::authority::check::Usage;
 
-use super::Args;
+use super::{Args, rotation};
 use crate::address;
 use crate::cli::certificate;
 use crate::cli::join::node::{self, Joined};
@@ -26,12 +26,13 @@ pub async fn of_node(args: &Args) -> Result<Node> {
         Some(files) => (files, name(args)?, None),
         None => {
             let joined = joined(args).await?;
+            rotation::finish_renewal(&node::files(&args.data_dir))?;
             let name = joined.name.clone();
             (node::files(&args.data_dir), name, Some(joined))
         }
     };
     certificate::report_mismatches(&files, Usage::Node { name: &name });
-    let dialer = dialer(&files)?;
+    let dialer = dialer(&files, Some(args.data_dir.clone()))?;
     let mut servers = args.server.clone();
     if let Some(joined) = joined {
         if servers.is_empty() {
@@ -39,6 +40,11 @@ pub async fn of_node(args: &Args) -> Result<Node> {
         }
         dialer.set_learned_servers(joined.servers.clone());
         let (dialer, data_dir) = (dialer.clone(), args.data_dir.clone());
+        tokio::spawn(rotation::renew(
+            data_dir.clone(),
+            name.clone(),
+            servers.clone(),
+        ));
         let changed = move |learned| dialer.set_learned_servers(learned);
         tokio::spawn(node::follow_servers(
             data_dir,
@@ -61,7 +67,7 @@ pub async fn of_node(args: &Args) -> Result<Node> {
 pub fn of_simulated_nodes(args: &Args) -> Result<Arc<TonicDialer>> {
     let files = given(args).context("simulated nodes need --ca, --cert and --key")?;
     certificate::report_mismatches(&files, Usage::SimulatedNodes);
-    dialer(&files)
+    dialer(&files, None)
 }
 
 fn given(args: &Args) -> Option<Files> {
@@ -106,14 +112,16 @@ async fn joined(args: &Args) -> Result<Joined> {
         .context("failed to join the cluster")
 }
 
-fn dialer(files: &Files) -> Result<Arc<TonicDialer>> {
-    let read = |path: &Path| {
-        std::fs::read(path).with_context(|| format!("failed to read {}", path.display()))
-    };
-    let credentials = Credentials {
-        ca_pem: read(&files.ca)?,
-        certificate_pem: read(&files.cert)?,
-        key_pem: read(&files.key)?,
-    };
-    Ok(Arc::new(TonicDialer::new(&credentials)))
+/// A dialer that follows changes of the files.
+fn dialer(files: &Files, data_dir: Option<PathBuf>) -> Result<Arc<TonicDialer>> {
+    let credentials = rotation::read(files)?;
+    let dialer = Arc::new(TonicDialer::new(&credentials));
+    let files = files.clone();
+    tokio::spawn(rotation::reload(
+        files,
+        data_dir,
+        dialer.clone(),
+        credentials,
+    ));
+    Ok(dialer)
 }

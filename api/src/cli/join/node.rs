@@ -1,4 +1,4 @@
-//! How an agent joins with a token, and how it keeps its list of servers current. Both end up in the `pki/` of its data directory, so a
+//! How an agent joins with a token, and how it keeps its list of servers and its CA bundle current. All end up in the `pki/` of its data directory, so a
 //! restart needs neither the token nor the server that it joined through.
 
 use std::path::{Path, PathBuf};
@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use server::authority::{self, renewal};
 use tokio::time::{sleep, timeout};
 
 use super::{Files, JoinError, Token, client, pin, post, read, request, store_certificates};
@@ -95,14 +96,18 @@ pub async fn follow_servers(
         let first = round % servers.len().max(1);
         servers.rotate_left(first);
         for server in &servers {
-            let voters = match voters(&own, server).await {
-                Ok(voters) => voters,
+            let Servers { voters, authority } = match ask_servers(&own, server).await {
+                Ok(answer) => answer,
                 Err(error) => {
                     let error = format!("{error:#}");
                     tracing::debug!(server, error, "failed to list the servers");
                     continue;
                 }
             };
+            if let Err(error) = follow_authority(&own.ca, &authority) {
+                let error = format!("{error:#}");
+                tracing::warn!(error, "failed to store the CA bundle");
+            }
             if voters != joined.servers {
                 tracing::info!(servers = ?voters, "the list of servers changed");
                 changed(voters.clone());
@@ -118,11 +123,32 @@ pub async fn follow_servers(
     }
 }
 
-async fn voters(own: &Files, server: &str) -> Result<Vec<String>> {
+/// Stores a server's CA bundle if it has other CAs, or a renewed one. Each server renews the CA by itself, so their texts may differ.
+fn follow_authority(path: &Path, theirs: &str) -> Result<()> {
+    let own = read(path)?;
+    let [own_keys, keys] = [&*own, theirs].map(|pem| renewal::authority_keys(pem.as_bytes()));
+    let [own_end, end] = [&*own, theirs].map(|pem| authority::ends_s(pem.as_bytes()).ok());
+    if !keys.is_empty() && (keys != own_keys || end > own_end) {
+        super::write(path, theirs.as_bytes(), 0o644)?;
+        tracing::info!(authorities = keys.len(), "the CA bundle changed");
+    }
+    Ok(())
+}
+
+pub struct Servers {
+    /// Not empty.
+    pub voters: Vec<String>,
+    /// The CA bundle. Empty from a server of an earlier release.
+    authority: String,
+}
+
+pub async fn ask_servers(own: &Files, server: &str) -> Result<Servers> {
     let user = certificate_user(read(&own.cert)?, read(&own.key)?);
     let client = client(server, &read(&own.ca)?, user)?;
     let answer = timeout(REFRESH_TIMEOUT, client.get("/reckon/v1/servers")).await??;
-    Some(urls(&answer))
-        .filter(|urls| !urls.is_empty())
-        .context("the server knows no voters yet")
+    let voters = Some(urls(&answer)).filter(|urls| !urls.is_empty());
+    Ok(Servers {
+        voters: voters.context("the server knows no voters yet")?,
+        authority: answer["authority"].as_str().unwrap_or_default().to_owned(),
+    })
 }

@@ -15,7 +15,8 @@ Examples:
   reckon member remove 2
 
 A leader transfers leadership before it is removed. A removal that would leave no reachable majority is refused. The member id is never \
-reused, and the data directory can be deleted. A removed server exits when it learns of its removal.")]
+reused, and the data directory can be deleted. A removed server exits when it learns of its removal. If it had joined with \
+a token, its certificate is revoked within seconds; revoke any other with 'reckon certificate revoke server/NAME'.")]
 pub struct Args {
     /// The member's name or id
     name: String,

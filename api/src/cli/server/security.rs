@@ -1,6 +1,7 @@
 //! The flags for authentication, authorization, encryption and audit.
 
 mod authorization;
+mod signing;
 
 use server::config::SecurityConfig;
 
@@ -8,18 +9,21 @@ use server::config::SecurityConfig;
 pub struct SecurityArgs {
     #[command(flatten)]
     authorization: authorization::AuthorizationArgs,
+    #[command(flatten)]
+    signing: signing::SigningArgs,
 }
 
 impl SecurityArgs {
     pub fn config(&self) -> SecurityConfig {
         SecurityConfig {
             authorization: self.authorization.config(),
+            signing: self.signing.config(),
             ..SecurityConfig::default()
         }
     }
 
     /// As flags again, for the servers of `reckon up`.
     pub fn flags(&self) -> Vec<(&'static str, Option<String>)> {
-        self.authorization.flags()
+        [self.authorization.flags(), self.signing.flags()].concat()
     }
 }

@@ -1,6 +1,7 @@
 //! Turns the command line, and what the cluster told this server when it joined, into the server's configuration.
 
-use std::path::PathBuf;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
@@ -34,7 +35,8 @@ pub async fn config(args: Args) -> Result<Config> {
     let (files, ca_key) = match (given, &membership) {
         (Some(files), _) => (files, None),
         (None, Some(membership)) if membership.has_authority_key => {
-            let ca_key = issue_own_credentials(&args, membership)?;
+            let ca_key =
+                issue_own_credentials(&args.data_dir, args.listen, &args.tls_san, membership)?;
             (join::files(&args.data_dir), Some(ca_key))
         }
         (None, Some(_)) => (join::files(&args.data_dir), None),
@@ -145,8 +147,13 @@ fn name_and_address(args: &Args, membership: Option<&Membership>) -> Result<(Str
 }
 
 /// Signs the server's certificate if its names changed, and writes the admin kubeconfig. Returns the path of the authority's key.
-fn issue_own_credentials(args: &Args, membership: &Membership) -> Result<PathBuf> {
-    let ca = join::files(&args.data_dir).ca;
+pub(super) fn issue_own_credentials(
+    data_dir: &Path,
+    listen: SocketAddr,
+    tls_san: &[String],
+    membership: &Membership,
+) -> Result<PathBuf> {
+    let ca = join::files(data_dir).ca;
     // Without both files `Pki` would create another authority, which the cluster does not trust.
     if !ca.exists() && !ca.with_extension("key").exists() {
         bail!(
@@ -154,12 +161,12 @@ fn issue_own_credentials(args: &Args, membership: &Membership) -> Result<PathBuf
             ca.display()
         );
     }
-    let pki = Pki::open(&args.data_dir, None, SystemTime::now().into())?;
-    let mut hosts = args.tls_san.clone();
+    let pki = Pki::open(data_dir, None, SystemTime::now().into())?;
+    let mut hosts = tls_san.to_vec();
     hosts.push(address::host_of(&membership.address).to_owned());
-    hosts.push(address::of_listener(args.listen).ip().to_string());
+    hosts.push(address::of_listener(listen).ip().to_string());
     pki.server("server", &membership.name, &hosts)?;
-    let path = args.data_dir.join(ADMIN_FILE);
+    let path = data_dir.join(ADMIN_FILE);
     let servers = [(
         membership.name.clone(),
         format!("https://{}", membership.address),

@@ -129,10 +129,13 @@ fn signed_certificates_fit_and_keep_every_group() {
     let signer = Authority::new(&ca, &issuer.key().serialize_pem()).unwrap();
     let request = CertificateParams::default().serialize_request(&KeyPair::generate().unwrap());
     let (request, now) = (request.unwrap().pem().unwrap(), UnixTime::now());
-    let now_s = now.as_secs() as i64;
+    let at = crate::authority::Now {
+        unix_s: now.as_secs() as i64,
+        issued_ms: 0,
+    };
     let groups = ["a".repeat(200), NODES_GROUP.to_owned(), "c".to_owned()];
-    let server = signer.sign_server(&request, "server-1", "10.0.0.1", now_s);
-    let node = signer.sign_client(&request, "system:node:a", &groups, now_s, 60);
+    let server = signer.sign_server(&request, "server-1", "10.0.0.1", at);
+    let node = signer.sign_client(&request, "system:node:a", &groups, at, 60);
     let node = node.unwrap().certificate_pem;
     for (pem, usage) in [
         (&server.unwrap().certificate_pem, SERVER),
@@ -144,7 +147,10 @@ fn signed_certificates_fit_and_keep_every_group() {
     let der = CertificateDer::from_pem_slice(node.as_bytes()).unwrap();
     let client = crate::tls::client_certificate(&der).unwrap();
     assert_eq!(client.organizations, groups);
-    assert_eq!(crate::authority::ends_s(node.as_bytes()), Ok(now_s + 60));
+    assert_eq!(
+        crate::authority::ends_s(node.as_bytes()),
+        Ok(at.unix_s + 60)
+    );
 }
 
 #[test]

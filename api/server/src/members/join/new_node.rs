@@ -51,10 +51,7 @@ pub(super) async fn admit(
         )));
     }
     let (user, groups) = (format!("{NODE_USER_PREFIX}{name}"), [NODES_GROUP.into()]);
-    let (signer, now_s) = (
-        certificates::authority(call, settings)?,
-        certificates::now_s(call),
-    );
+    let signer = certificates::authority(call, settings)?;
     let key = crate::authority::key_of(certificate_request);
     let key = key.map_err(certificates::invalid_request)?.to_string();
     let replica = call.replica();
@@ -64,6 +61,7 @@ pub(super) async fn admit(
     );
     write::objects(replica, &mut call.request(), call.deadline, |view| {
         let token = tokens::verify(view, token, Role::Agent, replica.now())?;
+        certificates::ensure_unrevoked(settings, view, &key)?;
         let claim = view
             .get(&claim_key)
             .and_then(|object| Some((stored::spec::<Claim>(object)?, object.revision())));
@@ -84,14 +82,21 @@ pub(super) async fn admit(
         Ok(Some(Draft::objects(intent, expectations.into(), changes)))
     })
     .await?;
+    let now = certificates::now(call, settings);
     let signed = signer
-        .sign_client(certificate_request, &user, &groups, now_s, u64::MAX)
+        .sign_client(certificate_request, &user, &groups, now, u64::MAX)
         .map_err(certificates::invalid_request)?;
     let answer = json!({
-        "certificate": signed.certificate_pem, "authority": settings.ca_pem,
+        "certificate": signed.certificate_pem, "authority": settings.ca_pem(),
         "servers": servers(replica),
     });
     Ok(Reply::json(200, &answer))
+}
+
+/// The digest of the key with which a node joined.
+pub(in crate::members) fn key_of_node(view: &View, name: &str) -> Option<String> {
+    let claim: Claim = stored::spec(view.get(&Key::new(CLAIMS, "", name))?)?;
+    Some(claim.key)
 }
 
 /// `claim`: another key's, with its revision.

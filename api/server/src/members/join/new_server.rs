@@ -49,6 +49,7 @@ pub(super) async fn admit(
     let mut admitted = None;
     write::member(replica, &mut request, intent, call.deadline, |view| {
         let token = tokens::verify(view, token, Role::Server, replica.now())?;
+        certificates::ensure_unrevoked(settings, view, &key.to_string())?;
         // The same key asks again when an answer was lost, but not with an id that another disk has used.
         admitted = record::all(view).into_iter().find(|record| {
             record.is_wanted()

@@ -1,0 +1,120 @@
+//! Signs a CertificateSigningRequest. Unlike a join, it keeps the request's subject and alternative names, so the caller must check those.
+
+use super::{Authority, Now, certificate_pem, issued, set_validity, subject};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyUsagePurpose, SanType, SubjectPublicKeyInfo,
+};
+use std::net::IpAddr;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
+use x509_parser::prelude::X509CertificationRequest;
+
+/// For clock skew. From `SHORT_S` on it is part of the lifetime, as in Kubernetes.
+pub(super) const BACKDATE_S: i64 = 300;
+const SHORT_S: i64 = 8 * 3_600;
+/// The issuer of serving certificates. It has the CA's key under another name, so nothing that it signs chains to the cluster's CA.
+const SERVING_ISSUER: &str = "reckon-kubelet-serving-ca";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Client,
+    Serving,
+}
+
+pub(crate) struct Terms {
+    pub purpose: Purpose,
+    pub key_usages: Vec<KeyUsagePurpose>,
+    pub ttl_s: i64,
+}
+
+impl Authority {
+    /// The certificate as PEM. A serving certificate is followed by its issuer's.
+    pub(crate) fn sign_request(
+        &self,
+        request: &X509CertificationRequest,
+        terms: Terms,
+        now: Now,
+    ) -> Result<String, String> {
+        if now.unix_s >= self.ends_s {
+            return Err("the CA has expired".to_owned());
+        }
+        let info = &request.certification_request_info;
+        let mut params = CertificateParams::default();
+        params.subject_alt_names = requested_names(request)?;
+        params.key_usages = terms.key_usages;
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        params.serial_number = Some(issued::serial_number(now.issued_ms)?);
+        let backdated_s = if terms.ttl_s < SHORT_S { 0 } else { BACKDATE_S };
+        let ends_s = now.unix_s.saturating_add(terms.ttl_s - backdated_s);
+        set_validity(
+            &mut params,
+            now.unix_s - BACKDATE_S..ends_s.min(self.ends_s),
+        );
+        let failed = |error: rcgen::Error| error.to_string();
+        let key = SubjectPublicKeyInfo::from_der(info.subject_pki.raw).map_err(failed)?;
+        let signing_key = self.issuer.key();
+        let (unnamed, issuer_pem) = match terms.purpose {
+            Purpose::Client => {
+                params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+                (params.signed_by(&key, &self.issuer), String::new())
+            }
+            Purpose::Serving => {
+                params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+                let issuer = self.serving_issuer(now)?;
+                let issuer_pem = issuer.self_signed(signing_key).map_err(failed)?.pem();
+                let issuer = Issuer::new(issuer, signing_key);
+                (params.signed_by(&key, &issuer), issuer_pem)
+            }
+        };
+        let unnamed = unnamed.map_err(failed)?;
+        let der = subject::replace(unnamed.der(), info.subject.as_raw(), signing_key)?;
+        Ok(certificate_pem(&der) + &issuer_pem)
+    }
+
+    fn serving_issuer(&self, now: Now) -> Result<CertificateParams, String> {
+        let mut params = CertificateParams::default();
+        params.distinguished_name = DistinguishedName::new();
+        let name = &mut params.distinguished_name;
+        name.push(DnType::CommonName, SERVING_ISSUER);
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        params.serial_number = Some(issued::serial_number(now.issued_ms)?);
+        set_validity(&mut params, now.unix_s - BACKDATE_S..self.ends_s);
+        Ok(params)
+    }
+}
+
+/// The subject alternative names that a request asks for.
+pub(crate) fn requested_names(request: &X509CertificationRequest) -> Result<Vec<SanType>, String> {
+    let extensions = request.requested_extensions().into_iter().flatten();
+    let lists = extensions.filter_map(|extension| match extension {
+        ParsedExtension::SubjectAlternativeName(names) => Some(&names.general_names),
+        _ => None,
+    });
+    alternative_names(lists.flatten())
+}
+
+/// Other types of names are dropped, as in Kubernetes.
+pub(super) fn alternative_names<'a>(
+    names: impl Iterator<Item = &'a GeneralName<'a>>,
+) -> Result<Vec<SanType>, String> {
+    let ascii = |text: &str| {
+        text.try_into()
+            .map_err(|_| format!("the subjectAltName {text:?} is not ASCII"))
+    };
+    let address = |bytes: &[u8]| {
+        let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+        v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
+            .map_err(|_| "an IP subjectAltName has an invalid length".to_owned())
+    };
+    names
+        .filter_map(|name| match name {
+            GeneralName::DNSName(text) => Some(ascii(text).map(SanType::DnsName)),
+            GeneralName::RFC822Name(text) => Some(ascii(text).map(SanType::Rfc822Name)),
+            GeneralName::URI(text) => Some(ascii(text).map(SanType::URI)),
+            GeneralName::IPAddress(bytes) => Some(address(bytes).map(SanType::IpAddress)),
+            _ => None,
+        })
+        .collect()
+}

@@ -1,0 +1,3 @@
+//! Authentication, authorization, admission, encryption and audit.
+
+mod certificates;
