@@ -62,7 +62,9 @@ pub(super) fn plan(
         }
         kept.insert(&object.key);
     }
-    for object in view.objects().filter(|object| !kept.contains(&object.key)) {
+    // The new cluster has the same CA, so a certificate stays revoked even if that happened after the restored moment.
+    let stays = |key: &Key| kept.contains(key) || &*key.resource == keys::REVOCATIONS;
+    for object in view.objects().filter(|object| !stays(&object.key)) {
         match volume_data::newer(view, object) {
             Some(volume) => steps.extend(planner.changes(&object.key, body_of(&volume)?, None)),
             None => steps.push(vec![change(&object.key, Mutation::Remove)]),
