@@ -1,10 +1,12 @@
-//! From an HTTP request to its response: parse the path, authenticate, authorize, read the body, wait for a turn, and call the handler.
+//! From an HTTP request to its response: parse the path, authenticate, authorize, read the body, wait for a turn, call the handler, and audit.
 
 use crate::catalogs::Catalogs;
 use crate::filters::actor::actor;
+use crate::filters::audit::Observed;
 use crate::filters::authentication;
 use crate::filters::authorization;
 use crate::filters::requester::{Annotations, ApiRequester};
+use crate::filters::{own_routes, past};
 use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
@@ -31,7 +33,7 @@ use kinds::error::StatusError;
 use kinds::kind::{ALL_VERBS, Kind, Subresource};
 use prometheus_client::collector::Collector;
 use replica::AUDIT_ID;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 
 /// The API of one server. Cheap to clone.
@@ -65,13 +67,15 @@ pub struct Extensions {
 
 impl Api {
     pub fn new(registry: Registry, settings: Settings, extensions: Extensions) -> Self {
+        let mut collectors = extensions.collectors;
+        collectors.push(extensions.security.audit.collector());
         let state = Arc::new(ApiState {
             registry,
             settings,
             node_streams: extensions.node_streams,
             readiness: extensions.readiness,
             security: extensions.security,
-            metrics: Metrics::new(extensions.collectors),
+            metrics: Metrics::new(collectors),
             watch_cache: Arc::default(),
         });
         let mut routes = extensions.routes;
@@ -127,9 +131,31 @@ impl Api {
         }
         let catalog = state.catalogs().current();
         let (flow_control, mut flow_headers) = (&self.0.flow_control, HeaderMap::new());
+        let attributes = own_routes::access(parts.method.as_str(), &info, &query)
+            .unwrap_or_else(|| authorization::access_of(&info));
+        let observed = Observed {
+            api: state,
+            parts: &parts,
+            info: &info,
+            access: &attributes,
+            address: caller.address.ip(),
+            audit_id: &audit_id,
+            started,
+            user: user.as_ref().ok(),
+            impersonated: None,
+            constraint: None,
+            annotations: &annotations,
+            decision: OnceLock::new(),
+            body: OnceLock::new(),
+        };
+        let record = observed.received();
         let admission = async {
-            let (user, attributes) = (user?, authorization::access_of(&info));
-            authorization::authorize(state, &user, &attributes).await?;
+            let user = user.clone()?;
+            let decision = past::decide_request(state, &user, &info, &attributes).await;
+            let decision = observed.decision.get_or_init(|| decision);
+            if !decision.is_allowed() {
+                return Err(authorization::forbidden(&user, &attributes, decision));
+            }
             if let Some(why) = state.replica().fenced()
                 && !info.is_about_the_server()
             {
@@ -143,6 +169,7 @@ impl Api {
                     None,
                 ),
             };
+            observed.body.get_or_init(|| body.clone());
             let call = RequestContext {
                 api: state.clone(),
                 catalog: catalog.clone(),
@@ -165,13 +192,11 @@ impl Api {
             Ok((call, unread, admitted))
         };
         let finish = |answer: Result<Reply, StatusError>| {
-            let (mut reply, retry_after) = match answer {
+            let (mut reply, error) = match answer {
                 Ok(reply) => (reply, None),
-                Err(error) => (
-                    Reply::error_for(&accept, &error),
-                    response::retry_after(&error),
-                ),
+                Err(error) => (Reply::error_for(&accept, &error), Some(error)),
             };
+            let record = observed.answered(record, &mut reply, error.as_ref());
             if let Some(warning) = kind_of(&catalog, &info).and_then(Kind::deprecation_warning) {
                 reply.warnings.insert(0, warning.to_owned());
             }
@@ -181,7 +206,7 @@ impl Api {
                 .answered(info.verb, resource_label(&catalog, &info), reply.code, took);
             let reply = if pretty { reply.indented() } else { reply };
             let mut response = reply.into_response(&audit_id, gzip);
-            if let Some(seconds) = retry_after {
+            if let Some(seconds) = error.as_ref().and_then(response::retry_after) {
                 response.headers_mut().insert(header::RETRY_AFTER, seconds);
             }
             if info.long_running() && response.status().is_success() {
@@ -190,7 +215,10 @@ impl Api {
                     _ => LongRunning::Stream,
                 });
             }
-            response
+            match record {
+                Some(record) => record.follow(response, info.long_running()),
+                None => response,
+            }
         };
         let mut response = match admission.await {
             Err(error) => finish(Err(error)),
@@ -221,6 +249,7 @@ impl Api {
                 error.message = "/at/ is read-only; only get and list are supported".into();
                 return Err(error);
             }
+            Some(_) if call.info.is_discovery() && !past::may_discover(&call).await => None,
             Some(at) => match Moment::named(call.replica(), &at, call.deadline).await {
                 Ok(moment) => Some(moment),
                 // kubectl drops the message of a failed discovery request. With the current catalog it goes on to ask for
@@ -279,6 +308,9 @@ async fn resource(
         namespace,
         name: path.name,
     };
+    if moment.is_some() {
+        past::check_at(call, &target).await?;
+    }
     if !path.subresource.is_empty() {
         let found = kind
             .subresources()

@@ -1,5 +1,6 @@
 //! What all requests of one server share: its registry, its settings, and the parts that the server hands in.
 
+use crate::audit::Audit;
 use crate::authorizers::Authorizers;
 use crate::catalogs::Catalogs;
 use crate::filters::bearer::TokenAuthenticator;
@@ -28,6 +29,7 @@ pub struct ReadinessCheck {
 /// The configured parts of authentication, authorization and audit.
 #[derive(Clone, Default)]
 pub struct Security {
+    pub audit: Arc<Audit>,
     pub authorizers: Authorizers,
     /// Asked in this order.
     pub tokens: Vec<Arc<dyn TokenAuthenticator>>,

@@ -1,10 +1,13 @@
 //! The routes under `/reckon/v1/`, which the `reckon` command calls: history, why, events, status, verify, holds, backup and restore.
 
 use crate::archive::{self, download};
+use crate::audit::viewer::Viewer;
 use crate::audit::{blame, changes, compare, effects, history, holds, resource, verify};
 use crate::restore::live;
 use crate::{status, why};
 use apiserver::Routes;
+use apiserver::filters::authorization::authorize;
+use apiserver::filters::own_routes::{SECRET_HISTORY, namespace_of, own};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use futures::future::BoxFuture;
@@ -43,20 +46,40 @@ async fn serve(
     if let Some(("backup", what)) = path.split_once('/') {
         return download::serve(call, what).await;
     }
-    let with_custom_kinds = resource::with_custom_kinds(call).await?;
+    match path {
+        "status" => return status::serve(call, archiving),
+        "verify" => return verify::serve(call).await,
+        "revision" => return history::revision(call).await,
+        _ => {}
+    }
+    let viewer = Viewer::of(call).await?;
+    if call.query.flag("showSecrets") {
+        let values = own("get", SECRET_HISTORY, namespace_of(&call.query));
+        authorize(&call.api, &call.user, &values).await?;
+    }
+    loop {
+        let reply = read(call, &viewer, path).await;
+        // A replay runs on, and has confirmed its rights before it started.
+        if (path == "replay" && reply.is_ok()) || !viewer.confirm().await {
+            return reply;
+        }
+    }
+}
+
+/// The routes that show objects.
+async fn read(call: &RequestContext, viewer: &Viewer, path: &str) -> Result<Reply, StatusError> {
+    let with_custom_kinds = resource::with_custom_kinds(call, viewer).await?;
     let call = with_custom_kinds.as_ref().unwrap_or(call);
     match path {
-        "history" => history::serve(call).await,
-        "changes" => changes::serve(call).await,
-        "events" => history::events(call).await,
-        "why" => why::serve(call).await,
-        "effects" => effects::serve(call).await,
-        "diff" => compare::serve(call).await,
-        "blame" => blame::serve(call).await,
-        "replay" => crate::replay::route::serve(call).await,
+        "history" => history::serve(call, viewer).await,
+        "changes" => changes::serve(call, viewer).await,
+        "events" => history::events(call, viewer).await,
+        "why" => why::serve(call, viewer).await,
+        "effects" => effects::serve(call, viewer).await,
+        "diff" => compare::serve(call, viewer).await,
+        "blame" => blame::serve(call, viewer).await,
+        "replay" => crate::replay::route::serve(call, viewer).await,
         "resource" => resource::serve(call),
-        "status" => status::serve(call, archiving),
-        "verify" => verify::serve(call).await,
         _ => Err(StatusError::no_such_path()),
     }
 }

@@ -1,5 +1,6 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
+pub mod audit;
 mod authentication;
 mod authorization;
 mod security;

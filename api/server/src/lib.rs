@@ -7,6 +7,7 @@ pub mod agents;
 mod api_endpoints;
 pub mod authority;
 mod bootstrap;
+pub mod checkpoint;
 pub mod config;
 pub mod controller_loop;
 mod credentials;

@@ -2,6 +2,7 @@
 
 use crate::agents::Hub;
 use crate::authority::{self, Authority, CurrentTrust, Trust};
+use crate::checkpoint::CheckpointRoutes;
 use crate::controller_loop::{self, BrokenDecisions, LeaderError};
 use crate::credentials::Credentials;
 use crate::listener::{self, Drain, Limits, Services};
@@ -315,7 +316,11 @@ impl Parts {
         let extensions = Extensions {
             security,
             node_streams: Arc::new(hub.clone()),
-            routes: vec![Box::new(members), Box::new(history)],
+            routes: vec![
+                Box::new(members),
+                Box::new(history),
+                Box::new(CheckpointRoutes(config.clone())),
+            ],
             readiness: vec![bootstrap::READINESS],
             collectors: vec![Box::new(collector)],
         };

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 
 use super::Connection;
+use crate::client::RequestError;
 use crate::input::{self, time};
 
 #[derive(clap::Args)]
@@ -84,9 +85,20 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                     "--all-namespaces and --summary apply to a kind, a namespace or the cluster, not to one object"
                 );
             }
-            object::run(&client, &args, object, &moments).await?;
+            match object::run(&client, &args, object, &moments).await {
+                // The server can show an object to an auditor, and a Secret with its values masked.
+                Err(error) if is_forbidden(&error) => {
+                    let (kind, name) = object.split_once('/').unwrap_or_default();
+                    scope::run(&client, &args, (Some(kind), name), &moments).await?;
+                }
+                result => result?,
+            }
         }
-        kind => scope::run(&client, &args, kind, &moments).await?,
+        kind => scope::run(&client, &args, (kind, ""), &moments).await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn is_forbidden(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(RequestError::Rejected { code, .. }) if *code == 403)
 }

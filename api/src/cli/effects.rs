@@ -29,6 +29,9 @@ pub struct Args {
     /// Show at most this many effects, the earliest ones (up to 10000)
     #[arg(long, value_name = "N", default_value_t = 200)]
     limit: u64,
+    /// A namespace whose history you may read, if you may not read every namespace's [default: the namespace of the kubeconfig context]
+    #[arg(short, long)]
+    namespace: Option<String>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -36,7 +39,10 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let (revision, limit) = (args.revision, args.limit);
-    let path = format!("/reckon/v1/effects?revision={revision}&limit={limit}");
+    let namespace = args.namespace.as_ref().or(client.namespace.as_ref());
+    let namespace = super::resource::escape(namespace.map_or("", String::as_str));
+    let path =
+        format!("/reckon/v1/effects?revision={revision}&limit={limit}&namespace={namespace}");
     let answer = client.find(&path).await?;
     let answer = answer.context("this server cannot list effects; upgrade it")?;
     output::print(args.connection.output, &answer, || text(&answer))?;

@@ -73,9 +73,10 @@ struct Listing {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let (client, format) = (args.connection.client()?, args.connection.output);
     if let Some(id) = &args.id {
-        let outcome = client
-            .get(&format!("/reckon/v1/history?id={}", escape(id)))
-            .await?;
+        let namespace = args.search.namespace.as_ref().or(client.namespace.as_ref());
+        let namespace = escape(namespace.map_or("", String::as_str));
+        let path = format!("/reckon/v1/history?id={}&namespace={namespace}", escape(id));
+        let outcome = client.get(&path).await?;
         output::print(format, &outcome, || outcome_text(&outcome))?;
         return Ok(ExitCode::SUCCESS);
     }

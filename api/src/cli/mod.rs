@@ -7,6 +7,7 @@ mod apply;
 mod backup;
 mod blame;
 mod certificate;
+mod checkpoint;
 mod completion;
 mod config_file;
 mod demo_image;
@@ -116,7 +117,9 @@ enum Command {
     Backup(backup::Args),
     /// Create, list and release holds, which protect history from pruning
     Hold(hold::Args),
-    /// Verify the digests of the whole history on every server
+    /// Print the revision and digest of the history, signed by a server
+    Checkpoint(checkpoint::Args),
+    /// Verify the digests of the whole history on every server, or a checkpoint
     Verify(verify::Args),
     /// Run a simulation test: the production code on a simulated network, disk and clock
     Simulate(simulate::Args),
@@ -156,6 +159,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Restore(args) => block_on(restore::run(args)),
         Command::Backup(args) => block_on(backup::run(args)),
         Command::Hold(args) => block_on(hold::run(args)),
+        Command::Checkpoint(args) => block_on(checkpoint::run(args)),
         Command::Verify(args) => block_on(verify::run(args)),
         Command::Simulate(args) => simulate::run(args),
         Command::DemoImage(args) => demo_image::run(args),

@@ -59,7 +59,11 @@ impl Target {
             }
         }
         // A deleted definition's resource is not in discovery, nor is one that its group's preferred version lacks.
-        let path = format!("/reckon/v1/resource?resource={}", escape(qualified));
+        let path = format!(
+            "/reckon/v1/resource?resource={}&namespace={}",
+            escape(qualified),
+            escape(namespace)
+        );
         if let Some(found) = &client.find(&path).await? {
             let [group, version] = ["group", "version"].map(|field| text(found, field).to_string());
             return Ok(target(group, version, text(found, "plural"), found));

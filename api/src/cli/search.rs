@@ -24,7 +24,7 @@ pub struct Args {
     name: Option<String>,
     /// Only this namespace
     #[arg(short, long)]
-    namespace: Option<String>,
+    pub namespace: Option<String>,
     /// All namespaces, and cluster-scoped objects
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     all_namespaces: bool,

@@ -1,5 +1,7 @@
 //! `reckon verify`: each server recomputes every digest of its own copy of the history.
 
+mod checkpoint;
+
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
@@ -21,6 +23,8 @@ const MAX_LINE_BYTES: usize = 1 << 20;
 Examples:
   reckon verify
   reckon verify -o json
+  reckon verify --checkpoint checkpoint.json
+  reckon verify --checkpoint checkpoint.json --from s3://backups/reckon --ca ca.crt
 
 Verifies every member, including those that the kubeconfig does not list. A server runs one verification at a time, and queues the \
 others. Interrupting the command cancels the verification.
@@ -28,15 +32,23 @@ others. Interrupting the command cancels the verification.
 The exit code is 0 only if at least one server was reached, and every server that was reached found all digests correct.")]
 pub struct Args {
     #[command(flatten)]
+    checkpoint: checkpoint::Flags,
+    #[command(flatten)]
     connection: Connection,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
+    let trusted = args.checkpoint.read(&args.connection)?;
+    if let (Some(trusted), Some(url)) = (&trusted, &args.checkpoint.from) {
+        return trusted
+            .against_backup(url, &args.checkpoint, &args.connection)
+            .await;
+    }
     let client = args.connection.client()?;
     let mut results = Vec::new();
     for member in &members::discover(&client).await? {
         let server = &member.server;
-        results.push(match verify(server).await {
+        results.push(match verify_with(server, trusted.as_ref()).await {
             Ok(found) => found,
             Err(failure @ RequestError::Unreachable { .. }) => {
                 json!({ "server": server.name, "error": failure.to_string() })
@@ -77,6 +89,19 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     } else {
         ExitCode::FAILURE
     })
+}
+
+/// The server checks its objects against their events, and this command checks the events against the checkpoint.
+async fn verify_with(
+    server: &Server,
+    trusted: Option<&checkpoint::Trusted>,
+) -> Result<Value, RequestError> {
+    let mut result = verify(server).await?;
+    if let Some(trusted) = trusted.filter(|_| result["ok"] == true) {
+        result["checkpoint"] = trusted.against_server(server).await?;
+        result["ok"] = result["checkpoint"]["ok"].clone();
+    }
+    Ok(result)
 }
 
 /// The server's last line, which tells how it ended, with the server's name.
@@ -121,6 +146,9 @@ async fn verify(server: &Server) -> Result<Value, RequestError> {
 
 fn text(result: &Value) -> String {
     let server = result["server"].as_str().unwrap_or("-");
+    if result["checkpoint"].is_object() {
+        return checkpoint::text(server, &result["checkpoint"]);
+    }
     if result["ok"] == true {
         return format!(
             "{server}: all digests verified: {} events, {} object versions, up to revision {}, digest {}\n",

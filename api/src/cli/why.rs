@@ -120,9 +120,10 @@ fn causes(answer: &Value) -> String {
     }
     if let Some(last) = chain.last().filter(|_| answer["complete"] != true) {
         let cause = &last["cause"]["revision"];
-        text.push_str(&format!(
-            "\nbecause revision {cause}, which is too far back to show\n"
-        ));
+        text.push_str(&match answer["forbidden"] == true {
+            true => "\nbecause of a change to an object that you may not read\n".to_owned(),
+            false => format!("\nbecause revision {cause}, which is too far back to show\n"),
+        });
     }
     text
 }

@@ -68,7 +68,11 @@ async fn unix_time(number: u64, client: Option<&Client>) -> Result<Option<DateTi
 }
 
 async fn current_revision(client: &Client) -> Result<u64> {
-    let answer = client.get("/reckon/v1/events?limit=1").await?;
+    let answer = match client.find("/reckon/v1/revision").await? {
+        Some(answer) => answer,
+        // A server of an earlier release.
+        None => client.get("/reckon/v1/events?limit=1").await?,
+    };
     answer["revision"]
         .as_u64()
         .context("the server did not report its current revision")

@@ -1,7 +1,10 @@
 //! What a request passes before it reaches a handler: authentication, then authorization.
 
 pub mod actor;
+pub(crate) mod audit;
 pub(crate) mod authentication;
 pub mod authorization;
 pub mod bearer;
+pub mod own_routes;
+pub(crate) mod past;
 pub(crate) mod requester;

@@ -7,6 +7,7 @@ mod continue_token;
 mod page;
 
 use crate::conversion;
+use crate::filters::past;
 use crate::registry::read_at::Moment;
 use crate::request::negotiate::{Accept, Form};
 use crate::request::query::options_invalid;
@@ -103,6 +104,9 @@ pub(crate) async fn list(
         usize::try_from(limit).unwrap_or(usize::MAX),
     )
     .await?;
+    if moment.is_past() {
+        past::check_page(call, target, &page.objects).await?;
+    }
     call.registry().secrets().open_all(&mut page.objects)?;
     let mut metadata = json!({"resourceVersion": moment.revision().to_string()});
     if let Some(last) = page.more_after {

@@ -6,6 +6,7 @@ mod printer;
 
 use super::read;
 use crate::conversion;
+use crate::filters::past;
 use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
@@ -44,6 +45,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             .filter(|revision| *revision > 0)
             .unwrap_or(view.revision)
     };
+    past::check_watch(call, target, &selection, from).await?;
     let namespace = match target.namespace.as_str() {
         "" => selection.namespace(),
         namespace => Some(namespace),

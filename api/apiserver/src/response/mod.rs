@@ -5,6 +5,7 @@
 //! A long list is made piece by piece while it is sent.
 
 pub(crate) use crate::errors;
+mod buffered;
 mod json_list;
 pub(crate) mod pretty;
 mod protobuf_list;

@@ -1,6 +1,8 @@
 //! `GET /reckon/v1/backup/base` and `/backup/events`: the files that `reckon backup create` downloads and writes to an archive.
 
 use super::SEGMENT_BYTES;
+use apiserver::filters::authorization::authorize;
+use apiserver::filters::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore_disk::backup::Continue;
@@ -12,6 +14,10 @@ const FILE: &str = "application/octet-stream";
 
 /// JSON says that there is nothing: no base is needed, no event is there yet.
 pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, StatusError> {
+    // A backup holds every object, with the values of Secrets.
+    for resource in [ALL_HISTORY, SECRET_HISTORY] {
+        authorize(&call.api, &call.user, &own("get", resource, "")).await?;
+    }
     // All that was acknowledged before it was asked for is in the backup.
     call.replica()
         .linearizable(call.deadline)

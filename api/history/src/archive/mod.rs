@@ -24,6 +24,7 @@ pub mod merge;
 pub mod new_base;
 pub mod opener;
 mod progress;
+mod recompute;
 mod select;
 mod verify;
 pub mod write;

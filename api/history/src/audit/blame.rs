@@ -8,6 +8,7 @@ use super::compare::moment_or_now;
 use super::event_json::Restores;
 use super::mask;
 use super::query::named;
+use super::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
 use eventstore::{Envelope, Object};
@@ -32,8 +33,9 @@ struct Field {
 }
 
 /// `?resource=&namespace=&name=[&at=&showSecrets=]`
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let (kind, key) = named(call)?;
+    viewer.require(&key).await?;
     let moment = moment_or_now(call, call.query.text("at")).await?;
     let object = moment.get(&key)?.ok_or_else(|| {
         let mut error = StatusError::not_found(&kind.group, &kind.plural, &key.name);
@@ -52,7 +54,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         .as_ref()
         .and_then(|then| then.by_resource(&key.resource))
         .unwrap_or(kind);
-    let (mut fields, events) = blocking(|| search(call, kind, &object))?;
+    let (mut fields, events) = blocking(|| search(call, viewer, kind, &object))?;
     if !call.query.flag("showSecrets") {
         for field in &mut fields {
             mask::at_path(kind, &field.path, &mut field.value);
@@ -60,7 +62,10 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     }
     let restores = Restores::among(call.replica().store(), events.values());
     let restores = restores.map_err(|error| past_error(error.into()))?;
-    let events: Vec<_> = events.values().map(|event| restores.item(event)).collect();
+    let events: Vec<_> = events
+        .values()
+        .map(|event| restores.item(viewer, event))
+        .collect();
     let complete = fields.iter().all(|field| field.revision.is_some());
     let fields = fields
         .iter()
@@ -75,10 +80,11 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
 /// The object's fields, and the events that they refer to, by revision.
 fn search(
     call: &RequestContext,
+    viewer: &Viewer,
     kind: &Kind,
     object: &Object,
 ) -> Result<(Vec<Field>, BTreeMap<u64, Envelope>), StatusError> {
-    let fields = leaves(kind.schema(), object.to_value())?.into_iter();
+    let fields = leaves(kind.schema(), viewer.open(object))?.into_iter();
     let mut fields: Vec<Field> = fields
         .map(|(path, value)| Field {
             path,
@@ -98,7 +104,12 @@ fn search(
             let previous: BTreeMap<String, Value> = match &version.before {
                 Some(before) if before.uid() == object.uid() => {
                     bytes += before.bytes.len();
-                    BTreeMap::from_iter(leaves(kind.schema(), before.to_value())?)
+                    // A masked value differs from the field's mask only if this change touched it.
+                    let before = match viewer.masks(&object.key) {
+                        true => viewer.open_change(Some(before), version.after.as_deref()).0,
+                        false => viewer.open(before),
+                    };
+                    BTreeMap::from_iter(leaves(kind.schema(), before)?)
                 }
                 _ => BTreeMap::new(),
             };

@@ -3,10 +3,12 @@
 //! It compares the two states and reads no events, so its cost follows the number of objects and not the time between the moments.
 
 use super::mask;
+use super::resource::is_known;
+use super::viewer::Viewer;
 use apiserver::registry::read_at::{Moment, Place};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
-use eventstore::{Key, Object};
+use eventstore::{Key, Object, Text};
 use kinds::error::StatusError;
 use kinds::kind::{Kind, Nature};
 use seams::blocking;
@@ -28,6 +30,7 @@ type Sides = [Option<Arc<Object>>; 2];
 
 struct Page<'a> {
     call: &'a RequestContext,
+    viewer: &'a Viewer,
     moments: [Moment; 2],
     limit: usize,
     items: Vec<Value>,
@@ -35,8 +38,8 @@ struct Page<'a> {
     bytes: usize,
 }
 
-/// `?from=[&to=&namespace=&resource=&observed=&managedFields=&showSecrets=&limit=&continue=]`
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+/// `?from=[&to=&namespace=&resource=&name=&observed=&managedFields=&showSecrets=&limit=&continue=]`
+pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let (from, to, after) = match call.query.text("continue") {
         "" => (call.query.text("from"), call.query.text("to"), None),
         token => read_token(token)?,
@@ -51,13 +54,20 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let to = moment_or_now(call, to).await?;
     let mut page = Page {
         call,
+        viewer,
         moments: [from, to],
         limit: limit.clamp(1, LIMIT_MAX) as usize,
         items: Vec::new(),
         compared: 0,
         bytes: 0,
     };
-    let last = blocking(|| page.fill(after))?;
+    let last = match call.query.text("name") {
+        "" => {
+            page.authorize().await?;
+            blocking(|| page.fill(after))?
+        }
+        _ => page.compare_named().await.map(|()| None)?,
+    };
     let [from, to] = page.moments.each_ref().map(Moment::revision);
     let token = last.map(|key| {
         format!(
@@ -94,6 +104,26 @@ fn read_token(token: &str) -> Result<(&str, &str, Option<Key>), StatusError> {
 }
 
 impl Page<'_> {
+    /// A kind that the query names must be readable. Of all kinds, those that are not are left out.
+    async fn authorize(&self) -> Result<(), StatusError> {
+        if self.viewer.sees_everything() || self.call.query.text("resource").is_empty() {
+            return Ok(());
+        }
+        for (resource, kind) in self.kinds()? {
+            self.viewer
+                .require_collection(&resource, &self.namespace_of(&kind))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Compares the one object that the query names.
+    async fn compare_named(&mut self) -> Result<(), StatusError> {
+        let (kind, key) = super::query::named(self.call)?;
+        self.viewer.require(&key).await?;
+        self.compare_object(kind, &key).map(drop)
+    }
+
     /// Compares the objects after a key. Returns the last key compared if the page filled up.
     fn fill(&mut self, after: Option<Key>) -> Result<Option<Key>, StatusError> {
         let namespace = Some(self.call.query.text("namespace")).filter(|name| !name.is_empty());
@@ -111,11 +141,17 @@ impl Page<'_> {
             };
             let last = match &namespace_key {
                 Some(key) if !is_one_kind && *key.resource == *resource => match place {
-                    None => self.namespace_object(&kind, key)?,
-                    Some(_) => None,
+                    None if self.viewer.sees(key) => self.compare_object(&kind, key)?,
+                    _ => None,
                 },
                 Some(_) if !is_one_kind && !kind.namespaced => None,
                 _ if view.last_change(&resource) <= earlier => None,
+                _ if !self
+                    .viewer
+                    .sees_collection(&resource.as_str().into(), &self.namespace_of(&kind)) =>
+                {
+                    None
+                }
                 _ => self.resource(&kind, namespace.filter(|_| kind.namespaced), place)?,
             };
             if last.is_some() {
@@ -123,6 +159,12 @@ impl Page<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Where the caller must be allowed to list a kind.
+    fn namespace_of(&self, kind: &Kind) -> Text {
+        let namespace = Some(self.call.query.text("namespace")).filter(|_| kind.namespaced);
+        namespace.unwrap_or_default().into()
     }
 
     /// The kinds to compare, by resource. A resource that was served at only one of the moments is included.
@@ -142,6 +184,7 @@ impl Page<'_> {
         let kind = catalogs
             .iter()
             .find_map(|catalog| catalog.by_resource(word).or_else(|| catalog.by_word(word)));
+        let kind = kind.filter(|kind| is_known(self.call, self.viewer, kind));
         let kind = kind.ok_or_else(|| {
             StatusError::bad_request(format!(
                 "unknown resource {word:?}; run 'kubectl api-resources' to list them"
@@ -150,8 +193,8 @@ impl Page<'_> {
         Ok(BTreeMap::from([entry(kind)]))
     }
 
-    /// Compares the Namespace itself. If neither moment has it, its name is probably a typo, which must not look like "no changes".
-    fn namespace_object(&mut self, kind: &Kind, key: &Key) -> Result<Option<Key>, StatusError> {
+    /// Compares one object, such as the Namespace itself. If neither moment has it, its name is probably a typo, which must not look like "no changes".
+    fn compare_object(&mut self, kind: &Kind, key: &Key) -> Result<Option<Key>, StatusError> {
         let sides = [self.moments[0].get(key)?, self.moments[1].get(key)?];
         if sides.iter().all(Option::is_none) {
             let mut error = StatusError::not_found(&kind.group, &kind.plural, &key.name);
@@ -189,6 +232,10 @@ impl Page<'_> {
                 if known_to.as_ref().is_some_and(|end| key > *end) {
                     break;
                 }
+                // An authorizer may deny one namespace to a caller who may list them all.
+                if !self.viewer.sees(&key) {
+                    continue;
+                }
                 self.compare(kind, &key, &sides);
                 if self.is_full() {
                     return Ok(Some(key));
@@ -218,7 +265,8 @@ impl Page<'_> {
         let [mut before, mut after] = sides
             .each_ref()
             .map(|side| side.as_deref().map(|object| self.shown(object)));
-        if before == after {
+        // Masked values may differ.
+        if before == after && !self.viewer.masks(key) {
             return;
         }
         if !self.call.query.flag("showSecrets") {
@@ -232,7 +280,7 @@ impl Page<'_> {
 
     /// An object without the fields that are not compared.
     fn shown(&self, object: &Object) -> Value {
-        let mut value = object.to_value();
+        let mut value = self.viewer.open(object);
         if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
             metadata.shift_remove("resourceVersion");
             if !self.call.query.flag("managedFields") {

@@ -1,9 +1,11 @@
 //! `GET /reckon/v1/effects`: the tree of events that an event caused, directly or through others. See docs/debugging.md.
 //!
 //! An event names only its cause, so the later events are scanned in order. No object is read.
+//! An event that the caller does not see is left out, and its effects hang from the nearest cause that is shown.
 
 use super::event_json;
 use super::query::number;
+use super::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::Envelope;
@@ -20,8 +22,8 @@ const BATCH_BYTES: usize = 256 << 10;
 /// Changes that are listed for one event.
 const MAX_CHANGES: usize = 20;
 
-/// `?revision=[&limit=]`
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+/// `?revision=[&limit=&namespace=]`. The router authorizes the request in `namespace`, which filters nothing.
+pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let revision = number(call, "revision")?.filter(|revision| *revision > 0);
     let revision = revision.ok_or_else(|| {
         StatusError::bad_request("revision is required and starts at 1, as in revision=1207")
@@ -39,33 +41,40 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
             "revision {revision} is in the future: the cluster is at revision {newest}"
         )));
     };
-    let mut tree = Tree::new(&root.envelope, limit as usize);
+    if !viewer.sees_event(&root.envelope) {
+        return Err(super::query::unseen_revision(call, revision));
+    }
+    let mut tree = Tree::new(viewer, &root.envelope, limit as usize);
     let cut = blocking(|| tree.grow(store, newest)).map_err(past_error)?;
     let searched_to = tree.searched_to;
     let answer = json!({"items": tree.into_items(), "cut": cut, "searchedTo": searched_to, "revision": newest});
     Ok(Reply::json(200, &answer))
 }
 
-struct Tree {
+struct Tree<'a> {
+    viewer: &'a Viewer,
     /// In the order of their revisions. The first is the root.
     nodes: Vec<Node>,
-    /// Effects at most.
-    limit: usize,
+    /// How many more effects may be shown.
+    room: usize,
     searched_to: u64,
 }
 
 struct Node {
     first: u64,
     last: u64,
+    /// The index of this node if it is shown, or else of its nearest cause that is.
+    shown_as: usize,
     item: Value,
     children: Vec<usize>,
 }
 
-impl Tree {
-    fn new(root: &Envelope, limit: usize) -> Self {
+impl<'a> Tree<'a> {
+    fn new(viewer: &'a Viewer, root: &Envelope, limit: usize) -> Self {
         Self {
-            nodes: vec![Node::of(root)],
-            limit,
+            viewer,
+            nodes: vec![Node::new(root, 0, item(viewer, root))],
+            room: limit,
             searched_to: root.last,
         }
     }
@@ -95,12 +104,17 @@ impl Tree {
         // What a round decided names it as the round, and not as the cause.
         let parent = self.holding(event.cause.revision);
         if let Some(parent) = parent.or_else(|| self.holding(event.cause.round)) {
-            let child = self.nodes.len();
-            if child > self.limit {
-                return false;
-            }
-            self.nodes[parent].children.push(child);
-            self.nodes.push(Node::of(event));
+            let (parent, child) = (self.nodes[parent].shown_as, self.nodes.len());
+            let node = match self.viewer.sees_event(event) {
+                false => Node::new(event, parent, Value::Null),
+                true if self.room == 0 => return false,
+                true => {
+                    self.room -= 1;
+                    self.nodes[parent].children.push(child);
+                    Node::new(event, child, item(self.viewer, event))
+                }
+            };
+            self.nodes.push(node);
         }
         self.searched_to = event.last;
         true
@@ -127,26 +141,31 @@ impl Tree {
 }
 
 impl Node {
-    fn of(event: &Envelope) -> Self {
-        let records = event.happened.changes().iter();
-        let records = records.filter(|record| !record.key.hidden());
-        let changes = records.clone().take(MAX_CHANGES).map(|record| {
+    fn new(event: &Envelope, shown_as: usize, item: Value) -> Self {
+        Self {
+            first: event.first,
+            last: event.last,
+            shown_as,
+            item,
+            children: Vec::new(),
+        }
+    }
+}
+
+fn item(viewer: &Viewer, event: &Envelope) -> Value {
+    let records = event.happened.changes().iter();
+    let records = records.filter(|record| !record.key.hidden() && viewer.sees(&record.key));
+    let changes = records.clone().take(MAX_CHANGES).map(|record| {
             let change = match (record.before, record.hash, record.deletion) {
                 (0, _, _) => "created",
                 (_, None, _) => "deleted",
                 (_, _, Some(_)) => "terminating",
                 _ => "updated",
             };
-            json!({"key": event_json::key(&record.key), "changeRevision": record.revision, "change": change})
+        json!({"key": event_json::key(&record.key), "changeRevision": record.revision, "change": change})
         });
-        let mut item = event_json::of_envelope(event);
-        item.insert("changes".into(), changes.collect());
-        item.insert("changeCount".into(), json!(records.count()));
-        Self {
-            first: event.first,
-            last: event.last,
-            item: Value::Object(item),
-            children: Vec::new(),
-        }
-    }
+    let mut item = event_json::of_envelope(viewer, event);
+    item.insert("changes".into(), changes.collect());
+    item.insert("changeCount".into(), json!(records.count()));
+    Value::Object(item)
 }

@@ -1,9 +1,11 @@
-//! Renders an event as JSON: its actor, intent, cause and effect.
+//! Renders an event as JSON: its actor, intent, cause and effect. What would tell of objects that the caller does not see is left out.
 
 use super::diff::diff;
+use super::viewer::Viewer;
 use crate::backup_source::BackupSource;
 use eventstore::{Actor, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text};
 use eventstore_disk::{Store, StoreError};
+use reconcilers::scheduler;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -44,18 +46,19 @@ impl Restores {
     }
 
     /// The event's own part; of a restore that took several events, also which came before it and behind it.
-    pub fn item(&self, envelope: &Envelope) -> Map<String, Value> {
-        let mut item = of_envelope(envelope);
+    pub fn item(&self, viewer: &Viewer, envelope: &Envelope) -> Map<String, Value> {
+        let mut item = of_envelope(viewer, envelope);
         if let Some(at) = restored_revision(&envelope.intent) {
             let continues = Some(envelope.cause.revision).filter(|revision| *revision > 0);
             let continued_in = self.continued_in(envelope.id);
             let mut restore =
                 json!({"at": at, "continues": continues, "continuedIn": continued_in});
-            if let Some(source) = BackupSource::of(&envelope.intent) {
+            let source = BackupSource::of(&envelope.intent);
+            if let Some(source) = source.filter(|_| viewer.sees_everything()) {
                 restore["source"] = source.to_json();
             }
             item.insert("restore".into(), restore);
-            let mut text = intent(&envelope.intent).1;
+            let mut text = item["intentText"].as_str().unwrap_or_default().to_owned();
             if let Some(revision) = continues {
                 text += &format!(", continues revision {revision}");
             }
@@ -76,14 +79,20 @@ fn restored_revision(intent: &Intent) -> Option<u64> {
     }
 }
 
-pub(crate) fn of_envelope(envelope: &Envelope) -> Map<String, Value> {
+pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> Map<String, Value> {
+    let records = envelope.happened.changes().iter();
     let mut item = Map::new();
     item.insert("revision".into(), json!(envelope.last));
     item.insert("first".into(), json!(envelope.first));
     item.insert("time".into(), json!(envelope.time.milli()));
     item.insert("id".into(), json!(envelope.id.uuid));
     item.insert("actor".into(), actor(&envelope.actor));
-    let (name, text) = intent(&envelope.intent);
+    let controller = match &envelope.actor {
+        Actor::Reconciler { name, .. } => name.as_str(),
+        _ => "",
+    };
+    let keys = records.clone().map(|record| &record.key);
+    let (name, text) = shown_intent(viewer, controller, &envelope.intent, keys);
     item.insert("intent".into(), json!(name));
     item.insert("intentText".into(), json!(text));
     item.insert(
@@ -91,11 +100,17 @@ pub(crate) fn of_envelope(envelope: &Envelope) -> Map<String, Value> {
         json!({"revision": envelope.cause.revision, "round": envelope.cause.round}),
     );
     item.insert("happened".into(), json!(happened(&envelope.happened)));
+    if !viewer.sees_everything() {
+        let seen = Vec::from_iter(records.filter(|record| viewer.sees(&record.key)));
+        item["first"] = json!(seen.first().map_or(envelope.last, |record| record.revision));
+        item["happened"] = json!(objects_changed(seen.len()));
+    }
     item
 }
 
 /// One object's change beside it.
 pub(crate) fn with_change(
+    viewer: &Viewer,
     mut item: Map<String, Value>,
     key: &Key,
     revision: u64,
@@ -107,7 +122,10 @@ pub(crate) fn with_change(
     let (change, lines) = match (before, after) {
         (None, _) => ("created", Vec::new()),
         (Some(_), None) => ("deleted", Vec::new()),
-        (Some(before), Some(after)) => ("updated", diff(&before.to_value(), &after.to_value())),
+        (Some(_), Some(_)) => {
+            let (before, after) = viewer.open_change(before, after);
+            ("updated", diff(&before, &after))
+        }
     };
     item.insert("change".into(), json!(change));
     item.insert("diff".into(), Value::Array(lines));
@@ -138,8 +156,30 @@ pub(super) fn actor(actor: &Actor) -> Value {
     }
 }
 
+/// An intent's name and text. A text may name any of the `written` objects, so it needs the right to see them all.
+pub(crate) fn shown_intent<'a>(
+    viewer: &Viewer,
+    controller: &str,
+    shown: &Intent,
+    mut written: impl Iterator<Item = &'a Key>,
+) -> (&'static str, String) {
+    let (name, text) = intent(shown);
+    let text = match (shown, restored_revision(shown)) {
+        _ if viewer.sees_everything() => text,
+        (_, Some(at)) => intent(&Intent::Restore { at }).1,
+        (Intent::Evict { .. }, _) if controller == scheduler::NAME => {
+            "Evict: preempted by a pod of higher priority".to_owned()
+        }
+        _ if !written.all(|key| key.hidden() || viewer.sees(key)) => name.to_owned(),
+        // The reason counts and compares nodes.
+        (Intent::Bind { node, .. }, _) if !viewer.sees_nodes() => format!("Bind to {node}"),
+        _ => text,
+    };
+    (name, text)
+}
+
 /// Its name, and what it says to people.
-pub(crate) fn intent(intent: &Intent) -> (&'static str, String) {
+fn intent(intent: &Intent) -> (&'static str, String) {
     match intent {
         Intent::Create => ("Create", "Create".into()),
         Intent::Update => ("Update", "Update".into()),
@@ -185,15 +225,19 @@ pub(crate) fn intent(intent: &Intent) -> (&'static str, String) {
     }
 }
 
+fn objects_changed(count: usize) -> String {
+    match count {
+        1 => "1 object changed".into(),
+        count => format!("{count} objects changed"),
+    }
+}
+
 fn happened(happened: &EventKind) -> String {
     match happened {
         EventKind::Bootstrapped { cluster, level } => {
             format!("cluster {cluster} bootstrapped with log format version {level}")
         }
-        EventKind::Objects(records) => match records.len() {
-            1 => "1 object changed".into(),
-            count => format!("{count} objects changed"),
-        },
+        EventKind::Objects(records) => objects_changed(records.len()),
         EventKind::Round(round) | EventKind::DigestedRound(round, _) => format!(
             "round opened at revision {} over {} keys",
             round.world,

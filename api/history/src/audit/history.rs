@@ -1,11 +1,13 @@
 //! `GET /reckon/v1/history`: an object's changes, newest first, or a request's outcome by its Audit-Id. `GET /reckon/v1/events`: all events.
+//! `GET /reckon/v1/revision`: the cluster's revision.
 
 use super::event_json::{self, Restores};
 use super::query::{before_horizon, named, number};
+use super::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
-use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId};
+use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId, Rejection};
 use kinds::error::StatusError;
 use replica::called;
 use serde_json::{Value, json};
@@ -16,21 +18,32 @@ const LIMIT: u64 = 100;
 const LIMIT_MAX: u64 = 1_000;
 
 /// `?resource=&namespace=&name=[&limit=&before=]`, or `?id=`. `before` is the `changeRevision` behind which the page before ended.
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     call.replica()
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
     let id = call.query.text("id");
     if !id.is_empty() {
-        return outcome(call, id).await;
+        return outcome(call, viewer, id).await;
     }
     let (_, key) = named(call)?;
-    of_key(call, &key)
+    viewer.require(&key).await?;
+    of_key(call, viewer, &key)
 }
 
-/// An object's changes.
-pub fn of_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusError> {
+/// A hidden object's changes, for a route that has a right of its own.
+pub fn of_hidden_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusError> {
+    of_key(call, &Viewer::unrestricted(), key)
+}
+
+pub(crate) async fn revision(call: &RequestContext) -> Result<Reply, StatusError> {
+    let view = call.replica().linearizable(call.deadline).await;
+    let view = view.map_err(|error| unavailable(&error))?;
+    Ok(Reply::json(200, &json!({"revision": view.revision})))
+}
+
+fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, StatusError> {
     let limit = limit(call)?;
     let versions = call
         .replica()
@@ -46,7 +59,8 @@ pub fn of_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusError> {
         .iter()
         .map(|version| {
             event_json::with_change(
-                restores.item(&version.event.envelope),
+                viewer,
+                restores.item(viewer, &version.event.envelope),
                 key,
                 version.revision,
                 version.before.as_deref(),
@@ -58,7 +72,7 @@ pub fn of_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusError> {
 }
 
 /// `?from=&to=&limit=`: events in order, each with the keys it changed. Without `from` they begin where history does.
-pub(crate) async fn events(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn events(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let view = call
         .replica()
         .linearizable(call.deadline)
@@ -76,8 +90,10 @@ pub(crate) async fn events(call: &RequestContext) -> Result<Reply, StatusError> 
     let restores = restores(call, recorded.iter().map(|event| &event.envelope))?;
     let items: Vec<Value> = recorded
         .iter()
+        // The route needs the right to all history, which may have been revoked since the router asked.
+        .filter(|_| viewer.sees_everything())
         .map(|event| {
-            let mut item = restores.item(&event.envelope);
+            let mut item = restores.item(viewer, &event.envelope);
             item.insert("digest".into(), json!(event.digest.to_string()));
             if let EventKind::Objects(records) = &event.envelope.happened {
                 let keys: Vec<String> = records
@@ -108,13 +124,30 @@ fn limit(call: &RequestContext) -> Result<usize, StatusError> {
     Ok(number(call, "limit")?.unwrap_or(LIMIT).clamp(1, LIMIT_MAX) as usize)
 }
 
+/// A client chooses its Audit-Id, so the id of another's request can be guessed.
+fn sees_outcome(call: &RequestContext, viewer: &Viewer, outcome: &Outcome) -> bool {
+    match outcome {
+        _ if viewer.sees_everything() => true,
+        Outcome::Accepted { last, .. } => match call.replica().store().recorded_at(*last) {
+            Ok(Some(event)) => {
+                viewer.is(&event.envelope.actor) || viewer.sees_event(&event.envelope)
+            }
+            Ok(None) | Err(_) => false,
+        },
+        Outcome::Rejected(rejection) => {
+            matches!(&**rejection, Rejection::Expectation { key, .. } if viewer.sees(key))
+        }
+    }
+}
+
 /// What came of a request: of its last try that is still known, and all that it did.
-async fn outcome(call: &RequestContext, id: &str) -> Result<Reply, StatusError> {
+async fn outcome(call: &RequestContext, viewer: &Viewer, id: &str) -> Result<Reply, StatusError> {
     // It, another try behind one that was rejected, or another part may be on its way into the log yet.
     let decided = call.replica().decided(call.deadline).await;
     // The events are not read: they may be past the horizon, and the outcome is known all the same.
     let known = call.replica().store().outcomes_among(&called(id));
-    let known = known.map_err(|error| past_error(error.into()))?;
+    let mut known = known.map_err(|error| past_error(error.into()))?;
+    known.retain(|_, outcome| sees_outcome(call, viewer, outcome));
     let accepted = known.iter().filter_map(|(id, outcome)| match outcome {
         Outcome::Accepted { last, .. } => Some((*last, id.uuid)),
         Outcome::Rejected(_) => None,

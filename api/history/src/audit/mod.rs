@@ -14,5 +14,8 @@ pub mod mask;
 pub(crate) mod query;
 pub(crate) mod resource;
 pub mod verify;
+pub(crate) mod viewer;
+mod viewer_objects;
 
-pub use history::of_key as object_history;
+pub use apiserver::audit::{Event as AuditEvent, Level as AuditLevel};
+pub use history::of_hidden_key as object_history;

@@ -1,8 +1,9 @@
 //! The query parameters that the audit endpoints share.
 
+use apiserver::filters::own_routes::{GROUP, HISTORY};
 use apiserver::request::RequestContext;
 use eventstore::Key;
-use kinds::error::StatusError;
+use kinds::error::{StatusError, go_quote};
 use kinds::kind::Kind;
 
 /// The kind that the query's `resource` names.
@@ -42,6 +43,13 @@ pub(crate) fn before_horizon(call: &RequestContext, key: &Key) -> Result<(), Sta
             "no changes are retained: this object's history, if any, lies before the horizon {horizon}"
         ))),
     }
+}
+
+/// 403 for a revision whose event changed nothing that the caller sees.
+pub(crate) fn unseen_revision(call: &RequestContext, revision: u64) -> StatusError {
+    let user = go_quote(&call.user.name);
+    let text = format!("User {user} cannot read any object that revision {revision} changed");
+    StatusError::forbidden(GROUP, HISTORY, "", &text)
 }
 
 /// A number of the query that is no sign and no fraction.

@@ -2,8 +2,10 @@
 //!
 //! `GET /reckon/v1/resource?resource=WORD` does only that, for the command line.
 
+use super::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
+use eventstore::Key;
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
@@ -13,9 +15,11 @@ fn find<'a>(catalog: &'a Catalog, word: &str) -> Option<&'a Kind> {
     catalog.by_resource(word).or_else(|| catalog.by_word(word))
 }
 
-/// The request with a catalog of all history, if it names a resource that is not built in.
+/// The request with a catalog of all history, if it names a resource that is not built in. The resource of a deleted
+/// definition stays unknown to a caller who may not read it.
 pub(crate) async fn with_custom_kinds(
     call: &RequestContext,
+    viewer: &Viewer,
 ) -> Result<Option<RequestContext>, StatusError> {
     let break_on = call
         .query
@@ -29,9 +33,24 @@ pub(crate) async fn with_custom_kinds(
     }
     let confirmed = call.replica().linearizable(call.deadline).await;
     confirmed.map_err(|error| unavailable(&error))?;
+    let all = call.api.catalogs().with_deleted().map_err(past_error)?;
+    let words = [call.query.text("resource"), break_on];
+    let mut named = words.into_iter().filter_map(|word| find(&all, word));
+    let knows_all = named.all(|kind| is_known(call, viewer, kind));
     let mut call = call.with(call.request());
-    call.catalog = call.api.catalogs().with_deleted().map_err(past_error)?;
+    call.catalog = match knows_all {
+        true => all,
+        false => call.api.catalogs().current(),
+    };
     Ok(Some(call))
+}
+
+/// Whether the caller may learn that this kind exists or existed.
+pub(super) fn is_known(call: &RequestContext, viewer: &Viewer, kind: &Kind) -> bool {
+    let (resource, current) = (kind.resource(), call.api.catalogs().current());
+    let namespace = Some(call.query.text("namespace")).filter(|_| kind.namespaced);
+    current.by_resource(&resource).is_some()
+        || viewer.sees(&Key::new(resource, namespace.unwrap_or_default(), ""))
 }
 
 pub(crate) fn serve(call: &RequestContext) -> Result<Reply, StatusError> {

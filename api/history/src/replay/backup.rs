@@ -2,6 +2,7 @@
 
 use super::{Replay, Request};
 use crate::archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, select_cluster};
+use crate::audit::viewer::Viewer;
 use apiserver::catalogs::Catalogs;
 use eventstore_disk::{Store, StoreConfig};
 use kinds::catalog::Catalog;
@@ -60,5 +61,6 @@ pub async fn of_backup(
         Store::open(directory, DATABASE, StoreConfig::default()).map_err(|error| failed(&error))?;
     let catalog = Catalogs::new(store.clone()).with_deleted();
     let catalog = catalog.map_err(|error| failed(&error))?;
-    Replay::new(store, catalog, loaded.begins.is_none(), request).map_err(refused)
+    let (viewer, has_all_sessions) = (Viewer::unrestricted(), loaded.begins.is_none());
+    Replay::new(store, catalog, viewer, has_all_sessions, request).map_err(refused)
 }

@@ -2,8 +2,9 @@
 
 use super::{Reason, ReplayedRound, Verdict};
 use crate::audit::diff::{full_diff, without_noise};
-use crate::audit::event_json::{intent, of_envelope};
+use crate::audit::event_json::{of_envelope, shown_intent};
 use crate::audit::mask;
+use crate::audit::viewer::Viewer;
 use eventstore::{Key, Time};
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
@@ -14,16 +15,19 @@ use types::write::Operation;
 /// The writes of one decision that are shown with their content. Further ones have only their key and operation.
 const MAX_DETAILED_WRITES: usize = 20;
 
-pub(super) fn round(round: &ReplayedRound) -> Value {
+/// `decisions`: how many of them the caller sees. The digests cover them all.
+pub(super) fn round(viewer: &Viewer, round: &ReplayedRound, decisions: usize) -> Value {
+    let recorded = round.recorded.as_ref().filter(|_| viewer.sees_everything());
+    let replayed = round.replayed.as_ref().filter(|_| viewer.sees_everything());
     let reason = match round.verdict {
         Verdict::NotComparable(reason) => Some(reason_name(reason)),
         Verdict::Equal | Verdict::EqualByEvents | Verdict::Different => None,
     };
     json!({
         "type": "round", "revision": round.revision, "world": round.round.world, "clock": round.round.clock.milli(),
-        "decisions": round.round.decided.len(), "result": result_name(round.verdict), "reason": reason,
-        "recordedDigest": round.recorded.as_ref().map(|recorded| recorded.all.to_string()),
-        "replayedDigest": round.replayed.as_ref().map(|(_, replayed)| replayed.digest.to_string()),
+        "decisions": decisions, "result": result_name(round.verdict), "reason": reason,
+        "recordedDigest": recorded.map(|recorded| recorded.all.to_string()),
+        "replayedDigest": replayed.map(|(_, replayed)| replayed.digest.to_string()),
     })
 }
 
@@ -49,6 +53,7 @@ pub(super) fn key(key: &Key) -> Value {
 }
 
 pub(super) struct Renderer<'a> {
+    pub viewer: &'a Viewer,
     pub store: &'a Store,
     pub catalog: &'a Catalog,
     pub show_secrets: bool,
@@ -70,13 +75,15 @@ impl Renderer<'_> {
         };
         let mut written = 0;
         let drafts = decision.drafts.iter().map(|draft| {
-            let writes = draft.writes.iter().map(|(key, operation)| {
+            let writes = draft.writes.iter().filter(|(key, _)| self.viewer.sees(key));
+            let writes = writes.map(|(key, operation)| {
                 written += 1;
                 self.write(key, operation, written <= MAX_DETAILED_WRITES)
             });
-            let expectations = draft.expectations.iter();
+            let expectations = draft.expectations.iter().filter(|one| self.viewer.sees(&one.key));
             let expectations = expectations.map(|one| json!({"key": key(&one.key), "is": one.is.to_string()}));
-            let (name, text) = intent(&draft.intent);
+            let keys = draft.writes.iter().map(|(key, _)| key);
+            let (name, text) = shown_intent(self.viewer, controller, &draft.intent, keys);
             json!({"intent": name, "intentText": text, "expectations": Vec::from_iter(expectations), "writes": Vec::from_iter(writes)})
         });
         let drafts = Vec::from_iter(drafts);
@@ -86,9 +93,9 @@ impl Renderer<'_> {
             "clock": round.round.clock.milli(),
             "wokenBy": record.and_then(|record| self.cause(record.woken_by)),
             "objectRevision": object.map(|cached| cached.object.revision()),
-            "object": object.map(|cached| self.object(decided, &cached.object.to_value())),
+            "object": object.map(|cached| self.object(decided, &self.viewer.open(&cached.object))),
             "drafts": drafts,
-            "waiting": decision.waiting.as_ref().map(ToString::to_string),
+            "waiting": decision.waiting.as_ref().map(|waiting| self.viewer.waiting_text(decided, waiting)),
             "requeueAt": decision.requeue_at.map(Time::milli),
         })
     }
@@ -101,11 +108,15 @@ impl Renderer<'_> {
         let Ok(Some(event)) = self.store.recorded_at(revision) else {
             return Some(json!({"changeRevision": revision}));
         };
-        let mut item = of_envelope(&event.envelope);
+        if !self.viewer.sees_event(&event.envelope) {
+            return Some(json!({"changeRevision": revision, "forbidden": true}));
+        }
+        let mut item = of_envelope(self.viewer, &event.envelope);
         item.insert("changeRevision".into(), json!(revision));
         let mut changes = event.envelope.happened.changes().iter();
         if let Some(change) =
             changes.find(|change| change.revision == revision && !change.key.hidden())
+            && self.viewer.sees(&change.key)
         {
             item.insert("key".into(), key(&change.key));
         }
@@ -125,14 +136,15 @@ impl Renderer<'_> {
             Operation::Record(_) => "record",
         };
         let mut line = json!({"key": key(written), "operation": name});
-        match (
-            operation.object().filter(|_| is_detailed),
-            self.world.get(written),
-        ) {
+        let mut after = operation.object().filter(|_| is_detailed).cloned();
+        if let Some(after) = &mut after {
+            self.viewer.mask(written, after);
+        }
+        match (&after, self.world.get(written)) {
             (None, _) => {}
             (Some(after), None) => line["object"] = self.object(written, after),
             (Some(after), Some(before)) => {
-                let mut diff = full_diff(&before.object.to_value(), after);
+                let mut diff = full_diff(&self.viewer.open(&before.object), after);
                 if let Some(kind) = self.masked_kind(written) {
                     mask::diff(kind, &mut diff);
                 }

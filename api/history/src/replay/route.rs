@@ -1,6 +1,7 @@
 //! `GET /reckon/v1/replay`: replays this server's history, and answers in JSON lines. It stops when its client disconnects.
 
 use super::{Replay, Request};
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use bytes::Bytes;
@@ -16,8 +17,22 @@ const MAX_REPLAYS: usize = 2;
 
 static RUNNING: Semaphore = Semaphore::const_new(MAX_REPLAYS);
 
+/// A replay cannot go back, so the authorizers that must be waited for are asked beforehand about the request's namespace.
+async fn confirm_rights(call: &RequestContext, viewer: &Viewer) {
+    let namespace = call.query.text("namespace");
+    loop {
+        for kind in call.catalog.stored() {
+            let namespace = if kind.namespaced { namespace } else { "" };
+            viewer.sees_collection(&kind.resource().into(), &namespace.into());
+        }
+        if !viewer.confirm().await {
+            return;
+        }
+    }
+}
+
 /// `?[from=][&to=][&controller=][&breakOn=KIND/NAME][&namespace=][&verbose=true][&showSecrets=true]`
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let replica = call.replica();
     let current = replica.linearizable(call.deadline).await;
     current.map_err(|error| unavailable(&error))?;
@@ -39,9 +54,14 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let replay = Replay::new(
         replica.store().clone(),
         call.catalog.clone(),
+        viewer.clone(),
         true,
         &request,
     )?;
+    if let Some(key) = replay.breakpoint() {
+        viewer.require(key).await?;
+    }
+    confirm_rights(call, viewer).await;
     let permit = RUNNING.try_acquire().map_err(|_| {
         let message =
             format!("this server is already running {MAX_REPLAYS} replays; try again later");

@@ -3,6 +3,8 @@
 use super::lines::{self, Renderer};
 use super::request::Selection;
 use super::{Reason, ReplayError, ReplayedRound, Request, Rounds, Source, Verdict};
+use crate::audit::viewer::Viewer;
+use eventstore::Key;
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
@@ -23,6 +25,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const SEND_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Replay {
+    viewer: Viewer,
     store: Store,
     catalog: Arc<Catalog>,
     has_all_sessions: bool,
@@ -54,11 +57,13 @@ impl Replay {
     pub(super) fn new(
         store: Store,
         catalog: Arc<Catalog>,
+        viewer: Viewer,
         has_all_sessions: bool,
         request: &Request,
     ) -> Result<Self, StatusError> {
         let (selection, range) = (request.selection(&catalog)?, request.range(&store)?);
         Ok(Self {
+            viewer,
             store,
             catalog,
             has_all_sessions,
@@ -71,6 +76,10 @@ impl Replay {
             is_at_breakpoint: false,
             range,
         })
+    }
+
+    pub(super) fn breakpoint(&self) -> Option<&Key> {
+        self.selection.breakpoint.as_ref()
     }
 
     /// The last line is a summary or an error. It ends early if the reader goes away, or if the future is dropped.
@@ -134,13 +143,17 @@ impl Replay {
                 has_all_sessions: self.has_all_sessions,
                 is_cancelled,
             };
-            let Some(round) = self.rounds.next(source, *self.range.end())? else {
+            let Some(mut round) = self.rounds.next(source, *self.range.end())? else {
                 return Ok((lines, true));
             };
-            self.count(&round);
+            self.reached = round.revision;
+            let Some(seen) = self.narrow(&mut round) else {
+                continue;
+            };
+            self.count(&round, seen);
             let shown = self.select(&round);
             if !shown.is_empty() || round.verdict == Verdict::Different {
-                lines.push(lines::round(&round));
+                lines.push(lines::round(&self.viewer, &round, seen));
                 self.showing = Some((round, shown));
             }
         }
@@ -151,12 +164,33 @@ impl Replay {
         let (round, shown) = self.showing.as_mut()?;
         let (position, (world, replayed)) = (shown.pop_front()?, round.replayed.as_ref()?);
         let renderer = Renderer {
+            viewer: &self.viewer,
             store: &self.store,
             catalog: &self.catalog,
             show_secrets: self.show_secrets,
             world,
         };
         Some(renderer.decision(round, position, &replayed.decisions[position]))
+    }
+
+    /// Judges a round by the decisions that the caller sees, and returns their number. None if that leaves nothing of it.
+    fn narrow(&self, round: &mut ReplayedRound) -> Option<usize> {
+        let decided = &round.round.decided;
+        if self.viewer.sees_everything() {
+            return Some(decided.len());
+        }
+        let sees = |position: &usize| {
+            let decided = decided.get(*position);
+            decided.is_some_and(|(_, key)| self.viewer.sees(key))
+        };
+        round.mismatches.retain(sees);
+        if round.verdict == Verdict::Different && round.mismatches.is_empty() {
+            round.verdict = match round.recorded {
+                Some(_) => Verdict::Equal,
+                None => Verdict::NotComparable(Reason::NoDigest),
+            };
+        }
+        Some((0..decided.len()).filter(sees).count()).filter(|seen| *seen > 0)
     }
 
     /// The positions of the decisions to show. It also notes whether the round reaches the breakpoint.
@@ -169,6 +203,9 @@ impl Replay {
         for (position, ((name, key), decision)) in
             round.round.decided.iter().zip(decisions).enumerate()
         {
+            if !self.viewer.sees(key) {
+                continue;
+            }
             let differs =
                 round.verdict == Verdict::Different && round.mismatches.contains(&position);
             if differs || self.selection.shows(name, key, decision) {
@@ -179,13 +216,9 @@ impl Replay {
         shown
     }
 
-    fn count(&mut self, round: &ReplayedRound) {
-        self.reached = round.revision;
+    fn count(&mut self, round: &ReplayedRound, decisions: usize) {
         let counts = &mut self.counts;
-        counts.decisions += round
-            .replayed
-            .as_ref()
-            .map_or(0, |(_, replayed)| replayed.decisions.len());
+        counts.decisions += round.replayed.as_ref().map_or(0, |_| decisions);
         *match round.verdict {
             Verdict::Equal => &mut counts.equal,
             Verdict::EqualByEvents => &mut counts.equal_by_events,

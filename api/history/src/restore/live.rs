@@ -9,18 +9,20 @@ use super::plan::{Inputs, plan};
 use super::report::Report;
 use super::request::{RestoreRequest, check_exists};
 use super::resume;
+use super::rights::Rights;
 use super::scope::Scope;
 use super::sink::{Sink, copy_state};
 use super::step::{Note, Plan, Restored, Step};
 use super::terminating::Wait;
 use super::upload;
+use crate::audit::viewer::Viewer;
 use crate::backup_source::BackupSource;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
 use bytes::Bytes;
-use eventstore::{Intent, Rejection, View};
+use eventstore::{Intent, Key, Rejection, View};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use kinds::error::StatusError;
@@ -50,6 +52,9 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         return Err(StatusError::method_not_allowed());
     }
     let mut body = blocking(|| RestoreRequest::parse(&call.body))?;
+    let rights = Rights::new(call, Viewer::of(call).await?);
+    let namespace = body.namespace.as_deref().unwrap_or_default();
+    rights.check_namespace(namespace).await?;
     let uploaded = blocking(|| upload::take(&mut body, is_upload, &call.catalog))?;
     let (resource, name) = (body.resource.as_deref(), body.name.as_deref());
     let (then, source) = match uploaded {
@@ -62,6 +67,15 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     let mut catalog = RestoreCatalog::default();
     let view = now(call).await?;
     let known = blocking(|| catalog.build(call.api.catalogs(), &then, &view, None))?;
+    if let (Some(resource), Some(name)) = (resource, name) {
+        // Before the resource is looked up, because only the past may have it.
+        let kind = known.by_resource(resource);
+        let namespace = body.namespace.as_deref().unwrap_or_default();
+        let is_namespaced = kind.is_none_or(|kind| kind.namespaced);
+        let key = Key::new(resource, if is_namespaced { namespace } else { "" }, name);
+        rights.check_namespace(&key.namespace).await?;
+        rights.viewer.require(&key).await?;
+    }
     let scope = Scope::new(&known, body.namespace.as_deref(), resource, name)?;
     let unserved = match &then {
         Moment::Now(uploaded) if is_upload => {
@@ -81,6 +95,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
             false => Sink::Log(call.request()),
         },
         call: own,
+        rights,
         at: then.revision(),
         then,
         source,
@@ -101,7 +116,9 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     };
     if let Some(id) = body.id.filter(|_| !body.dry_run) {
         let intent = restore.intent();
-        let begun = resume::begin(call, id, (restore.at, &intent), &mut restore.report).await?;
+        let viewer = &restore.rights.viewer;
+        let begun =
+            resume::begin(call, viewer, id, (restore.at, &intent), &mut restore.report).await?;
         restore.sink = Sink::Log(begun.1);
         restore.restored = begun.0.restored;
         restore.revisions = begun.0.revisions;
@@ -118,6 +135,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
 /// A restore under way.
 struct Restore {
     call: RequestContext,
+    rights: Rights,
     at: u64,
     then: Moment,
     /// The backup that `then` was uploaded from.
@@ -170,11 +188,14 @@ impl Restore {
         let skipped = self.plan_and_apply().await;
         let mut skipped = skipped.map_err(|error| with_progress(error, &self.revisions))?;
         skipped.append(&mut self.unserved);
-        let notes = |notes: &[Note]| notes.iter().map(Note::to_json).collect::<Vec<_>>();
+        let notes = |notes: &[Note]| Vec::from_iter(self.rights.shown(notes).map(Note::to_json));
         let mut end = json!({
             "id": self.id(), "at": self.at, "dryRun": self.dry_run, "revisions": self.revisions, "left": notes(&skipped),
             "plans": self.plans, "warnings": notes(&self.warnings),
         });
+        if !self.rights.viewer.sees_everything() && !matches!(self.scope, Scope::Object { .. }) {
+            end["onlyReadable"] = json!(true);
+        }
         if let Some(source) = &self.source {
             end["source"] = source.to_json();
         }
@@ -198,7 +219,7 @@ impl Restore {
                 Sink::DryRun(state, _) => state.view().clone(),
             };
             self.catch_up()?;
-            let mut plan = blocking(|| self.plan(&view))?;
+            let mut plan = self.allowed_plan(&view).await?;
             self.plans += 1;
             self.notify(std::mem::take(&mut plan.notices));
             if plan.steps.is_empty() {
@@ -259,14 +280,39 @@ impl Restore {
         self.check_client_connected()
     }
 
+    /// A plan of the writes that the user may make.
+    async fn allowed_plan(&mut self, view: &View) -> Result<Plan, StatusError> {
+        for _ in 0..MAX_CONFLICTS {
+            let plan = blocking(|| self.plan(view));
+            let requester = &self.call.requester;
+            if requester.has_questions() {
+                requester.answer_questions().await;
+                continue;
+            }
+            if self.rights.viewer.confirm().await {
+                continue;
+            }
+            let plan = plan?;
+            if self.rights.admit(&plan.steps, view).await {
+                return Ok(plan);
+            }
+        }
+        let why =
+            "admission keeps refusing further objects of the restore; restore fewer at a time";
+        Err(StatusError::new(409, "Conflict", why, Value::Null))
+    }
+
     fn plan(&mut self, view: &View) -> Result<Plan, StatusError> {
         let registry = self.call.registry();
         let catalog =
             self.catalog
                 .build(registry.catalogs(), &self.then, view, Some(&self.scope))?;
         self.scope.add_dependents(&catalog, &self.then, view)?;
+        let mut env = registry.environment(Origin::Restore, &self.call.request().actor);
+        env.requester = Some(self.call.requester.clone());
         plan(&Inputs {
-            env: &registry.environment(Origin::Restore, &self.call.request().actor),
+            env: &env,
+            rights: &self.rights,
             catalog: &catalog,
             view,
             past: &self.then,
@@ -290,6 +336,7 @@ impl Restore {
         let id = request.audit_id;
         let done = resume::done(
             store,
+            &self.rights.viewer,
             id,
             (self.at, &intent),
             &self.revisions,

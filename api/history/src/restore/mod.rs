@@ -15,6 +15,7 @@ mod reallocate;
 mod report;
 mod request;
 mod resume;
+mod rights;
 mod scope;
 mod sink;
 mod step;

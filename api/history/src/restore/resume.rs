@@ -2,13 +2,13 @@
 
 use super::report::Report;
 use super::step::{Action, Restored};
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{past_error, propose_error};
 use eventstore::{Cause, Event, Intent, Key, Object, Outcome};
 use eventstore_disk::Store;
 use kinds::error::StatusError;
 use replica::Request;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -29,6 +29,7 @@ pub(super) struct Progress {
 /// What was done, and the request with which it goes on.
 pub(super) async fn begin(
     call: &RequestContext,
+    viewer: &Viewer,
     id: Uuid,
     (at, intent): (u64, &Intent),
     report: &mut Report,
@@ -36,7 +37,14 @@ pub(super) async fn begin(
     // An event of it may be on its way into the log yet.
     let decided = call.replica().decided(call.deadline).await;
     decided.map_err(propose_error)?;
-    let done = done(call.replica().store(), id, (at, intent), &[], report)?;
+    let done = done(
+        call.replica().store(),
+        viewer,
+        id,
+        (at, intent),
+        &[],
+        report,
+    )?;
     let own = call.request();
     let last = done.last_try.unwrap_or_default() / TRIES_APART;
     let place = last + 1 + call.replica().ids().below(PLACES) as u32;
@@ -55,6 +63,7 @@ pub(super) async fn begin(
 /// What was done as of a revision under an id, but for the events that are known.
 pub(super) fn done(
     store: &Store,
+    viewer: &Viewer,
     id: Uuid,
     (at, intent): (u64, &Intent),
     known: &[u64],
@@ -75,12 +84,13 @@ pub(super) fn done(
     for last in accepted {
         let event = store.event_at(last).map_err(past_error)?;
         let event = event.filter(|event| event.envelope.intent == *intent);
+        let event = event.filter(|it| viewer.is_administrator() || viewer.is(&it.envelope.actor));
         let event = event.ok_or_else(|| {
             StatusError::bad_request(format!("{id} is not the id of a restore to revision {at}"))
         })?;
         done.revisions.push(last);
         for (key, (before, after)) in objects(&event) {
-            let action = show(key, before, after, report);
+            let action = show(viewer, key, before, after, report);
             done.restored.insert(key.clone(), action);
         }
     }
@@ -100,15 +110,22 @@ fn objects(event: &Event) -> BTreeMap<&Key, (Version<'_>, Version<'_>)> {
     objects
 }
 
-fn show(key: &Key, before: Version, after: Version, report: &mut Report) -> Action {
-    let value = |version: Version| version.map_or(Value::Null, |object| object.to_value());
-    let (old, new) = (value(before), value(after));
+fn show(
+    viewer: &Viewer,
+    key: &Key,
+    before: Version,
+    after: Version,
+    report: &mut Report,
+) -> Action {
+    let (old, new) = viewer.open_change(before.map(AsRef::as_ref), after.map(AsRef::as_ref));
     let living = after.is_some_and(|object| !object.is_terminating());
     let action = match (before.is_some(), living) {
         (true, true) => Action::Update,
         (true, false) => Action::Delete,
         (false, _) => Action::Create,
     };
-    report.push(key, action, &action.diff(&old, &new));
+    if viewer.sees(key) {
+        report.push(key, action, &action.diff(&old, &new));
+    }
     action
 }

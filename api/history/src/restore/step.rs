@@ -3,6 +3,7 @@
 use crate::audit::diff::{full_diff, without_noise};
 use eventstore::{Change, Expectation, Key, encode};
 use kinds::restore::RestoreOrder;
+use kinds::write::Write;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -33,6 +34,8 @@ pub(super) struct Step {
     pub changes: Vec<Change>,
     /// The step releases a claim that another step takes, or the reverse. All such steps go into one event.
     pub swaps_claims: bool,
+    /// Kept if it must still be admitted as the user's own request.
+    pub write: Option<Box<Write>>,
 }
 
 impl Step {

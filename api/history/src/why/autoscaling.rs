@@ -1,6 +1,7 @@
 //! The last time that an autoscaler scaled an object. Its chain of causes leads to the reading.
 
 use super::chain;
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Actor, Key, Object};
@@ -15,6 +16,7 @@ const MAX_VERSIONS: usize = 1_024;
 /// `{"chain", "complete"}`. None unless an autoscaler targets the object and has scaled it lately.
 pub(super) fn last_rescale(
     call: &RequestContext,
+    viewer: &Viewer,
     world: &World,
     key: &Key,
 ) -> Result<Option<Value>, StatusError> {
@@ -38,7 +40,7 @@ pub(super) fn last_rescale(
         };
         if matches!(&event.envelope.actor, Actor::Reconciler { name, .. } if *name == autoscaler::NAME)
         {
-            return chain(call, key.clone(), version.revision).map(Some);
+            return chain(call, viewer, key.clone(), version.revision).map(Some);
         }
     }
     Ok(None)

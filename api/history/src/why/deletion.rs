@@ -3,17 +3,23 @@
 //! An event's cause is only the change that woke a controller, which may be an unrelated one. So where the intent tells what the controller
 //! acted on, such as an owner's deletion or a node's taint, that is the previous link.
 
-use super::{LINKS_MAX, eviction, link};
+use super::{LINKS_MAX, eviction, link, links};
 use crate::audit::changes::deleter::Deleters;
 use crate::audit::event_json::Restores;
 use crate::audit::mask;
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use eventstore::{Actor, Event, EventKind, Key};
 use eventstore_disk::{ReadError, Store};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// `{"chain", "complete"}` of the last deletion that started up to revision `to`. Null if it has been pruned.
-pub(super) fn of(call: &RequestContext, key: &Key, to: u64) -> Result<Value, ReadError> {
+pub(super) fn of(
+    call: &RequestContext,
+    viewer: &Viewer,
+    key: &Key,
+    to: u64,
+) -> Result<Value, ReadError> {
     let store = call.replica().store();
     let mut deleters = Deleters::new(store, &call.catalog);
     let Some(start) = deleters.last_deletion(key, to, &mut 0)? else {
@@ -26,7 +32,10 @@ pub(super) fn of(call: &RequestContext, key: &Key, to: u64) -> Result<Value, Rea
             Ok(None) | Err(ReadError::Compacted { .. }) => break,
             Err(error) => return Err(error),
         };
-        let mut item = link(&Restores::default(), &event, revision, None);
+        if !viewer.sees_event(&event.envelope) {
+            return Ok(links(chain, false, true));
+        }
+        let mut item = link(viewer, &Restores::default(), &event, revision, None);
         let resource = item["key"]["resource"].as_str().unwrap_or_default();
         if let Some(kind) = call.catalog.by_resource(resource)
             && !call.query.flag("showSecrets")
@@ -40,7 +49,7 @@ pub(super) fn of(call: &RequestContext, key: &Key, to: u64) -> Result<Value, Rea
             previous => previous?.filter(|cause| (1..event.envelope.first).contains(cause)),
         };
     }
-    Ok(json!({"chain": chain, "complete": next.is_none()}))
+    Ok(links(chain, next.is_none(), false))
 }
 
 /// The revision that led to the event's change at `revision`.

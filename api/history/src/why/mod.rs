@@ -2,6 +2,7 @@
 //!
 //! A controller's event names the revision that triggered it, and the event with that revision is the previous link. An event of a user, an
 //! agent or a server has no cause and ends the chain. If the chain reaches the horizon, the links up to there are returned.
+//! It also ends before an event that the caller does not see.
 //! `state` adds the object's present state. docs/debugging.md describes the fields.
 
 mod autoscaling;
@@ -11,7 +12,8 @@ mod pod;
 mod state;
 
 use crate::audit::event_json::{self, Restores};
-use crate::audit::query::{before_horizon, named, number};
+use crate::audit::query::{before_horizon, named, number, unseen_revision};
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, Event, Folded, Key};
@@ -25,13 +27,14 @@ const LINKS_MAX: usize = 64;
 const VERSIONS: usize = 256;
 
 /// `?resource=&namespace=&name=[&revision=][&state=true][&showSecrets=true]`
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let view = call
         .replica()
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
     let (kind, key) = named(call)?;
+    viewer.require(&key).await?;
     let revision = number(call, "revision")?;
     let wants_state = call.query.flag("state");
     let created = match revision.is_none() || wants_state {
@@ -39,7 +42,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         false => None,
     };
     let state = match wants_state {
-        true => Some(state::of(call, &view, &key, created).await?),
+        true => Some(state::of(call, viewer, &view, &key, created).await?),
         false => None,
     };
     // An object whose changes are all pruned may still have a state to explain.
@@ -47,7 +50,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         .as_ref()
         .is_some_and(|state| !state["waiting"][0].is_null() || !state["scheduling"].is_null());
     let mut answer = match revision.or(created) {
-        Some(start) => chain(call, key, start)?,
+        Some(start) => chain(call, viewer, key, start)?,
         None if has_state => json!({"chain": [], "complete": false}),
         None => {
             before_horizon(call, &key)?;
@@ -61,10 +64,15 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
 }
 
 /// `{"chain", "complete"}`, from the object's change at revision `start`.
-fn chain(call: &RequestContext, key: Key, start: u64) -> Result<Value, StatusError> {
+fn chain(
+    call: &RequestContext,
+    viewer: &Viewer,
+    key: Key,
+    start: u64,
+) -> Result<Value, StatusError> {
     let mut events = Vec::new();
     let (mut revision, mut wanted) = (start, Some(key));
-    let mut ended = false;
+    let (mut ended, mut is_forbidden) = (false, false);
     while events.len() < LINKS_MAX {
         let event = match call.replica().store().event_at(revision) {
             Ok(Some(event)) => event,
@@ -72,6 +80,13 @@ fn chain(call: &RequestContext, key: Key, start: u64) -> Result<Value, StatusErr
             Err(ReadError::Compacted { .. }) if !events.is_empty() => break,
             Err(error) => return Err(past_error(error)),
         };
+        if !viewer.sees_event(&event.envelope) {
+            if events.is_empty() {
+                return Err(unseen_revision(call, revision));
+            }
+            is_forbidden = true;
+            break;
+        }
         let Envelope { cause, first, .. } = event.envelope;
         let cause = cause.revision;
         events.push((event, revision, wanted));
@@ -87,9 +102,18 @@ fn chain(call: &RequestContext, key: Key, start: u64) -> Result<Value, StatusErr
     let restores = restores.map_err(|error| past_error(error.into()))?;
     let chain: Vec<Value> = events
         .iter()
-        .map(|(event, revision, wanted)| link(&restores, event, *revision, wanted.as_ref()))
+        .map(|(event, revision, wanted)| link(viewer, &restores, event, *revision, wanted.as_ref()))
         .collect();
-    Ok(json!({"chain": chain, "complete": ended}))
+    Ok(links(chain, ended, is_forbidden))
+}
+
+/// `is_forbidden`: the last link has a cause that the caller does not see.
+fn links(chain: Vec<Value>, is_complete: bool, is_forbidden: bool) -> Value {
+    let mut links = json!({"chain": chain, "complete": is_complete});
+    if is_forbidden {
+        links["forbidden"] = json!(true);
+    }
+    links
 }
 
 /// The revision of the object's last creation; None: it was never there, as far as history reaches.
@@ -116,16 +140,26 @@ fn created(call: &RequestContext, key: &Key) -> Result<Option<u64>, StatusError>
     }
 }
 
-/// The event, with the change that is meant: the key's, or the revision's, or the first that is not hidden.
-fn link(restores: &Restores, event: &Event, revision: u64, wanted: Option<&Key>) -> Value {
-    let own = restores.item(&event.envelope);
-    let by = |meant: &dyn Fn(&Folded) -> bool| event.objects.iter().find(|folded| meant(folded));
+/// The event, with the change that is meant: the key's, or the revision's, or the first that is not hidden. The caller must see it.
+fn link(
+    viewer: &Viewer,
+    restores: &Restores,
+    event: &Event,
+    revision: u64,
+    wanted: Option<&Key>,
+) -> Value {
+    let own = restores.item(viewer, &event.envelope);
+    let by = |meant: &dyn Fn(&Folded) -> bool| {
+        let mut changes = event.objects.iter();
+        changes.find(|folded| meant(folded) && viewer.sees(&folded.key))
+    };
     let meant = wanted
         .and_then(|key| by(&|folded| folded.key == *key))
         .or_else(|| by(&|folded| folded.revision == revision && !folded.key.hidden()))
         .or_else(|| by(&|folded| !folded.key.hidden()));
     match meant {
         Some(folded) => event_json::with_change(
+            viewer,
             own,
             &folded.key,
             folded.revision,

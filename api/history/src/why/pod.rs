@@ -1,6 +1,7 @@
 //! The state of a pod: how the scheduler filters and scores the nodes for it, and what its node waits for.
 
 use crate::audit::event_json;
+use crate::audit::viewer::Viewer;
 use crate::replay::{NoTrace, Source, trace_bind};
 use eventstore::{Actor, Envelope, Intent, Key, Time, View};
 use eventstore_disk::{ReadError, Store};
@@ -14,18 +15,23 @@ use tokio::time::Instant;
 const MAX_BATCHES: usize = 256;
 const BATCH_BYTES: usize = 8 << 10;
 const MAX_CONTAINERS: usize = 20;
+/// A trace names nodes and tells how full they are.
+const NODES_FORBIDDEN: &str = "forbidden";
 
 pub(super) fn is_bound(world: &World, key: &Key) -> bool {
     world.pod(key).is_some_and(|(_, pod)| pod.node.is_some())
 }
 
 /// None unless the scheduler is looking for a node for the pod.
-pub(super) fn pending(world: &World, key: &Key, now: Time) -> Option<Value> {
+pub(super) fn pending(viewer: &Viewer, world: &World, key: &Key, now: Time) -> Option<Value> {
     let trace = Scheduler::default().trace_pending(world, key, now)?;
-    Some(json!({"node": null, "bind": null, "trace": trace_json(&trace), "noTrace": null}))
+    let trace = viewer.sees_nodes().then(|| trace_json(&trace));
+    let no_trace = trace.is_none().then_some(NODES_FORBIDDEN);
+    Some(json!({"node": null, "bind": null, "trace": trace, "noTrace": no_trace}))
 }
 
 pub(super) fn bound(
+    viewer: &Viewer,
     store: &Store,
     view: &View,
     key: &Key,
@@ -45,6 +51,7 @@ pub(super) fn bound(
         is_cancelled: &|| Instant::now() >= deadline,
     };
     let trace = match &bind {
+        _ if !viewer.sees_nodes() => Err(NODES_FORBIDDEN),
         Some(bind) if matches!(bind.actor, Actor::Reconciler { .. }) => {
             trace_bind(source, bind, key)?.map_err(|reason| match reason {
                 NoTrace::Pruned => "pruned",
@@ -57,8 +64,10 @@ pub(super) fn bound(
         _ => Err("notScheduled"),
     };
     let bind = bind.map(|bind| {
-        let mut item = event_json::of_envelope(&bind);
-        if let Intent::Bind { reason, .. } = &bind.intent {
+        let mut item = event_json::of_envelope(viewer, &bind);
+        if let Intent::Bind { reason, .. } = &bind.intent
+            && viewer.sees_nodes()
+        {
             item.insert("reason".into(), json!(reason.as_str()));
         }
         item

@@ -1,6 +1,7 @@
 //! The present state of an object: how it came to be deleted, what it waits for, and how it was scheduled.
 
 use super::{autoscaling, deletion, pod};
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Key, View};
@@ -24,6 +25,7 @@ static RUNNING: Semaphore = Semaphore::const_new(MAX_EXPLANATIONS);
 /// `created` is the revision of the object's creation, or of its oldest retained change.
 pub(super) async fn of(
     call: &RequestContext,
+    viewer: &Viewer,
     view: &View,
     key: &Key,
     created: Option<u64>,
@@ -33,7 +35,7 @@ pub(super) async fn of(
         json!({"exists": object.is_some(), "deletion": null, "waiting": [], "scheduling": null});
     if object.is_none_or(|object| object.is_terminating()) {
         state["deletion"] =
-            blocking(|| deletion::of(call, key, view.revision)).map_err(past_error)?;
+            blocking(|| deletion::of(call, viewer, key, view.revision)).map_err(past_error)?;
     }
     if object.is_none() {
         return Ok(state);
@@ -45,16 +47,16 @@ pub(super) async fn of(
     })?;
     blocking(|| {
         let world = World::from_view(view, &all_indexes());
-        state["waiting"] = Value::Array(waiting(&world, key, view));
-        if let Some(rescale) = autoscaling::last_rescale(call, &world, key)? {
+        state["waiting"] = Value::Array(waiting(viewer, &world, key, view));
+        if let Some(rescale) = autoscaling::last_rescale(call, viewer, &world, key)? {
             state["autoscaling"] = rescale;
         }
-        state["scheduling"] = match pod::pending(&world, key, view.clock) {
+        state["scheduling"] = match pod::pending(viewer, &world, key, view.clock) {
             Some(pending) => pending,
             None if pod::is_bound(&world, key) => {
                 drop(world);
                 let store = call.replica().store();
-                pod::bound(store, view, key, created, deadline).map_err(past_error)?
+                pod::bound(viewer, store, view, key, created, deadline).map_err(past_error)?
             }
             None => Value::Null,
         };
@@ -62,13 +64,13 @@ pub(super) async fn of(
     })
 }
 
-fn waiting(world: &World, key: &Key, view: &View) -> Vec<Value> {
+fn waiting(viewer: &Viewer, world: &World, key: &Key, view: &View) -> Vec<Value> {
     let config = world.config().and_then(|stored| Config::read(stored));
     let reconcilers = reconcilers::all(&config.unwrap_or_default());
     let reasons = reconcilers::waiting_for(&reconcilers, world, key, view.clock);
     let of_reconciler = |(name, waiting): &(&str, Waiting)| {
         let actor = json!({"kind": "reconciler", "name": name});
-        reason(actor, waiting.name(), waiting.to_string())
+        reason(actor, waiting.name(), viewer.waiting_text(key, waiting))
     };
     let mut items = Vec::from_iter(reasons.iter().map(of_reconciler));
     if let Some(cached) = world.get(key) {

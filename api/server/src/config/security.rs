@@ -2,6 +2,7 @@
 
 #[derive(Clone, Debug, Default)]
 pub struct SecurityConfig {
+    pub audit: super::audit::AuditConfig,
     pub signing: super::SigningConfig,
     pub authentication: super::AuthenticationConfig,
     pub authorization: super::AuthorizationConfig,

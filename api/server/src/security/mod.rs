@@ -1,5 +1,6 @@
 //! Builds authentication, authorization and audit from a server's configuration.
 
+mod audit;
 mod authorization;
 pub(crate) mod reload;
 pub(crate) mod remote;
@@ -16,6 +17,7 @@ pub(crate) fn start(
     background: &mut Vec<AbortHandle>,
 ) -> Result<Security, String> {
     Ok(Security {
+        audit: audit::start(&config.security.audit, background)?.into(),
         authorizers: authorization::start(&config.security.authorization, background)?,
         ..Security::default()
     })

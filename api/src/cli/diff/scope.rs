@@ -13,7 +13,7 @@ use crate::output;
 pub async fn run(
     client: &Client,
     args: &Args,
-    kind: Option<&str>,
+    (kind, name): (Option<&str>, &str),
     moments: &Moments,
 ) -> Result<()> {
     let namespace = args.namespace.as_deref().or(client.namespace.as_deref());
@@ -22,12 +22,13 @@ pub async fn run(
         false => namespace.unwrap_or("default"),
     };
     let path = format!(
-        "/reckon/v1/diff?from={}&to={}&namespace={}&resource={}&observed={}&managedFields={}&showSecrets={}",
+        "/reckon/v1/diff?from={}&to={}&namespace={}&resource={}&name={}&observed={}&managedFields={}&showSecrets={}",
         escape(&moments.from),
         escape(moments.to.as_deref().unwrap_or_default()),
         escape(namespace),
         escape(kind.unwrap_or_default()),
-        args.show_observed,
+        escape(name),
+        args.show_observed || !name.is_empty(),
         args.show_managed_fields,
         args.show_secrets
     );

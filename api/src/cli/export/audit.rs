@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 
 use eventstore::Time;
+use history::audit::{AuditEvent, AuditLevel};
 use serde_json::{Value, json};
 
 use super::writer::{JsonLines, Writer};
@@ -29,26 +30,28 @@ fn event(change: &Value) -> Value {
     let time = Time::parse(text(&change["time"])).map(Time::micro);
     let address = text(&actor["address"]).parse::<SocketAddr>().ok();
     let is_created = verb == "create" || change["change"] == "created";
-    let has_object = change["object"].is_object();
-    without_empty(json!({
-        "kind": "Event",
-        "apiVersion": "audit.k8s.io/v1",
-        "level": if has_object { "RequestResponse" } else { "Metadata" },
-        "auditID": change["id"],
-        "stage": "ResponseComplete",
-        "requestURI": uri(change, verb, subresource),
-        "verb": verb,
-        "user": user,
-        "impersonatedUser": impersonated,
-        "sourceIPs": address.map(|address| [address.ip().to_canonical().to_string()]),
-        "userAgent": actor["client"],
-        "objectRef": object_reference(change, subresource),
-        "responseStatus": {"metadata": {}, "code": if is_created { 201 } else { 200 }},
-        "responseObject": change["object"],
-        "requestReceivedTimestamp": time,
-        "stageTimestamp": time,
-        "annotations": annotations(change),
-    }))
+    let time = time.unwrap_or_default();
+    let event = AuditEvent {
+        level: match change["object"].is_object() {
+            true => AuditLevel::RequestResponse,
+            false => AuditLevel::Metadata,
+        },
+        audit_id: text(&change["id"]).to_owned(),
+        request_uri: uri(change, verb, subresource),
+        verb: verb.to_owned(),
+        user,
+        impersonated_user: impersonated,
+        source_ips: address.map(|address| vec![address.ip().to_canonical().to_string()]),
+        user_agent: text(&actor["client"]).to_owned(),
+        object_ref: json!(object_reference(change, subresource)),
+        response_status: json!({"metadata": {}, "code": if is_created { 201 } else { 200 }}),
+        response_object: change["object"].clone(),
+        request_received_timestamp: time.clone(),
+        stage_timestamp: time,
+        annotations: annotations(change),
+        ..AuditEvent::default()
+    };
+    event.to_value()
 }
 
 /// The verb and subresource of the request that makes such a change in Kubernetes.
@@ -111,7 +114,7 @@ fn uri(change: &Value, verb: &str, subresource: &str) -> String {
 
 fn object_reference(change: &Value, subresource: &str) -> Option<Value> {
     let (group, version, plural) = resource(change)?;
-    Some(without_empty(json!({
+    Some(json!({
         "resource": plural,
         "namespace": change["key"]["namespace"],
         "name": change["key"]["name"],
@@ -120,26 +123,19 @@ fn object_reference(change: &Value, subresource: &str) -> Option<Value> {
         "apiVersion": version,
         "resourceVersion": change["changeRevision"].to_string(),
         "subresource": subresource,
-    })))
+    }))
 }
 
 fn annotations(change: &Value) -> Value {
     let deleter = &change["deletedBy"]["actor"];
     let happened = change["key"].is_null().then_some(&change["happened"]);
-    without_empty(json!({
+    json!({
         "reckon.dev/revision": change["changeRevision"].to_string(),
         "reckon.dev/intent": change["intentText"],
         "reckon.dev/happened": happened,
         "reckon.dev/deleted-by": deleter["name"],
         "reckon.dev/deleted-by-impersonator": deleter["impersonator"],
-    }))
-}
-
-fn without_empty(mut object: Value) -> Value {
-    if let Some(fields) = object.as_object_mut() {
-        fields.retain(|_, value| !value.is_null() && *value != "");
-    }
-    object
+    })
 }
 
 fn text(value: &Value) -> &str {

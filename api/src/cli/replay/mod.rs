@@ -45,8 +45,8 @@ pub struct Args {
     /// Show the decisions that concern this object, and stop after the first round in which one writes or waits
     #[arg(long, value_name = "KIND/NAME", num_args = 1..=2, action = clap::ArgAction::Set)]
     break_on: Vec<String>,
-    /// The namespace of the --break-on object [default: the namespace of the kubeconfig context, or 'default']
-    #[arg(short, long, requires = "break_on")]
+    /// The namespace of the --break-on object, and the one in which you may replay [default: the namespace of the kubeconfig context]
+    #[arg(short, long)]
     namespace: Option<String>,
     /// Show the decisions of this controller, such as deployment, replicaset or scheduler
     #[arg(long, value_name = "NAME")]

@@ -121,6 +121,9 @@ fn cause(event: &Value) -> String {
     if revision.is_null() {
         return "no recorded change".to_owned();
     }
+    if event["forbidden"] == true {
+        return format!("revision {revision}, which you may not read");
+    }
     if event["actor"].is_null() {
         return format!("revision {revision}, which is no longer in the history");
     }

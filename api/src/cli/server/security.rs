@@ -1,5 +1,6 @@
 //! The flags for authentication, authorization, encryption and audit.
 
+mod audit;
 mod authorization;
 mod signing;
 
@@ -7,6 +8,8 @@ use server::config::SecurityConfig;
 
 #[derive(clap::Args)]
 pub struct SecurityArgs {
+    #[command(flatten)]
+    audit: audit::AuditArgs,
     #[command(flatten)]
     authorization: authorization::AuthorizationArgs,
     #[command(flatten)]
@@ -16,6 +19,7 @@ pub struct SecurityArgs {
 impl SecurityArgs {
     pub fn config(&self) -> SecurityConfig {
         SecurityConfig {
+            audit: self.audit.config(),
             authorization: self.authorization.config(),
             signing: self.signing.config(),
             ..SecurityConfig::default()
@@ -24,6 +28,11 @@ impl SecurityArgs {
 
     /// As flags again, for the servers of `reckon up`.
     pub fn flags(&self) -> Vec<(&'static str, Option<String>)> {
-        [self.authorization.flags(), self.signing.flags()].concat()
+        [
+            self.authorization.flags(),
+            self.signing.flags(),
+            self.audit.flags(),
+        ]
+        .concat()
     }
 }

@@ -36,7 +36,9 @@ pub fn scheduling(scheduling: &Value) -> String {
             "\nBound to {node} in revision {revision} at {} by {by}\n",
             time(bind)
         );
-        text += &format!("    {}\n", plain(&bind["reason"]));
+        if !bind["reason"].is_null() {
+            text += &format!("    {}\n", plain(&bind["reason"]));
+        }
     } else if !node.is_empty() {
         text += &format!("\nOn the node {node}\n");
     }
@@ -47,6 +49,7 @@ pub fn scheduling(scheduling: &Value) -> String {
             "notReproduced" => "deciding the round again does not give this bind",
             "timedOut" => "reading the cluster as of that round took too long",
             "notScheduled" => "the scheduler did not choose the node",
+            "forbidden" => "you may not list nodes",
             other => other,
         };
         text += &format!("    No scores, because {}.\n", escape(reason));

@@ -1,3 +1,4 @@
 //! Authentication, authorization, admission, encryption and audit.
 
 mod certificates;
+mod history;

@@ -5,6 +5,7 @@
 use super::range::Revisions;
 use super::request::Search;
 use super::scan::{self, Page};
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use bytes::Bytes;
@@ -60,7 +61,13 @@ async fn next_page(
         if let Some(why) = replica.fenced() {
             return Err(StatusError::service_unavailable(why.to_string()));
         }
-        let page = scan::page(call, search, rest)?;
+        // A right that is revoked ends with the next page.
+        let viewer = Viewer::without_waiting(call).await;
+        search.authorize(&viewer).await?;
+        let mut page = scan::page(call, &viewer, search, rest)?;
+        while viewer.confirm().await {
+            page = scan::page(call, &viewer, search, rest)?;
+        }
         if !page.is_empty() || Instant::now() >= heartbeat {
             return Ok(page);
         }

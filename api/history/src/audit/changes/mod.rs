@@ -12,18 +12,20 @@ mod request;
 mod scan;
 mod verb;
 
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use kinds::error::StatusError;
 use range::Revisions;
 use request::Search;
 
-pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let search = Search::parse(call)?;
+    search.authorize(viewer).await?;
     let view = call.replica().linearizable(call.deadline).await;
     let view = view.map_err(|error| unavailable(&error))?;
     let revisions = Revisions::of(call, &search, &view)?;
-    let page = scan::page(call, &search, revisions)?;
+    let page = scan::page(call, viewer, &search, revisions)?;
     if search.follow {
         return Ok(follow::stream(call, search, page));
     }

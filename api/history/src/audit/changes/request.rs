@@ -4,6 +4,7 @@ use super::field::FieldPath;
 use super::filter::Filter;
 use super::verb::Verb;
 use crate::audit::query::{kind, number};
+use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use kinds::error::StatusError;
 use seams::Order;
@@ -76,6 +77,18 @@ impl Search {
             show_secrets: query.flag("showSecrets"),
             objects: query.flag("objects"),
         })
+    }
+
+    /// A search for one object, or for one kind in one namespace, is refused if the caller may not read it. A wider one leaves that out.
+    pub async fn authorize(&self, viewer: &Viewer) -> Result<(), StatusError> {
+        let filter = &self.filter;
+        match (filter.key(), &filter.resource, &filter.namespace) {
+            (Some(key), ..) => viewer.require(&key).await,
+            (_, Some(resource), Some(namespace)) => {
+                viewer.require_collection(resource, namespace).await
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -8,10 +8,11 @@ use super::range::{Revisions, before_horizon};
 use super::request::Search;
 use super::verb::Verb;
 use crate::audit::diff::full_diff;
+use crate::audit::viewer::Viewer;
 use apiserver::catalogs::Catalogs;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use eventstore::{ChangeRecord, Envelope, Object, Retention};
+use eventstore::{ChangeRecord, Envelope, Retention};
 use eventstore_disk::{ReadError, Store};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
@@ -61,6 +62,7 @@ impl Page {
 
 pub(super) fn page(
     call: &RequestContext,
+    viewer: &Viewer,
     search: &Search,
     revisions: Revisions,
 ) -> Result<Page, StatusError> {
@@ -78,6 +80,7 @@ pub(super) fn page(
             return Err(before_horizon("the start of the search", horizon));
         }
         let mut scan = Scan {
+            viewer,
             store,
             catalogs,
             catalog: &catalog,
@@ -104,6 +107,7 @@ pub(super) fn page(
 }
 
 struct Scan<'a> {
+    viewer: &'a Viewer,
     store: &'a Store,
     catalogs: &'a Catalogs,
     catalog: &'a Arc<Catalog>,
@@ -159,7 +163,10 @@ impl Scan<'_> {
                     Order::Ascending => &records[step],
                     Order::Descending => &records[records.len() - 1 - step],
                 };
-                if !self.page.rest.contains(record.revision) || !filter.matches_key(&record.key) {
+                if !self.page.rest.contains(record.revision)
+                    || !filter.matches_key(&record.key)
+                    || !self.viewer.sees(&record.key)
+                {
                     continue;
                 }
                 if self.is_full() {
@@ -169,11 +176,16 @@ impl Scan<'_> {
                 self.advance(record.revision, record.revision);
             }
             let verb = Verb::of(event, None);
-            if filter.matches_without_object(event) && filter.matches_verb(verb) {
+            if self.viewer.sees_everything()
+                && filter.matches_without_object(event)
+                && filter.matches_verb(verb)
+            {
                 if self.is_full() {
                     return Ok(false);
                 }
-                self.page.items.push(item::without_object(event, verb));
+                self.page
+                    .items
+                    .push(item::without_object(self.viewer, event, verb));
             }
         }
         self.advance(event.first, event.last);
@@ -225,7 +237,9 @@ impl Scan<'_> {
                     object: search.objects.then_some(last_version),
                     deleted_by,
                 };
-                self.page.items.push(item.into_json(search.show_secrets));
+                self.page
+                    .items
+                    .push(item.into_json(self.viewer, search.show_secrets));
             }
         }
         Ok(())
@@ -234,12 +248,10 @@ impl Scan<'_> {
     /// The versions before and after a change; an absent one is null.
     fn read_objects(&mut self, record: &ChangeRecord) -> Result<(Value, Value), ReadError> {
         let change = self.store.change_objects(record)?;
-        let mut parse = |object: Option<Arc<Object>>| {
-            object.map_or(Value::Null, |object| {
-                self.cost += SEEK_COST + PARSE_COST * object.bytes.len();
-                object.to_value()
-            })
-        };
-        Ok((parse(change.before), parse(change.after)))
+        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        for object in before.into_iter().chain(after) {
+            self.cost += SEEK_COST + PARSE_COST * object.bytes.len();
+        }
+        Ok(self.viewer.open_change(before, after))
     }
 }

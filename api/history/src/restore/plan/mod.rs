@@ -16,6 +16,7 @@ mod volume_data;
 use super::definitions::{definition_key, kind_for};
 use super::owners::{self, Owner};
 use super::reallocate;
+use super::rights::{Rights, SECRET_NEEDS_RIGHT};
 use super::scope::Scope;
 use super::step::{Action, Note, Plan, Restored, Step};
 use apiserver::registry::read_at::Moment;
@@ -26,6 +27,8 @@ use kinds::error::StatusError;
 use kinds::kind::{Kind, Nature};
 use kinds::write::{Effect, Environment, Overlay, Refusal, Transaction, Write};
 use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use types::deletion::{DeleteOptions, Propagation};
 use types::json::{items, text};
 use types::write::Operation;
@@ -33,9 +36,12 @@ use types::write::Operation;
 const CONTROLLED: &str = "the object is managed by a controller; restore its owner instead";
 const NAMESPACE_TERMINATING: &str = "its namespace is being deleted";
 
+type Objects = BTreeMap<Key, Arc<Object>>;
+
 pub(super) struct Inputs<'a> {
     /// With `Origin::Restore`: the write path validates and allocates, and does not mutate.
     pub env: &'a Environment,
+    pub rights: &'a Rights,
     pub catalog: &'a Catalog,
     pub view: &'a View,
     pub past: &'a Moment,
@@ -105,6 +111,8 @@ impl Planner<'_> {
         let mut past = scope.objects(self.inputs.past, kind)?;
         // An object that was terminating was no longer desired.
         past.retain(|_, object| !object.is_terminating());
+        let mut live = scope.objects(&Moment::now(view.clone()), kind)?;
+        self.keep_readable(&mut past, &mut live);
         // The objects may not fit the definition that stays.
         if let Some(definition) = definition_key(kind)
             && self.plan.skipped.iter().any(|note| note.key == definition)
@@ -117,7 +125,7 @@ impl Planner<'_> {
             return Ok(());
         }
         let mut claim_updates = Vec::new();
-        for (key, current) in scope.objects(&Moment::now(view.clone()), kind)? {
+        for (key, current) in live {
             match (past.remove(&key), restored.get(&key)) {
                 (Some(past), Some(Action::Create | Action::Update))
                     if !current.is_terminating() =>
@@ -150,6 +158,24 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// Leaves out the objects that the user may not read. A Secret's values are not even compared, which would test a guess.
+    fn keep_readable(&mut self, past: &mut Objects, live: &mut Objects) {
+        let viewer = &self.inputs.rights.viewer;
+        if viewer.is_administrator() {
+            return;
+        }
+        past.retain(|key, _| viewer.sees(key));
+        live.retain(|key, _| viewer.sees(key));
+        let keys = past.keys().chain(live.keys());
+        let secrets = Vec::from_iter(keys.filter(|key| viewer.masks(key)).cloned());
+        for key in secrets {
+            let [was, is] = [past.remove(&key), live.remove(&key)];
+            if was.map(|it| it.revision()) != is.map(|it| it.revision()) {
+                self.skip(&key, SECRET_NEEDS_RIGHT);
+            }
+        }
+    }
+
     fn delete(&mut self, kind: &Kind, current: &Object) {
         let key = &current.key;
         // The contents of a terminating namespace are deleted anyway.
@@ -172,6 +198,7 @@ impl Planner<'_> {
 
     /// The object as the write path prepares and validates it, before allocation.
     fn prepared(&self, write: Write) -> Result<Value, Refusal> {
+        self.inputs.rights.check_write(&write)?;
         let transaction = Transaction::new(self.inputs.env, self.overlay.clone());
         let mut pending = transaction.begin(write)?;
         transaction.validate(&mut pending)?;
@@ -182,6 +209,9 @@ impl Planner<'_> {
     fn admit(&self, action: Action, write: Write) -> Result<Option<(Step, Overlay)>, Refusal> {
         let order = write.kind.strategy.restore().order();
         let mut transaction = Transaction::new(self.inputs.env, self.overlay.clone());
+        self.inputs.rights.check_write(&write)?;
+        let is_administrator = self.inputs.rights.viewer.is_administrator();
+        let kept = (!is_administrator).then(|| Box::new(write.clone()));
         let written = transaction.write(write)?;
         if written.effect == Effect::Unchanged {
             return Ok(None);
@@ -196,6 +226,7 @@ impl Planner<'_> {
             expectations: prepared.expectations,
             changes: prepared.changes,
             swaps_claims: false,
+            write: kept,
         };
         Ok(Some((step, prepared.overlay)))
     }

@@ -63,6 +63,13 @@ impl Planner<'_> {
             } else {
                 continue;
             };
+            if !inputs.rights.viewer.sees(key) {
+                let text = format!(
+                    "the restore removes or brings back a claim, and would have to update its PersistentVolume to keep the data; \
+                     ask a cluster administrator, restore single objects, or see {FLAG}"
+                );
+                return Err(StatusError::forbidden("", VOLUMES, "", &text));
+            }
             volumes::retain(&mut new);
             let write = Write::new(kind, key.clone(), Operation::Update(new));
             let admitted = self.admit(Action::Update, write).map_err(|refusal| {

@@ -8,6 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::cli::resource::escape;
 use crate::client::{Client, Lines, RequestError, Server};
 use crate::output;
 
@@ -142,9 +143,12 @@ impl Restore {
             true => "/reckon/v1/restore/upload?lines=true",
             false => "/reckon/v1/restore?lines=true",
         };
+        // The server authorizes the request by its query, before it reads the body.
+        let namespace = escape(self.asked["namespace"].as_str().unwrap_or_default());
+        let path = format!("{path}&namespace={namespace}");
         let body = self.asked.to_string().into();
         let was_asked = std::mem::replace(&mut self.is_asked, true);
-        let answer = server.exchange(Method::POST, path, body).await;
+        let answer = server.exchange(Method::POST, &path, body).await;
         let answer = answer.inspect_err(|failure| {
             let did_nothing = match failure {
                 RequestError::Rejected { .. } | RequestError::Diverged { .. } => true,

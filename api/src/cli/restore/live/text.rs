@@ -38,6 +38,9 @@ pub fn render(answer: &Value) -> String {
             "{restored} to revision {at}; written as revision {revisions}."
         ));
     }
+    if answer["onlyReadable"] == true {
+        lines.push("Only the kinds of objects that you may list were compared.".to_owned());
+    }
     lines.join("\n") + "\n"
 }
 

@@ -1,0 +1,106 @@
+//! What a restore by a user who is not a cluster administrator must pass, beyond the checks of every restore.
+//!
+//! The user needs the right to each write. A restore skips quotas, limit ranges and webhooks, so each write is also admitted as a
+//! dry run of that user's own request.
+
+use super::step::{Note, Step};
+use crate::audit::viewer::{Viewer, access_to};
+use apiserver::filters::authorization::{authorize, forbidden};
+use apiserver::filters::own_routes::{HISTORY, RESTORES, own};
+use apiserver::registry::Webhooks;
+use apiserver::request::RequestContext;
+use apiserver::request::limits::REQUEST_TIMEOUT;
+use eventstore::{Key, View};
+use kinds::access::Decision;
+use kinds::error::StatusError;
+use kinds::write::{Origin, Overlay, Refusal, Stage, Transaction, Write};
+use std::collections::BTreeMap;
+use tokio::time::Instant;
+use types::write::Operation;
+
+pub(super) const SECRET_NEEDS_RIGHT: &str =
+    "restoring a Secret needs the right to get history/secrets in the API group reckon.dev";
+
+pub(super) struct Rights {
+    pub viewer: Viewer,
+    call: RequestContext,
+    /// The objects that admission has refused to this user. Later plans leave them.
+    refused: BTreeMap<Key, StatusError>,
+}
+
+impl Rights {
+    pub fn new(call: &RequestContext, viewer: Viewer) -> Self {
+        Self {
+            viewer,
+            call: call.with(call.request()),
+            refused: BTreeMap::new(),
+        }
+    }
+
+    /// The router has seen only the query's namespace, and the scope is in the body.
+    pub async fn check_namespace(&self, namespace: &str) -> Result<(), StatusError> {
+        let (api, user) = (&self.call.api, &self.call.user);
+        authorize(api, user, &own("create", RESTORES, namespace)).await?;
+        authorize(api, user, &own("get", HISTORY, namespace)).await
+    }
+
+    pub fn check_write(&self, write: &Write) -> Result<(), Refusal> {
+        if self.viewer.is_administrator() {
+            return Ok(());
+        }
+        let verb = match write.operation {
+            Operation::Create(_) => "create",
+            Operation::Delete(_) => "delete",
+            _ => "update",
+        };
+        let access = access_to(verb, &write.key);
+        if !self.viewer.may(&access) {
+            let error = forbidden(
+                &self.call.user,
+                &access,
+                &Decision::NoOpinion(String::new()),
+            );
+            return Err(Stage::Admission.refuses(error));
+        }
+        match self.refused.get(&write.key) {
+            Some(error) => Err(Stage::Admission.refuses(error.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Admits the steps as the user's own requests, in one transaction so that quotas count them all. False if the restore must plan
+    /// again, because one was refused.
+    pub async fn admit(&mut self, steps: &[Step], view: &View) -> bool {
+        let registry = self.call.registry();
+        let mut env = registry.environment(Origin::Client, &self.call.request().actor);
+        env.requester = Some(self.call.requester.clone());
+        env.dry_run = true;
+        let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
+        let mut writes = Vec::from_iter(steps.iter().filter_map(|step| step.write.as_deref()));
+        let mut errors = Vec::new();
+        // A write may need a later one, as a pod needs its ServiceAccount. So those that are refused get a second pass.
+        for _ in 0..2 {
+            errors.clear();
+            for write in std::mem::take(&mut writes) {
+                let deadline = Instant::now() + REQUEST_TIMEOUT;
+                let admitted =
+                    registry.admit(&mut transaction, write.clone(), Webhooks::Call { deadline });
+                // Allocation comes after all of admission, and the plan has settled it.
+                if let Err(refusal) = admitted.await
+                    && refusal.stage != Stage::Allocation
+                {
+                    errors.push((write.key.clone(), *refusal.status));
+                    writes.push(write);
+                }
+            }
+        }
+        let is_admitted = errors.is_empty();
+        self.refused.extend(errors);
+        is_admitted
+    }
+
+    /// The notes about objects that the user sees.
+    pub fn shown<'a>(&'a self, notes: &'a [Note]) -> impl Iterator<Item = &'a Note> {
+        notes.iter().filter(|note| self.viewer.sees(&note.key))
+    }
+}
