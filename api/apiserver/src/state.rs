@@ -19,12 +19,14 @@ pub struct Settings {
 }
 
 /// A further check of `/readyz` and `/healthz`.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub struct ReadinessCheck {
     pub name: &'static str,
     /// Why the server is not ready; `None` if the check passes.
-    pub fault: fn(&Replica) -> Option<String>,
+    pub fault: Arc<Fault>,
 }
+
+type Fault = dyn Fn(&Replica) -> Option<String> + Send + Sync;
 
 /// The configured parts of authentication, authorization and audit.
 #[derive(Clone, Default)]

@@ -18,6 +18,7 @@ use replica::{Draft, ProposeError, Replica, Request, log_version};
 use roles::Scope;
 use serde_json::{Value, json};
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::write::Operation;
@@ -69,13 +70,15 @@ fn has_all(view: &View, namespaces: &[&str]) -> bool {
 }
 
 /// A new cluster is not ready before it has the namespaces that users create their objects in.
-pub(crate) const READINESS: ReadinessCheck = ReadinessCheck {
-    name: "namespaces",
-    fault: |replica| {
-        let missing = !has_all(&replica.view(), &IMMORTAL_NAMESPACES);
-        missing.then(|| "the system namespaces have not been created yet".to_owned())
-    },
-};
+pub(crate) fn readiness() -> ReadinessCheck {
+    ReadinessCheck {
+        name: "namespaces",
+        fault: Arc::new(|replica: &Replica| {
+            let missing = !has_all(&replica.view(), &IMMORTAL_NAMESPACES);
+            missing.then(|| "the system namespaces have not been created yet".to_owned())
+        }),
+    }
+}
 
 /// `unreconciled`: the default roles that this server has yet to reconcile.
 async fn bootstrap(

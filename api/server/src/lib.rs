@@ -12,6 +12,7 @@ pub mod config;
 pub mod controller_loop;
 mod credentials;
 mod https;
+pub mod kms;
 pub mod listener;
 pub mod log;
 mod members;

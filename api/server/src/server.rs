@@ -321,7 +321,7 @@ impl Parts {
                 Box::new(history),
                 Box::new(CheckpointRoutes(config.clone())),
             ],
-            readiness: vec![bootstrap::READINESS],
+            readiness: vec![bootstrap::readiness()],
             collectors: vec![Box::new(collector)],
         };
         let api = Api::new(registry.clone(), settings, extensions);
