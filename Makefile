@@ -81,9 +81,10 @@ build: packages-build target
 build-tests: packages-build target
 	@$(WITH_ROCKSDB) cargo test $(PACKAGES) --locked --no-run
 
-# With kube-apiserver's recorded answers, with real projects' manifests, and with the data and flags of earlier releases.
+# With kube-apiserver's recorded and live answers, with real projects' manifests, and with the data and flags of earlier releases.
 compatibility: build-tests packages-test sudo
 	@.ci/isolated .ci/exchanges $(RECKON)
+	@.ci/access-reviews $(RECKON)
 	@.ci/manifests $(RECKON)
 	@.ci/compatibility $(RECKON)
 
