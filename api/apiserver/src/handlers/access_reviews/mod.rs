@@ -91,12 +91,14 @@ fn place(review: &mut Value, namespace: &str) -> Result<(), StatusError> {
 fn validate(kind: &str, review: &Value) -> Vec<FieldError> {
     let (metadata, spec) = (&review["metadata"], &review["spec"]);
     let (resource, other) = (&spec["resourceAttributes"], &spec["nonResourceAttributes"]);
+    // Kubernetes prints the names of its Go fields.
+    let shown = json!({"Path": text(&other["path"]), "Verb": text(&other["verb"])});
     let mut errors = Vec::new();
     let invalid =
         |path: &str, value: &Value, why: &str| FieldError::invalid(path, value.clone(), why);
     if !resource.is_null() && !other.is_null() {
         let why = "cannot be specified in combination with resourceAttributes";
-        errors.push(invalid("spec.nonResourceAttributes", other, why));
+        errors.push(invalid("spec.nonResourceAttributes", &shown, why));
     }
     if resource.is_null() && other.is_null() {
         let why = "exactly one of nonResourceAttributes or resourceAttributes must be specified";
@@ -121,7 +123,7 @@ fn validate(kind: &str, review: &Value) -> Vec<FieldError> {
     }
     if kind == LOCAL && !other.is_null() {
         let why = "disallowed on this kind of request";
-        errors.push(invalid("spec.nonResourceAttributes", other, why));
+        errors.push(invalid("spec.nonResourceAttributes", &shown, why));
     }
     errors
 }

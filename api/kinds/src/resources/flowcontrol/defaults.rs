@@ -98,5 +98,10 @@ pub fn flow_schemas() -> Vec<Value> {
 }
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
-    json!({"kind": kind, "apiVersion": "flowcontrol.apiserver.k8s.io/v1", "metadata": {"name": name}, "spec": spec})
+    let mut metadata = json!({"name": name});
+    // Only the mandatory specs stay at their defaults, so the others do not claim to.
+    if [EXEMPT, CATCH_ALL].contains(&name) {
+        metadata["annotations"] = json!({"apf.kubernetes.io/autoupdate-spec": "true"});
+    }
+    json!({"kind": kind, "apiVersion": "flowcontrol.apiserver.k8s.io/v1", "metadata": metadata, "spec": spec})
 }
