@@ -57,6 +57,36 @@ fn setup(authorization: AuthorizationConfig) -> Setup {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn admission_gets_the_answer_of_an_uncached_webhook() {
+    let folder = tempfile::tempdir().unwrap();
+    let (kubeconfig, specs) = webhook(folder.path()).await;
+    let config = AuthorizationConfig {
+        webhook_file: Some(kubeconfig),
+        authorized_ttl: Some(Duration::ZERO),
+        ..AuthorizationConfig::default()
+    };
+    let server = &server_with(setup(config)).await;
+    let (post, wide) = (
+        format!("POST {ROLES}"),
+        role("wide", &[rule(&["*"], &["*"])]),
+    );
+    grant(server, "bob", &[rule(&["create"], &["roles"])]).await;
+    grant(server, "max", &[rule(&["create"], &["roles"])]).await;
+    expect(server, "bob", &post, &wide, 403).await;
+    expect(server, "max", &post, &wide, 403).await;
+    expect(server, "ann", &post, &wide, 201).await;
+    let specs = specs.lock().unwrap();
+    let asked = Vec::from_iter(specs.iter().filter(|spec| spec["user"] == "ann"));
+    let verbs = Value::from_iter(
+        asked
+            .iter()
+            .map(|spec| spec["resourceAttributes"]["verb"].clone()),
+    );
+    assert_eq!(verbs, json!(["create", "escalate", "escalate"]));
+    assert_eq!(asked[0]["group"], json!(["team", "system:authenticated"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_configuration_sets_order_conditions_and_failure_policy_and_is_reloaded() {
     let folder = tempfile::tempdir().unwrap();
     let ((kubeconfig, specs), path) = (webhook(folder.path()).await, folder.path().join("config"));
