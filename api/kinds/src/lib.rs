@@ -8,6 +8,7 @@
 pub mod access;
 pub mod admission;
 pub mod age;
+pub mod authentication_config;
 pub mod catalog;
 pub mod cel;
 mod claim;

@@ -14,6 +14,9 @@ pub struct User {
 }
 
 impl User {
+    /// The key in `extra` that identifies the certificate or token.
+    pub const CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
+
     pub fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|one| one == group)
     }

@@ -5,6 +5,7 @@
 //! `rules`, `admission` and `device` declare the variables of the three places where Kubernetes uses CEL.
 
 pub mod admission;
+pub mod authentication;
 pub mod authorization;
 mod budget;
 mod check;

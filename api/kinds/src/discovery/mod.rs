@@ -2,6 +2,7 @@
 //! (`APIGroupDiscoveryList`), which kubectl asks for first.
 
 mod entries;
+pub mod extension;
 pub(crate) mod order;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! APIService: names the server of a group version, which is this one or a Service. Requests are not proxied to a Service yet.
+//! APIService: names the server of a group version, which is this one or a Service.
 
 use super::local;
 use crate::error::{FieldError, go_quote};
