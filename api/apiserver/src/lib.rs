@@ -3,7 +3,9 @@
 //! `router` ▸ `filters` (authentication, authorization) ▸ `flow_control` ▸ `handlers` ▸ `registry` ▸ a proposal. The packages above add routes, readiness
 //! checks, metrics and the way to nodes through [`Extensions`].
 
+pub mod aggregator;
 pub mod audit;
+pub mod authentication_settings;
 pub mod authorizers;
 pub mod catalogs;
 pub mod conversion;

@@ -1,5 +1,6 @@
 //! From an HTTP request to its response: parse the path, authenticate, authorize, read the body, wait for a turn, call the handler, and audit.
 
+use crate::aggregator::Aggregator;
 use crate::catalogs::Catalogs;
 use crate::filters::actor::actor;
 use crate::filters::audit::Observed;
@@ -10,8 +11,8 @@ use crate::filters::{own_routes, past};
 use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
-    component_status, connect, create, delete, delete_collection, discovery, patch, read,
-    resource_metrics, subresources, update, virtual_kinds, watch,
+    aggregated, component_status, connect, create, delete, delete_collection, discovery, patch,
+    read, resource_metrics, subresources, update, virtual_kinds, watch,
 };
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
@@ -70,6 +71,7 @@ impl Api {
         let mut collectors = extensions.collectors;
         collectors.push(extensions.security.audit.collector());
         let state = Arc::new(ApiState {
+            aggregator: Aggregator::new(registry.clone()),
             registry,
             settings,
             node_streams: extensions.node_streams,
@@ -96,6 +98,10 @@ impl Api {
         self.0.state.registry()
     }
 
+    pub fn aggregator(&self) -> &Aggregator {
+        self.0.state.aggregator()
+    }
+
     pub fn catalogs(&self) -> &Catalogs {
         self.0.state.catalogs()
     }
@@ -112,7 +118,7 @@ impl Api {
     async fn respond(self, request: Request<Body>, caller: Caller) -> Response<Body> {
         let state = &self.0.state;
         let started = Instant::now();
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
         let query = Query::parse(parts.uri.query().unwrap_or_default());
         let info = RequestInfo::read(&parts.method, parts.uri.path(), &query);
         let gzip = text(&parts.headers, header::ACCEPT_ENCODING)
@@ -121,7 +127,11 @@ impl Api {
         let accept = text(&parts.headers, header::ACCEPT);
         let user_agent = text(&parts.headers, header::USER_AGENT);
         let pretty = pretty::asked(&query, &accept, &user_agent);
-        let user = authentication::user_of(state, &caller, &parts.headers).await;
+        let attributes = own_routes::access(parts.method.as_str(), &info, &query)
+            .unwrap_or_else(|| authorization::access_of(&info));
+        let identity =
+            authentication::identify(state, &caller, &mut parts.headers, &info, &attributes).await;
+        let user = identity.user;
         let annotations = Annotations::default();
         let actor = actor(user.as_ref().ok(), &parts.headers, &caller);
         let mut audit_id = text(&parts.headers, AUDIT_ID);
@@ -131,8 +141,6 @@ impl Api {
         }
         let catalog = state.catalogs().current();
         let (flow_control, mut flow_headers) = (&self.0.flow_control, HeaderMap::new());
-        let attributes = own_routes::access(parts.method.as_str(), &info, &query)
-            .unwrap_or_else(|| authorization::access_of(&info));
         let observed = Observed {
             api: state,
             parts: &parts,
@@ -141,9 +149,9 @@ impl Api {
             address: caller.address.ip(),
             audit_id: &audit_id,
             started,
-            user: user.as_ref().ok(),
-            impersonated: None,
-            constraint: None,
+            user: identity.authenticated.as_ref(),
+            impersonated: (user.as_ref().ok()).filter(|user| user.impersonator.is_some()),
+            constraint: identity.constraint.as_deref(),
             annotations: &annotations,
             decision: OnceLock::new(),
             body: OnceLock::new(),
@@ -162,7 +170,8 @@ impl Api {
                 return Err(errors::fenced(&why));
             }
             let deadline = deadline(&info, &query, started)?;
-            let (body, unread) = match info.connects() {
+            let service = aggregated::service_of(state, &catalog, &info).await;
+            let (body, unread) = match info.connects() || service.is_some() {
                 true => (Bytes::new(), Some(Request::from_parts(parts.clone(), body))),
                 false => (
                     read_body(&parts.method, &info.path, body, deadline).await?,
@@ -189,7 +198,7 @@ impl Api {
             };
             let admitted = flow_control.admit(&call, &attributes, &mut flow_headers);
             let admitted = admitted.await?;
-            Ok((call, unread, admitted))
+            Ok((call, unread, service, admitted))
         };
         let finish = |answer: Result<Reply, StatusError>| {
             let (mut reply, error) = match answer {
@@ -222,11 +231,14 @@ impl Api {
         };
         let mut response = match admission.await {
             Err(error) => finish(Err(error)),
-            Ok((call, unread, admitted)) => {
+            Ok((call, unread, service, admitted)) => {
                 let respond = async {
-                    finish(match unread {
-                        Some(request) => Box::pin(connect::serve(&call, request)).await,
-                        None => self.route(call).await,
+                    finish(match (unread, service) {
+                        (Some(request), Some(service)) => {
+                            Box::pin(aggregated::serve(&call, &service, request)).await
+                        }
+                        (Some(request), None) => Box::pin(connect::serve(&call, request)).await,
+                        (None, _) => self.route(call).await,
                     })
                 };
                 flow_control.run(admitted, Box::pin(respond)).await

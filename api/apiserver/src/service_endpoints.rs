@@ -49,6 +49,15 @@ pub fn service_port<'a>(service: &'a Value, port: &str) -> Result<&'a str, Statu
     }
 }
 
+pub fn endpoint_slices(view: &View, namespace: &str, service: &str) -> Vec<Value> {
+    // Most slices belong to other services, and parsing them all would be slow.
+    view.list(ENDPOINT_SLICES, Some(namespace))
+        .filter(|slice| str::from_utf8(&slice.bytes).is_ok_and(|json| json.contains(service)))
+        .map(|slice| slice.to_value())
+        .filter(|slice| slice["metadata"]["labels"][SERVICE_NAME_LABEL] == service)
+        .collect()
+}
+
 /// The ready endpoints of a service's port with their port numbers, starting at a random one.
 pub fn ready_endpoints(
     replica: &Replica,
@@ -56,15 +65,8 @@ pub fn ready_endpoints(
     service: &str,
     port_name: &str,
 ) -> Vec<(Value, u32)> {
-    let view = replica.view();
-    // Most slices belong to other services, and parsing them all would be slow.
-    let slices = view
-        .list(ENDPOINT_SLICES, Some(namespace))
-        .filter(|slice| str::from_utf8(&slice.bytes).is_ok_and(|json| json.contains(service)))
-        .map(|slice| slice.to_value())
-        .filter(|slice| slice["metadata"]["labels"][SERVICE_NAME_LABEL] == service);
     let mut ready = Vec::new();
-    for slice in slices {
+    for slice in endpoint_slices(&replica.view(), namespace, service) {
         let port = items(&slice["ports"])
             .iter()
             .find(|port| name_of(port) == port_name);

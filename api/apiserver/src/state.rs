@@ -1,6 +1,8 @@
 //! What all requests of one server share: its registry, its settings, and the parts that the server hands in.
 
+use crate::aggregator::Aggregator;
 use crate::audit::Audit;
+use crate::authentication_settings::AuthenticationSettings;
 use crate::authorizers::Authorizers;
 use crate::catalogs::Catalogs;
 use crate::filters::bearer::TokenAuthenticator;
@@ -33,6 +35,7 @@ type Fault = dyn Fn(&Replica) -> Option<String> + Send + Sync;
 pub struct Security {
     pub audit: Arc<Audit>,
     pub authorizers: Authorizers,
+    pub authentication: Arc<AuthenticationSettings>,
     /// Asked in this order.
     pub tokens: Vec<Arc<dyn TokenAuthenticator>>,
 }
@@ -41,6 +44,7 @@ pub struct ApiState {
     pub(crate) security: Security,
     pub(crate) registry: Registry,
     pub(crate) settings: Settings,
+    pub(crate) aggregator: Aggregator,
     pub(crate) node_streams: Arc<dyn NodeStreams>,
     pub(crate) readiness: Vec<ReadinessCheck>,
     pub(crate) metrics: Metrics,
@@ -62,6 +66,10 @@ impl ApiState {
 
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    pub(crate) fn aggregator(&self) -> &Aggregator {
+        &self.aggregator
     }
 
     pub(crate) fn node_streams(&self) -> &dyn NodeStreams {

@@ -4,6 +4,7 @@
 //! membership changes, and `bootstrap` writes a new cluster's first objects.
 
 pub mod agents;
+mod aggregation;
 mod api_endpoints;
 pub mod authority;
 mod bootstrap;

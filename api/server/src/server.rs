@@ -14,7 +14,7 @@ use crate::revocation::{self, Connections};
 use crate::signer::Signers;
 use crate::tls::{self, FrontProxyCa, TlsError};
 use crate::webhook_client::HttpsWebhookClient;
-use crate::{Config, bootstrap, peer_certificates};
+use crate::{Config, aggregation, bootstrap, peer_certificates};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::{Api, Extensions, Settings};
@@ -162,6 +162,8 @@ pub async fn run_on(
     }
     let webhooks = HttpsWebhookClient::new(parts.replica.clone(), Arc::new(parts.hub.clone()));
     parts.api.registry().set_webhook_client(Arc::new(webhooks));
+    let nodes = Arc::new(parts.hub.clone());
+    aggregation::start(&config, &parts.api, nodes, &mut background).map_err(RunError::Place)?;
     let credentials = Credentials {
         config: config.clone(),
         replica: parts.replica.clone(),
@@ -343,6 +345,7 @@ impl Parts {
         }
         let leading = tokio::spawn(controller_loop::run(
             hub.clone(),
+            api.clone(),
             reconcilers,
             broken.clone(),
             trust.subscribe(),

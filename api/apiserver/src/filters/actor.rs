@@ -1,6 +1,6 @@
 //! Builds the actor that a request's events record.
 
-use super::{authentication, authorization};
+use super::{authentication, authorization, impersonation};
 use crate::request::headers::text;
 use crate::request::{Caller, User};
 use eventstore::Actor;
@@ -38,17 +38,21 @@ pub(crate) fn actor(user: Option<&User>, headers: &HeaderMap, caller: &Caller) -
 
 /// Who calls, if that is somebody who may do everything: for what asks without Kubernetes' verbs and resources.
 pub fn master(caller: &Caller, headers: &HeaderMap) -> Result<Actor, StatusError> {
-    if caller.certificate.is_none() {
-        return Err(StatusError::unauthorized());
-    }
-    let impersonates = authentication::impersonates(headers);
+    let wanted = impersonation::requested(headers)?;
+    let impersonates = wanted.is_some();
     if let Some(known) = caller.master.get()
         && !impersonates
         && comes_from(known, headers)
     {
         return Ok(known.clone());
     }
-    let user = authentication::authenticate(caller, headers)?;
+    let user = authentication::certificate_user(caller).ok().flatten();
+    let mut user = user.ok_or_else(StatusError::unauthorized)?;
+    if let Some(wanted) = wanted
+        && authorization::is_master(&user)
+    {
+        user = impersonation::assume(&user, wanted);
+    }
     if !authorization::is_master(&user) {
         let text = format!("User {} is not in the group system:masters", user.name);
         return Err(StatusError::forbidden("", "", "", &text));

@@ -1,222 +1,241 @@
-//! Who asks: a client certificate's names, nobody, or whom a `system:masters` stands in for.
+//! Finds a request's user: from a front proxy's headers, a client certificate or a bearer token, in this order, or else anonymous.
 //!
-//! CN is the user, each O a group (Kubernetes: x509 authentication). Without a certificate one is `system:anonymous`, who may do next to
-//! nothing but is told so by authorization. A bearer token is refused: no tokens are issued yet, and a token that is
-//! ignored would let its bearer go on as somebody else.
+//! Credentials that are shown and not accepted give 401, never the anonymous user.
 
-use super::{authorization, bearer};
+use super::{authorization, front_proxy, impersonation};
+use crate::authentication_settings::AuthenticationSettings;
+use crate::filters::bearer;
+use crate::request::request_info::RequestInfo;
 use crate::request::{Caller, User};
 use crate::state::ApiState;
-use http::HeaderMap;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use http::{HeaderMap, HeaderName, header};
+use kinds::access::{Access, Decision};
 use kinds::error::StatusError;
-use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 pub(crate) const ANONYMOUS: &str = "system:anonymous";
-const UNAUTHENTICATED: &str = "system:unauthenticated";
+pub(crate) const UNAUTHENTICATED: &str = "system:unauthenticated";
 pub(crate) const AUTHENTICATED: &str = "system:authenticated";
+/// Prefixes of the headers that say who a request is from.
+pub(crate) const IDENTITY_PREFIXES: [&str; 3] = ["authorization", "impersonate-", "x-remote-"];
+/// Browsers cannot set headers on a WebSocket, so they send their token as a subprotocol with this prefix.
+pub(crate) const TOKEN_PROTOCOL_PREFIX: &str = "base64url.bearer.authorization.k8s.io.";
+/// Open to anonymous requests, with what is below them.
+const PUBLIC_ROOTS: [&str; 4] = ["healthz", "livez", "readyz", "version"];
+/// Always open: the CA's certificate is public, and a join has its token in the body.
+const JOIN_PATHS: [&str; 2] = ["/reckon/v1/ca", "/reckon/v1/join"];
+/// At most one failure is logged in this time, because anyone can cause one.
+const LOG_INTERVAL_MS: u64 = 1_000;
 
-/// The user of a request, by its certificate or else its bearer token.
-pub(crate) async fn user_of(
+pub(crate) struct Identity {
+    /// The sender, before impersonation. None after a 401.
+    pub authenticated: Option<User>,
+    /// The user that the request acts as.
+    pub user: Result<User, StatusError>,
+    /// The verb that allowed a constrained impersonation.
+    pub constraint: Option<String>,
+}
+
+/// Also removes all credentials and identity headers, so that no handler can pass them on.
+pub(crate) async fn identify(
+    api: &ApiState,
+    caller: &Caller,
+    headers: &mut HeaderMap,
+    info: &RequestInfo,
+    access: &Access,
+) -> Identity {
+    let settings = &*api.security.authentication;
+    let found = authenticate(api, caller, headers).await;
+    let wanted = impersonation::requested(headers);
+    remove_identity_headers(settings, headers);
+    let mut constraint = None;
+    let (authenticated, user) = match (found, wanted) {
+        (Err(why), _) => {
+            log_failure(api, caller, &why);
+            (None, Err(StatusError::unauthorized()))
+        }
+        (Ok(None), _) if settings.refuses_anonymous && !is_join(info) => {
+            (None, Err(StatusError::unauthorized()))
+        }
+        (Ok(None), wanted) => {
+            let user = wanted.and_then(|wanted| admit_anonymous(settings, info, access, wanted));
+            (Some(anonymous()), user)
+        }
+        (Ok(Some(real)), Err(error)) => (Some(real), Err(error)),
+        (Ok(Some(real)), Ok(None)) => (Some(real.clone()), Ok(real)),
+        (Ok(Some(real)), Ok(Some(wanted))) => {
+            let allowed = Box::pin(impersonation::authorize(api, &real, wanted, access)).await;
+            let user = allowed.map(|(user, verb)| {
+                constraint = verb;
+                user
+            });
+            (Some(real), user)
+        }
+    };
+    Identity {
+        authenticated,
+        user,
+        constraint,
+    }
+}
+
+/// None if the request has no credentials.
+async fn authenticate(
     api: &ApiState,
     caller: &Caller,
     headers: &HeaderMap,
-) -> Result<User, StatusError> {
-    let authorization = headers.get(http::header::AUTHORIZATION);
-    let token = authorization.and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-    let Some(token) = token.filter(|_| caller.certificate.is_none()) else {
-        return authenticate(caller, headers);
+) -> Result<Option<User>, String> {
+    let mut failure = None;
+    if let Some(name) = &caller.front_proxy {
+        match front_proxy::user(&api.security.authentication.front_proxy, name, headers) {
+            Ok(user) => return Ok(Some(with_default_group(user))),
+            Err(why) => failure = Some(why),
+        }
+    }
+    if let Some(user) = certificate_user(caller)? {
+        return Ok(Some(user));
+    }
+    let Some(token) = bearer_token(headers)? else {
+        return failure.map_or(Ok(None), Err);
     };
-    let found = bearer::authenticate(&api.security.tokens, token, &[]).await;
-    let mut user = found.map_err(|_| StatusError::unauthorized())?.user;
-    add(&mut user.groups, AUTHENTICATED);
-    impersonate(user, headers)
+    match bearer::authenticate(&api.security.tokens, &token, &[]).await {
+        Ok(found) => Ok(Some(with_default_group(found.user))),
+        Err(errors) if errors.is_empty() => Err("invalid bearer token".to_owned()),
+        Err(errors) => Err(format!("invalid bearer token: {}", errors.join("; "))),
+    }
 }
 
-pub(crate) fn authenticate(caller: &Caller, headers: &HeaderMap) -> Result<User, StatusError> {
-    let user = match &caller.certificate {
-        Some(certificate) => {
-            let mut groups = certificate.organizations.clone();
-            add(&mut groups, AUTHENTICATED);
-            User {
-                name: certificate.common_name.clone(),
-                groups,
-                ..User::default()
+/// The common name is the user, and each organization a group.
+pub(super) fn certificate_user(caller: &Caller) -> Result<Option<User>, String> {
+    let Some(certificate) = &caller.certificate else {
+        return Ok(None);
+    };
+    let mut user = User {
+        name: certificate.common_name.clone(),
+        groups: certificate.organizations.clone(),
+        ..User::default()
+    };
+    if let Some(credential) = &caller.credential {
+        user.uid = credential.uid.clone()?;
+        let id = vec![credential.id.clone()];
+        user.extra.insert(User::CREDENTIAL_ID.to_owned(), id);
+    }
+    Ok(Some(with_default_group(user)))
+}
+
+fn bearer_token(headers: &HeaderMap) -> Result<Option<String>, &'static str> {
+    if let Some(value) = headers.get(header::AUTHORIZATION) {
+        let mut words = value.to_str().unwrap_or_default().split_ascii_whitespace();
+        return match (words.next(), words.next()) {
+            (Some(scheme), Some(token)) if scheme.eq_ignore_ascii_case("bearer") => {
+                Ok(Some(token.to_owned()))
             }
-        }
-        None if headers.contains_key(http::header::AUTHORIZATION) => {
-            return Err(StatusError::unauthorized());
-        }
-        None => User {
-            name: ANONYMOUS.into(),
-            groups: vec![UNAUTHENTICATED.into()],
-            ..User::default()
-        },
-    };
-    impersonate(user, headers)
+            _ => Err("the Authorization header has no bearer token"),
+        };
+    }
+    let protocols = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
+    let protocols = protocols.flat_map(|value| value.to_str().unwrap_or_default().split(','));
+    let mut tokens = protocols.filter_map(|one| one.trim().strip_prefix(TOKEN_PROTOCOL_PREFIX));
+    match (tokens.next(), tokens.next()) {
+        (None, _) => Ok(None),
+        (Some(_), Some(_)) => Err("the WebSocket protocols have several tokens"),
+        (Some(encoded), None) => (URL_SAFE_NO_PAD.decode(encoded).ok())
+            .and_then(|token| String::from_utf8(token).ok())
+            .map(Some)
+            .ok_or("the token in the WebSocket protocols is not base64url"),
+    }
 }
 
-/// Whether a request asks to be taken for somebody else's.
-pub(crate) fn impersonates(headers: &HeaderMap) -> bool {
-    headers
-        .keys()
-        .any(|name| name.as_str().starts_with("impersonate-"))
+/// Adds `system:authenticated`, unless the user is declared not to be.
+pub(super) fn with_default_group(mut user: User) -> User {
+    let group = match user.name == ANONYMOUS || user.is_in(UNAUTHENTICATED) {
+        true => UNAUTHENTICATED,
+        false => AUTHENTICATED,
+    };
+    if !user.is_in(group) {
+        user.groups.push(group.to_owned());
+    }
+    user
 }
 
-/// `Impersonate-User`, `-Group`, `-Uid`, `-Extra-…`.
-fn impersonate(real: User, headers: &HeaderMap) -> Result<User, StatusError> {
-    if !impersonates(headers) {
-        return Ok(real);
-    }
-    let texts = |name: &str| -> Vec<String> {
-        headers
-            .get_all(name)
-            .iter()
-            .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
-            .collect()
-    };
-    let name = texts("impersonate-user")
-        .into_iter()
-        .next()
-        .unwrap_or_default();
-    let mut groups = texts("impersonate-group");
-    let uid = texts("impersonate-uid")
-        .into_iter()
-        .next()
-        .unwrap_or_default();
-    let mut extra: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (header, value) in headers {
-        if let Some(key) = header.as_str().strip_prefix("impersonate-extra-") {
-            let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
-            extra
-                .entry(crate::request::query::decode(key, false))
-                .or_default()
-                .push(value);
-        }
-    }
-    if name.is_empty() {
-        if groups.is_empty() && uid.is_empty() && extra.is_empty() {
-            return Ok(real);
-        }
-        return Err(StatusError::bad_request(format!(
-            "requested &user.DefaultInfo{{Name:\"\", UID:{uid:?}, Groups:[]string{{{}}}, Extra:map[string][]string(nil)}} without impersonating a user name",
-            groups
-                .iter()
-                .map(|group| format!("{group:?}"))
-                .collect::<Vec<_>>()
-                .join(", ")
-        )));
-    }
-    if !authorization::is_master(&real) {
-        let text = format!(
-            "User {:?} cannot impersonate resource \"users\" in API group \"\" at the cluster scope",
-            real.name
-        );
-        return Err(StatusError::forbidden("", "users", &name, &text));
-    }
-    if groups.is_empty()
-        && let Some(namespace) = service_account(&name)
-    {
-        groups = vec![
-            "system:serviceaccounts".into(),
-            format!("system:serviceaccounts:{namespace}"),
-        ];
-    }
-    if name == ANONYMOUS {
-        add(&mut groups, UNAUTHENTICATED);
-    } else if !groups.iter().any(|group| group == UNAUTHENTICATED) {
-        add(&mut groups, AUTHENTICATED);
-    }
-    Ok(User {
-        name,
-        uid,
-        groups,
-        extra,
-        impersonator: Some(real.name),
+fn anonymous() -> User {
+    with_default_group(User {
+        name: ANONYMOUS.to_owned(),
+        ..User::default()
     })
 }
 
-fn add(groups: &mut Vec<String>, group: &str) {
-    if !groups.iter().any(|one| one == group) {
-        groups.push(group.to_owned());
+fn is_join(info: &RequestInfo) -> bool {
+    JOIN_PATHS.contains(&info.path.as_str())
+}
+
+/// Comes before the authorizers, so that no binding can open the cluster to everyone.
+fn admit_anonymous(
+    settings: &AuthenticationSettings,
+    info: &RequestInfo,
+    access: &Access,
+    wanted: Option<User>,
+) -> Result<User, StatusError> {
+    let root = info.path.split('/').nth(1).unwrap_or_default();
+    let is_open = PUBLIC_ROOTS.contains(&root)
+        || is_join(info)
+        || (info.at.is_none() && settings.anonymous_paths.contains(&info.path));
+    let refused = match wanted {
+        None if is_open => return Ok(anonymous()),
+        None => access.clone(),
+        Some(wanted) => Access::to("impersonate", "", "users", "", &wanted.name),
+    };
+    let decision = Decision::NoOpinion(String::new());
+    Err(authorization::forbidden(&anonymous(), &refused, &decision))
+}
+
+fn remove_identity_headers(settings: &AuthenticationSettings, headers: &mut HeaderMap) {
+    let is_identity = |name: &&HeaderName| {
+        let mut prefixes = IDENTITY_PREFIXES.iter();
+        prefixes.any(|prefix| name.as_str().starts_with(prefix))
+            || front_proxy::reads(&settings.front_proxy, name)
+    };
+    for name in Vec::from_iter(headers.keys().filter(is_identity).cloned()) {
+        headers.remove(name);
     }
 }
 
-/// `system:serviceaccount:<namespace>:<name>`
-fn service_account(user: &str) -> Option<&str> {
-    let (namespace, name) = user
-        .strip_prefix("system:serviceaccount:")?
-        .split_once(':')?;
-    (!namespace.is_empty() && !name.is_empty() && !name.contains(':')).then_some(namespace)
+fn log_failure(api: &ApiState, caller: &Caller, error: &str) {
+    let (logged_ms, now_ms) = (
+        &api.security.authentication.memory.logged_ms,
+        api.replica().now().ms(),
+    );
+    if now_ms.abs_diff(logged_ms.load(Ordering::Relaxed)) >= LOG_INTERVAL_MS {
+        logged_ms.store(now_ms, Ordering::Relaxed);
+        tracing::info!(remote = %caller.address, error, "failed to authenticate a request");
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::ClientCertificate;
 
     #[test]
-    fn certificates_and_impersonation_name_the_user() {
-        let admin = Some(("admin", vec!["system:masters"]));
-        let ann = Some(("ann", vec!["team"]));
-        // certificate, headers, user and groups or the code
-        type Row = (
-            Option<(&'static str, Vec<&'static str>)>,
-            &'static [(&'static str, &'static str)],
-            Result<(&'static str, &'static str), u16>,
-        );
-        let rows: [Row; 10] = [
-            (None, &[], Ok((ANONYMOUS, "system:unauthenticated"))),
-            (None, &[("authorization", "Bearer nonsense")], Err(401)),
-            (ann.clone(), &[], Ok(("ann", "team,system:authenticated"))),
-            (ann, &[("impersonate-user", "bob")], Err(403)),
-            (None, &[("impersonate-user", "bob")], Err(403)),
-            (
-                admin.clone(),
-                &[("impersonate-user", "ann")],
-                Ok(("ann", "system:authenticated")),
-            ),
-            (
-                admin.clone(),
-                &[
-                    ("impersonate-user", "ann"),
-                    ("impersonate-group", "a"),
-                    ("impersonate-group", "b"),
-                ],
-                Ok(("ann", "a,b,system:authenticated")),
-            ),
-            (
-                admin.clone(),
-                &[("impersonate-user", "system:serviceaccount:ns:robot")],
-                Ok((
-                    "system:serviceaccount:ns:robot",
-                    "system:serviceaccounts,system:serviceaccounts:ns,system:authenticated",
-                )),
-            ),
-            (
-                admin.clone(),
-                &[("impersonate-user", ANONYMOUS)],
-                Ok((ANONYMOUS, "system:unauthenticated")),
-            ),
-            (admin, &[("impersonate-group", "x")], Err(400)),
-        ];
-        for (certificate, headers, expected) in rows {
-            let certificate = certificate.map(|(name, groups)| ClientCertificate {
-                common_name: name.into(),
-                organizations: groups.into_iter().map(Into::into).collect(),
-            });
-            let certificate = certificate.map(std::sync::Arc::new);
-            let caller = Caller::new(([127, 0, 0, 1], 1).into(), certificate);
-            let mut map = HeaderMap::new();
-            for (name, value) in headers {
-                map.append(*name, value.parse().unwrap());
-            }
-            let user = authenticate(&caller, &map).map_err(|error| error.code);
-            let user = user.map(|user| (user.name, user.groups.join(",")));
-            assert_eq!(
-                user,
-                expected.map(|(name, groups)| (name.to_owned(), groups.to_owned())),
-                "{headers:?}"
-            );
+    fn a_token_comes_from_the_header_or_a_websocket_protocol() {
+        let protocol = |rest: &str| format!("chat, {TOKEN_PROTOCOL_PREFIX}{rest}");
+        let twice = protocol(&format!("YQ, {TOKEN_PROTOCOL_PREFIX}Yg"));
+        for (name, value, expected) in [
+            ("authorization", "Bearer abc", Ok(Some("abc"))),
+            ("authorization", "bearer abc", Ok(Some("abc"))),
+            ("authorization", "Bearer ", Err(())),
+            ("authorization", "Basic YTpi", Err(())),
+            ("sec-websocket-protocol", "chat", Ok(None)),
+            ("sec-websocket-protocol", &protocol("YWJj"), Ok(Some("abc"))),
+            ("sec-websocket-protocol", &protocol("%"), Err(())),
+            ("sec-websocket-protocol", &twice, Err(())),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(name, value.parse().unwrap());
+            let found = bearer_token(&headers);
+            let found = found.as_ref().map(Option::as_deref).map_err(drop);
+            assert_eq!(found, expected, "{value}");
         }
     }
 }

@@ -5,6 +5,8 @@ pub(crate) mod audit;
 pub(crate) mod authentication;
 pub mod authorization;
 pub mod bearer;
+mod front_proxy;
+mod impersonation;
 pub mod own_routes;
 pub(crate) mod past;
 pub(crate) mod requester;

@@ -3,7 +3,7 @@
 //! The request is validated here and then sent on through a tunnel to the pod's node (`forward`). The streaming protocols themselves
 //! are the agent's business.
 
-mod forward;
+pub(super) mod forward;
 mod proxy;
 
 use super::{log, read};

@@ -8,9 +8,10 @@ use crate::request::request_info::ResourcePath;
 use crate::response::Reply;
 use kinds::discovery::{self, Aggregated, version};
 use kinds::error::StatusError;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
+use types::json::items;
 
 /// Less than those who probe wait for an answer.
 const READY_WAIT: Duration = Duration::from_secs(2);
@@ -45,12 +46,15 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         ["apis"] => Ok(match Accept::aggregated(&call.accept_header()) {
             Some((encoding, form)) => aggregated(
                 call,
-                &with_group(catalog, catalog.discovery().aggregated_groups(form)),
+                &all_groups(call, catalog.discovery().aggregated_groups(form)),
                 encoding,
                 form,
             ),
-            None => document(call, &with_group(catalog, catalog.discovery().groups()))?,
+            None => document(call, &all_groups(call, catalog.discovery().groups()))?,
         }),
+        ["apis", group] if call.info.at.is_none() && call.api.aggregator().has_group(group) => {
+            found(call, extended_group(call, group).as_ref())
+        }
         ["api", version] => found(call, catalog.discovery().resources("", version)),
         ["apis", group, path @ ..] if resource_metrics::is_for(catalog, group) => {
             found(call, resource_metrics::discovery::document(path).as_ref())
@@ -77,6 +81,24 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         )),
         _ => Ok(not_found_page()),
     }
+}
+
+/// `/apis` in either form, with the groups that are not in the catalog.
+fn all_groups(call: &RequestContext, of_catalog: &Value) -> Value {
+    let mut document = with_group(&call.catalog, of_catalog);
+    if call.info.at.is_none() {
+        call.api.aggregator().extend_discovery(&mut document);
+    }
+    document
+}
+
+/// The `APIGroup` of a group that has aggregated versions, and perhaps local ones.
+fn extended_group(call: &RequestContext, name: &str) -> Option<Value> {
+    let all = all_groups(call, call.catalog.discovery().groups());
+    let mut groups = items(&all["groups"]).iter();
+    let mut group = groups.find(|group| group["name"] == name)?.clone();
+    (group["kind"], group["apiVersion"]) = (json!("APIGroup"), json!("v1"));
+    Some(group)
 }
 
 /// Answers a resource path that is not in the catalog.

@@ -1,6 +1,7 @@
 //! One file for each verb or subresource.
 
 mod access_reviews;
+pub(crate) mod aggregated;
 mod apply;
 mod apply_scale;
 pub(crate) mod atomic_apply;

@@ -4,20 +4,19 @@ use crate::request::RequestContext;
 use crate::request::headers::text;
 use crate::request::negotiate::{Accept, Encoding};
 use crate::response::Reply;
+use bytes::Bytes;
 use http::header::IF_NONE_MATCH;
 use kinds::error::StatusError;
 use kinds::openapi::protobuf;
 use seams::blocking;
+use serde_json::Value;
+use types::json::ensure_map;
 
 /// `path` is what follows `/openapi/`. None for an unknown version.
 pub(super) fn serve(call: &RequestContext, path: &[&str]) -> Option<Result<Reply, StatusError>> {
     let reply = match path {
         ["v2"] => Ok(v2(call)),
-        ["v3"] => Ok(Reply::new(
-            200,
-            "text/plain; charset=utf-8",
-            call.catalog.openapi().v3_index(),
-        )),
+        ["v3"] => Ok(Reply::new(200, "text/plain; charset=utf-8", v3_index(call))),
         ["v3", name @ ..] => v3(call, &name.join("/")),
         _ => return None,
     };
@@ -39,6 +38,17 @@ pub(super) fn unless_cached(call: &RequestContext, tag: &str, render: &dyn Fn() 
     reply
         .with_header("etag", etag)
         .with_header("vary", "Accept")
+}
+
+fn v3_index(call: &RequestContext) -> Bytes {
+    let own = call.catalog.openapi().v3_index();
+    let extensions = call.api.aggregator().openapi_paths();
+    if extensions.is_empty() || call.info.at.is_some() {
+        return own;
+    }
+    let mut index: Value = serde_json::from_slice(&own).unwrap_or_default();
+    ensure_map(&mut index["paths"]).extend(extensions);
+    index.to_string().into()
 }
 
 fn v2(call: &RequestContext) -> Reply {

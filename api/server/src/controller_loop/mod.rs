@@ -3,6 +3,7 @@
 //! Every server folds the world, so a new leader only has to start deciding. It does so once an entry of its term is applied and the
 //! log holds its configuration. The loop decides nothing itself: `reconcilers` does, and `term` carries the decisions to the log.
 
+mod adapter_metrics;
 mod admission;
 mod broken;
 mod propose;
@@ -13,6 +14,7 @@ pub use broken::BrokenDecisions;
 
 use crate::agents::Hub;
 use crate::authority::Trust;
+use apiserver::Api;
 use eventstore::Event;
 use eventstore_disk::Events;
 use propose::Proposer;
@@ -64,12 +66,13 @@ pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> 
 /// Runs until the task is aborted.
 pub async fn run(
     hub: Hub,
+    api: Api,
     mut config: Config,
     broken: BrokenDecisions,
     mut trust: watch::Receiver<Arc<Trust>>,
 ) -> Result<(), LeaderError> {
     let registry = hub.registry().clone();
-    let mut collector = readings::Collector::new(hub);
+    let mut collector = readings::Collector::new(hub, api);
     // The reconcilers read the custom kinds from their definitions.
     let catalog = registry.catalogs().base();
     config.kinds = Vec::from_iter(catalog.served().iter().map(|kind| ServedKind {

@@ -1,8 +1,10 @@
-//! The leader's collector for autoscalers: each period it gathers the nodes' usage, and proposes the readings that
+//! The leader's collector for autoscalers: each period it gathers the nodes' usage and the adapters' metrics, and proposes the readings that
 //! `reconcilers::autoscaler` finds worth storing. It runs beside the rounds, and not at all in a cluster without autoscalers.
 
+use super::adapter_metrics;
 use crate::agents::Hub;
 use agent_protocol::proto;
+use apiserver::Api;
 use apiserver::node_streams::UsageQuery;
 use eventstore::{Actor, Cause, Time};
 use futures::StreamExt;
@@ -19,14 +21,16 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Collector {
     hub: Hub,
+    api: Api,
     next: Instant,
     pass: Option<AbortOnDropHandle<()>>,
 }
 
 impl Collector {
-    pub fn new(hub: Hub) -> Self {
+    pub fn new(hub: Hub, api: Api) -> Self {
         Self {
             hub,
+            api,
             next: Instant::now(),
             pass: None,
         }
@@ -41,21 +45,29 @@ impl Collector {
         let mut autoscalers = world.list(resource::HORIZONTAL_POD_AUTOSCALERS, None);
         if autoscalers.next().is_some() || world.readings().next().is_some() {
             self.next = Instant::now() + self.hub.usage_period();
-            let pass = pass(self.hub.clone(), world.clone(), kinds.to_vec());
+            let pass = pass(
+                self.hub.clone(),
+                self.api.clone(),
+                world.clone(),
+                kinds.to_vec(),
+            );
             self.pass = Some(AbortOnDropHandle::new(tokio::spawn(pass)));
         }
     }
 }
 
-async fn pass(hub: Hub, world: World, kinds: Vec<ServedKind>) {
+async fn pass(hub: Hub, api: Api, world: World, kinds: Vec<ServedKind>) {
     let namespaces = autoscaler::namespaces(&world);
     let query = UsageQuery {
         node: None,
         namespaces: Some(namespaces.iter().map(ToString::to_string).collect()),
     };
+    let queries = seams::blocking(|| autoscaler::queries(&world, &kinds));
+    let answers = adapter_metrics::fetch(api.aggregator(), queries).await;
     let (reports, replica) = (hub.gather_usage(&query).await, hub.replica());
-    let writes =
-        seams::blocking(|| autoscaler::collect(&world, &kinds, &by_pod(reports), replica.now()));
+    let writes = seams::blocking(|| {
+        autoscaler::collect(&world, &kinds, &by_pod(reports), &answers, replica.now())
+    });
     drop(world);
     let deadline = Instant::now() + PROPOSE_TIMEOUT;
     futures::stream::iter(writes)

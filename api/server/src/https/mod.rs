@@ -1,8 +1,10 @@
 //! The steps of an outbound HTTPS call, shared by webhooks, aggregated APIs and the services that flags name. Redirects are not followed.
 
 mod route;
+mod unverified;
 mod verifier;
 
+pub(crate) use apiserver::aggregator::Connection;
 pub(crate) use route::Route;
 
 use bytes::Bytes;
@@ -11,23 +13,21 @@ use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use std::sync::{Arc, OnceLock};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// As much of a refusal's body as an error quotes.
 const MAX_QUOTED_BYTES: usize = 512;
 
-pub(crate) trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
-
 pub(crate) type Sender = http1::SendRequest<Full<Bytes>>;
 
 /// A client certificate and its key.
+#[derive(Clone)]
 pub(crate) struct ClientIdentity {
     pub cert_pem: Vec<u8>,
     pub key_pem: Vec<u8>,
@@ -45,12 +45,27 @@ pub(crate) fn connector(
             .clone(),
         false => certificates(ca_pem),
     };
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = rustls::ClientConfig::builder_with_provider(provider.clone())
+    connector_with(
+        verifier::new(roots, Arc::new(default_provider()))?,
+        identity,
+    )
+}
+
+/// Accepts any certificate, for an APIService with `insecureSkipTLSVerify`.
+pub(crate) fn unverified_connector(identity: &ClientIdentity) -> Result<TlsConnector, String> {
+    let algorithms = default_provider().signature_verification_algorithms;
+    connector_with(Arc::new(unverified::AnyServer(algorithms)), Some(identity))
+}
+
+fn connector_with(
+    verifier: Arc<dyn ServerCertVerifier>,
+    identity: Option<&ClientIdentity>,
+) -> Result<TlsConnector, String> {
+    let config = rustls::ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .dangerous()
-        .with_custom_certificate_verifier(verifier::new(roots, provider)?);
+        .with_custom_certificate_verifier(verifier);
     let config = match identity {
         None => config.with_no_client_auth(),
         Some(identity) => {

@@ -25,7 +25,7 @@ pub(super) fn new(
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(bundle.iter().cloned());
     let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
-    let chains = chains.map_err(|_| "the webhook's caBundle has no PEM certificate")?;
+    let chains = chains.map_err(|_| "the caBundle or CA file has no PEM certificate")?;
     Ok(Arc::new(BundleVerifier { chains, bundle }))
 }
 

@@ -1,6 +1,7 @@
 //! Builds authentication, authorization and audit from a server's configuration.
 
 mod audit;
+mod authentication;
 mod authorization;
 pub(crate) mod reload;
 pub(crate) mod remote;
@@ -13,12 +14,14 @@ use tokio::task::AbortHandle;
 /// Tasks that run as long as the server does go into `background`. An error names the file or flag at fault.
 pub(crate) fn start(
     config: &Config,
-    _registry: &Registry,
+    registry: &Registry,
     background: &mut Vec<AbortHandle>,
 ) -> Result<Security, String> {
-    Ok(Security {
+    let mut security = Security {
         audit: audit::start(&config.security.audit, background)?.into(),
         authorizers: authorization::start(&config.security.authorization, background)?,
         ..Security::default()
-    })
+    };
+    authentication::start(config, registry, &mut security, background)?;
+    Ok(security)
 }

@@ -1,6 +1,7 @@
 //! The flags for authentication, authorization, encryption and audit.
 
 mod audit;
+mod authentication;
 mod authorization;
 mod signing;
 
@@ -11,6 +12,8 @@ pub struct SecurityArgs {
     #[command(flatten)]
     audit: audit::AuditArgs,
     #[command(flatten)]
+    authentication: authentication::AuthenticationArgs,
+    #[command(flatten)]
     authorization: authorization::AuthorizationArgs,
     #[command(flatten)]
     signing: signing::SigningArgs,
@@ -20,15 +23,16 @@ impl SecurityArgs {
     pub fn config(&self) -> SecurityConfig {
         SecurityConfig {
             audit: self.audit.config(),
+            authentication: self.authentication.config(),
             authorization: self.authorization.config(),
             signing: self.signing.config(),
-            ..SecurityConfig::default()
         }
     }
 
     /// As flags again, for the servers of `reckon up`.
     pub fn flags(&self) -> Vec<(&'static str, Option<String>)> {
         [
+            self.authentication.flags(),
             self.authorization.flags(),
             self.signing.flags(),
             self.audit.flags(),

@@ -3,6 +3,7 @@
 //! A reading is stored if it changes the replica count, the recommendation that the windows remember, or a failure. One that only
 //! changes what the status shows is stored at most every `MIN_REFRESH_MS`. So a steady load writes nothing.
 
+use super::adapter::{self, Answers, Query};
 use super::outcome::Outcome;
 use super::reading::{Basis, Failure, Reading, Recommendation, Sample};
 use super::sample::{self, TargetPod, Usage};
@@ -37,6 +38,8 @@ struct Autoscaler<'a> {
     cached: &'a CachedObject,
     spec: Spec,
     target: Target<'a>,
+    /// One for each metric, if the target has a selector. None for a resource metric.
+    queries: Vec<Option<Result<Query, String>>>,
 }
 
 /// The namespaces whose pods' usage `collect` needs.
@@ -47,9 +50,26 @@ pub fn namespaces(world: &World) -> BTreeSet<Text> {
         .collect()
 }
 
+/// What `collect` needs from the aggregated metrics APIs.
+pub fn queries(world: &World, kinds: &[ServedKind]) -> BTreeSet<Query> {
+    let kinds = ServedKinds(kinds.to_vec());
+    let all = world.list(resource::HORIZONTAL_POD_AUTOSCALERS, None);
+    let all = all.filter_map(|cached| Autoscaler::read(world, &kinds, cached));
+    all.flat_map(|one| one.queries)
+        .flatten()
+        .flatten()
+        .collect()
+}
+
 /// The readings to store, at most one for each autoscaler. The reading of one that is gone or has nothing to scale is removed, so that an
 /// old recommendation never comes back into force.
-pub fn collect(world: &World, kinds: &[ServedKind], usage: &Usage, now: Time) -> Vec<ReadingWrite> {
+pub fn collect(
+    world: &World,
+    kinds: &[ServedKind],
+    usage: &Usage,
+    answers: &Answers,
+    now: Time,
+) -> Vec<ReadingWrite> {
     let kinds = ServedKinds(kinds.to_vec());
     let (mut writes, mut active) = (Vec::new(), BTreeSet::new());
     for namespace in &namespaces(world) {
@@ -67,7 +87,7 @@ pub fn collect(world: &World, kinds: &[ServedKind], usage: &Usage, now: Time) ->
             };
             if one.spec.within_bounds(one.target.replicas) == one.target.replicas {
                 match one.check_selector(&Vec::from_iter(rivals)) {
-                    Ok(()) => reading.metrics = one.measure(&selection.pods, usage, now),
+                    Ok(()) => reading.metrics = one.measure(&selection.pods, usage, answers, now),
                     Err(failure) => reading.selector_failure = Some(failure),
                 }
             }
@@ -99,10 +119,15 @@ impl<'a> Autoscaler<'a> {
     fn read(world: &'a World, kinds: &ServedKinds, cached: &'a CachedObject) -> Option<Self> {
         let (spec, namespace) = (Spec::read(cached).ok()?, &cached.object.key.namespace);
         let target = Target::find(world, kinds, namespace, &spec.scale_target_ref).ok()?;
+        let queries = Vec::from_iter(spec.metrics.iter().filter_map(|metric| {
+            let pods = target.selector.as_ref().ok()?;
+            Some(adapter::query(world, kinds, namespace, metric, pods))
+        }));
         (target.replicas != 0).then_some(Self {
             cached,
             spec,
             target,
+            queries,
         })
     }
 
@@ -142,13 +167,17 @@ impl<'a> Autoscaler<'a> {
         &self,
         pods: &[&CachedObject],
         usage: &Usage,
+        answers: &Answers,
         now: Time,
     ) -> Vec<Result<Sample, String>> {
         let pods = Vec::from_iter(pods.iter().filter_map(|pod| TargetPod::read(pod, usage)));
         let namespace = &self.cached.object.key.namespace;
-        let metrics = self.spec.metrics.iter();
+        let metrics = self.spec.metrics.iter().zip(self.queries.clone());
         metrics
-            .map(|metric| sample::take(metric, namespace, &pods, now))
+            .map(|(metric, query)| match query {
+                None => sample::take(&metric.source, &pods, now),
+                Some(query) => adapter::take(metric, namespace, query, answers, &pods),
+            })
             .collect()
     }
 

@@ -4,6 +4,7 @@
 //! if it decides something. The reconciler scales the target by the stored reading. It has no timers: a window that ends leads to a new
 //! reading, and every rescale needs one, so that two writers of a replica count cannot race faster than readings are taken.
 
+mod adapter;
 mod behavior;
 mod collect;
 mod outcome;
@@ -15,7 +16,8 @@ mod spec;
 mod status;
 mod target;
 
-pub use collect::{ReadingWrite, collect, namespaces};
+pub use adapter::{Answers, Query};
+pub use collect::{ReadingWrite, collect, namespaces, queries};
 pub use sample::{ContainerUsage, PodUsage, Usage};
 
 use super::served_kinds::{ESTABLISHED, ServedKinds, serving_changed};

@@ -1,6 +1,7 @@
 //! The replica count that one metric's sample asks for, and how the sample is shown.
 
 use super::reading::{Failure, Sample};
+use super::sample::go_selector;
 use super::spec::{Metric, SourceType, Spec};
 use serde_json::{Value, json};
 use types::quantity::Quantity;
@@ -13,6 +14,14 @@ pub fn replicas(spec: &Spec, metric: &Metric, sample: &Sample, current: i64) -> 
     } = sample;
     let measured = ratio(metric, sample);
     let scaled = |ratio: f64, pods: i64| ((ratio * pods as f64).ceil() as i64).min(i32::MAX.into());
+    if metric.is_total()
+        && let Some(target) = &metric.source.target.average_value
+    {
+        return match spec.tolerates(measured) {
+            true => current,
+            false => scaled(sample.usage as f64 / target.milli_value().max(1) as f64, 1),
+        };
+    }
     if missing.count == 0 && (unready.count == 0 || measured <= 1.0) {
         return match spec.tolerates(measured) {
             true => current,
@@ -59,6 +68,10 @@ pub fn ratio(metric: &Metric, sample: &Sample) -> f64 {
     let target = &metric.source.target;
     match &target.average_value {
         Some(value) => average(sample) as f64 / value.milli_value().max(1) as f64,
+        None if metric.is_total() => {
+            let value = target.value.as_ref().map_or(1, Quantity::milli_value);
+            sample.usage as f64 / value.max(1) as f64
+        }
         None => utilization(sample) as f64 / target.average_utilization.max(1) as f64,
     }
 }
@@ -86,21 +99,55 @@ fn average_quantity(metric: &Metric, sample: &Sample) -> Quantity {
 pub fn status(metric: &Metric, sample: &Sample) -> Value {
     let source = &metric.source;
     let mut current = json!({"averageValue": average_quantity(metric, sample).to_string()});
-    if source.target.average_value.is_none() {
-        current["averageUtilization"] = json!(utilization(sample));
+    match source.target.average_value {
+        None if metric.is_total() => {
+            current = json!({"value": Quantity::milli(sample.usage).to_string()})
+        }
+        None => current["averageUtilization"] = json!(utilization(sample)),
+        Some(_) => {}
     }
-    let mut status = json!({"name": source.name, "current": current});
-    if metric.r#type == SourceType::Resource {
-        return json!({"type": "Resource", "resource": status});
+    let mut identifier = json!({"name": source.metric.name});
+    if !source.metric.selector.is_null() {
+        identifier["selector"] = source.metric.selector.clone();
     }
-    status["container"] = json!(source.container);
-    json!({"type": "ContainerResource", "containerResource": status})
+    let (name, object) = (&source.name, &source.described_object);
+    let (field, status) = match metric.r#type {
+        SourceType::Resource => ("resource", json!({"name": name, "current": current})),
+        SourceType::ContainerResource => (
+            "containerResource",
+            json!({"name": name, "current": current, "container": source.container}),
+        ),
+        SourceType::Pods => ("pods", json!({"metric": identifier, "current": current})),
+        SourceType::External => (
+            "external",
+            json!({"metric": identifier, "current": current}),
+        ),
+        SourceType::Object => {
+            let mut described = json!({"kind": object.kind, "name": object.name});
+            if !object.api_version.is_empty() {
+                described["apiVersion"] = json!(object.api_version);
+            }
+            let status =
+                json!({"metric": identifier, "current": current, "describedObject": described});
+            ("object", status)
+        }
+    };
+    json!({"type": format!("{:?}", metric.r#type), field: status})
 }
 
 /// The metric's name in conditions and Events.
 pub fn name(metric: &Metric) -> String {
-    let resource = &metric.source.name;
-    match (&metric.source.target.average_value, metric.r#type) {
+    let (source, resource) = (&metric.source, &metric.source.name);
+    let name = &source.metric.name;
+    match (&source.target.average_value, metric.r#type) {
+        (_, SourceType::Pods) => format!("pods metric {name}"),
+        (None, SourceType::Object) => format!("{} metric {name}", source.described_object.kind),
+        (_, SourceType::Object | SourceType::External) => {
+            format!(
+                "external metric {name}({})",
+                go_selector(&source.metric.selector)
+            )
+        }
         (Some(_), _) => format!("{resource} resource"),
         (None, SourceType::Resource) => {
             format!("{resource} resource utilization (percentage of request)")
@@ -112,7 +159,8 @@ pub fn name(metric: &Metric) -> String {
 /// For the history: `cpu 250% of requests on 2 pods, target 50%`.
 pub fn describe(metric: &Metric, sample: &Sample) -> String {
     let source = &metric.source;
-    let mut text = source.name.clone();
+    // A source has only one of the two names.
+    let mut text = format!("{}{}", source.name, source.metric.name);
     if !source.container.is_empty() {
         text += &format!(" of container {}", source.container);
     }
@@ -121,6 +169,13 @@ pub fn describe(metric: &Metric, sample: &Sample) -> String {
             average_quantity(metric, sample).to_string(),
             target.to_string(),
         ),
+        None if metric.is_total() => {
+            let target = source.target.value.as_ref().map(Quantity::to_string);
+            (
+                Quantity::milli(sample.usage).to_string(),
+                target.unwrap_or_default(),
+            )
+        }
         None => (
             format!("{}% of requests", utilization(sample)),
             format!("{}%", source.target.average_utilization),

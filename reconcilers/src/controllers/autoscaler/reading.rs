@@ -7,6 +7,7 @@ use crate::world::{CachedObject, World};
 use eventstore::{Body, Change, Digest, Mutation};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use types::json::{items, text};
 use uuid::Uuid;
 
 /// A new field needs a default. Times are Unix milliseconds of the log's clock.
@@ -46,6 +47,8 @@ pub struct Failure {
 }
 
 /// One resource's usage by the target's pods, in thousandths of a core or a byte. Its size does not depend on the number of pods.
+///
+/// For an Object or External metric, `usage` is its value, and `measured` counts the pods that share it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Sample {
@@ -83,7 +86,17 @@ pub struct Rescale {
 
 impl Basis {
     pub fn of(autoscaler: &Value, target: &Target) -> Self {
-        let mut spec = Digest::of(&[autoscaler["spec"].to_string().as_bytes()]).to_string();
+        let mut spec = autoscaler["spec"].to_string();
+        // An earlier release would misread the samples of these metrics. With another digest it takes a reading of its own.
+        let is_aggregated =
+            |metric: &Value| matches!(text(&metric["type"]), "Pods" | "Object" | "External");
+        if items(&autoscaler["spec"]["metrics"])
+            .iter()
+            .any(is_aggregated)
+        {
+            spec.push_str("aggregated");
+        }
+        let mut spec = Digest::of(&[spec.as_bytes()]).to_string();
         spec.truncate(16);
         Self {
             spec,

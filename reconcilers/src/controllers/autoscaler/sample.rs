@@ -1,7 +1,7 @@
 //! Sums up the usage of a target's pods for one metric. Pods are grouped by Kubernetes' rules: measured, missing, unready or ignored.
 
 use super::reading::Sample;
-use super::spec::{Metric, Source, SourceType};
+use super::spec::Source;
 use crate::world::{CachedObject, Pod, PodPhase};
 use eventstore::{Text, Time};
 use serde::Deserialize;
@@ -36,7 +36,7 @@ pub struct ContainerUsage {
 
 /// A pod of the target that is neither failed nor being deleted.
 pub struct TargetPod<'a> {
-    name: &'a str,
+    pub name: &'a str,
     pod: &'a Pod,
     details: Details,
     usage: Option<&'a PodUsage>,
@@ -79,36 +79,11 @@ struct PodStatus {
 }
 
 /// The error is the text of Kubernetes' Event for a metric that is unavailable.
-pub fn take(
-    metric: &Metric,
-    namespace: &str,
-    pods: &[TargetPod],
-    now: Time,
-) -> Result<Sample, String> {
-    let source = &metric.source;
-    let name = &source.metric.name;
-    // These need the aggregated APIs custom.metrics.k8s.io and external.metrics.k8s.io. Their answers belong beside `Usage`.
-    let no_custom_api = "unable to fetch metrics from custom metrics API: no custom metrics API (custom.metrics.k8s.io) registered";
-    match metric.r#type {
-        SourceType::Resource | SourceType::ContainerResource => of_resource(source, pods, now)
-            .map_err(|error| match source.target.average_value {
-                Some(_) => format!("failed to get {} usage: {error}", source.name),
-                None => format!("failed to get {} utilization: {error}", source.name),
-            }),
-        SourceType::Pods => Err(format!("unable to get metric {name}: {no_custom_api}")),
-        SourceType::Object => {
-            let object = &source.described_object;
-            Err(format!(
-                "unable to get metric {name}: {} on {namespace} {}/{no_custom_api}",
-                object.kind, object.name
-            ))
-        }
-        SourceType::External => Err(format!(
-            "unable to get external metric {namespace}/{name}/{}: unable to fetch metrics from external metrics API: \
-             the server could not find the requested resource (get {name}.external.metrics.k8s.io)",
-            go_selector(&source.metric.selector)
-        )),
-    }
+pub fn take(source: &Source, pods: &[TargetPod], now: Time) -> Result<Sample, String> {
+    of_resource(source, pods, now).map_err(|error| match source.target.average_value {
+        Some(_) => format!("failed to get {} usage: {error}", source.name),
+        None => format!("failed to get {} utilization: {error}", source.name),
+    })
 }
 
 fn of_resource(source: &Source, pods: &[TargetPod], now: Time) -> Result<Sample, String> {
@@ -122,7 +97,7 @@ fn of_resource(source: &Source, pods: &[TargetPod], now: Time) -> Result<Sample,
     let (mut sample, mut request_error) = (Sample::default(), None);
     for pod in pods {
         let group = match pod.usage_of(source) {
-            _ if pod.pod.phase == PodPhase::Pending => &mut sample.unready,
+            _ if pod.is_pending() => &mut sample.unready,
             None => &mut sample.missing,
             Some(_) if source.name == "cpu" && pod.is_starting(now) => &mut sample.unready,
             Some(usage) => {
@@ -163,6 +138,16 @@ impl<'a> TargetPod<'a> {
             details: cached.decode(|bytes| serde_json::from_slice(bytes)).ok()?,
             usage: node.and_then(|node| usage.get(&(node, cached.object.uid()))),
         })
+    }
+
+    pub fn is_pending(&self) -> bool {
+        self.pod.phase == PodPhase::Pending
+    }
+
+    pub fn is_ready(&self) -> bool {
+        let mut conditions = self.details.status.conditions.iter();
+        self.pod.phase == PodPhase::Running
+            && conditions.any(|one| one.name == "Ready" && one.status == "True")
     }
 
     /// In thousandths. None if the container or the resource is not measured.
@@ -225,7 +210,7 @@ impl<'a> TargetPod<'a> {
 }
 
 /// A LabelSelector as Go's `%+v` prints it.
-fn go_selector(selector: &Value) -> String {
+pub fn go_selector(selector: &Value) -> String {
     if selector.is_null() {
         return "nil".to_owned();
     }

@@ -80,6 +80,7 @@ pub struct MetricName {
 pub struct MetricTarget {
     pub average_value: Option<Quantity>,
     pub average_utilization: i64,
+    pub value: Option<Quantity>,
 }
 
 #[derive(Default, Deserialize)]
@@ -106,6 +107,13 @@ pub struct Policy {
     pub r#type: String,
     pub value: i64,
     pub period_seconds: i64,
+}
+
+impl Metric {
+    /// Whether it is one value for the whole target, and not one for each pod.
+    pub fn is_total(&self) -> bool {
+        matches!(self.r#type, SourceType::Object | SourceType::External)
+    }
 }
 
 impl Spec {

@@ -29,6 +29,27 @@ pub struct Target<'a> {
     replicas_path: String,
 }
 
+/// The resource of a reference's kind as the store names it, and its definition if it is a custom one.
+pub fn find_resource<'a>(
+    world: &'a World,
+    kinds: &ServedKinds,
+    reference: &Reference,
+) -> Result<(String, Option<&'a CachedObject>), String> {
+    let (group, kind) = (group_of(&reference.api_version), &reference.kind);
+    let mut builtin = kinds.0.iter();
+    if let Some(served) =
+        builtin.find(|own| own.kind == *kind && group_of(&own.api_version) == group)
+    {
+        return Ok((served.resource.clone(), None));
+    }
+    let wanted = format!(" {kind} ");
+    let mut defined = world.lookup_prefix(&ESTABLISHED, &format!("{group}/"));
+    match defined.find(|(served, _)| served.contains(&wanted)) {
+        Some((_, definition)) => Ok((resource_of(&definition.object.key.name), Some(definition))),
+        None => Err(format!("no matches for kind {kind:?} in group {group:?}")),
+    }
+}
+
 impl<'a> Target<'a> {
     /// The error is the one that Kubernetes' controller reports.
     pub fn find(
@@ -37,22 +58,11 @@ impl<'a> Target<'a> {
         namespace: &str,
         reference: &Reference,
     ) -> Result<Self, String> {
-        let (group, kind) = (group_of(&reference.api_version), &reference.kind);
-        let key = |resource: &str| Key::new(resource, namespace, reference.name.as_str());
-        let mut builtin = kinds.0.iter();
-        if let Some(served) =
-            builtin.find(|own| own.kind == *kind && group_of(&own.api_version) == group)
-        {
-            return Self::builtin(world, &key(&served.resource));
-        }
-        let wanted = format!(" {kind} ");
-        let mut defined = world.lookup_prefix(&ESTABLISHED, &format!("{group}/"));
-        match defined.find(|(served, _)| served.contains(&wanted)) {
-            Some((_, definition)) => {
-                let resource = resource_of(&definition.object.key.name);
-                Self::custom(world, definition, &key(&resource))
-            }
-            None => Err(format!("no matches for kind {kind:?} in group {group:?}")),
+        let (resource, definition) = find_resource(world, kinds, reference)?;
+        let key = Key::new(resource, namespace, reference.name.as_str());
+        match definition {
+            None => Self::builtin(world, &key),
+            Some(definition) => Self::custom(world, definition, &key),
         }
     }
 

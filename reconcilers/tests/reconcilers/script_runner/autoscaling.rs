@@ -5,6 +5,7 @@
 //! | `hpa new NAME REPLICAS JSON` | a Deployment whose pods request 100m of CPU, and its autoscaler with this patch of a spec: 1 to 20 replicas at 50% |
 //! | `hpa start` | rounds, then the bound pods become ready, deleted ones go, and rounds again |
 //! | `hpa read SECONDS USAGE …` | advances the time, takes readings and settles. Prints the stored readings and the autoscalers' actions |
+//! | `hpa adapter SECONDS JSON` | the same with no usage. JSON has the metrics APIs' `items`, or an error, by metric name. Prints the requests |
 //! | `hpa show` | each autoscaler's sizes, conditions and metrics |
 //! | `hpa events`, `hpa stored` | the autoscalers' Events; the number of stored readings |
 //! | `hpa takeover` | a new leader takes over |
@@ -15,7 +16,7 @@
 use super::commands::{self, json_from};
 use crate::testbed::{Bed, deployment, merge};
 use eventstore::Time;
-use reconcilers::autoscaler::{self, ContainerUsage, PodUsage, Usage};
+use reconcilers::autoscaler::{self, Answers, ContainerUsage, PodUsage, Usage};
 use serde_json::{Value, json};
 use std::fmt::Write;
 use types::conditions;
@@ -54,26 +55,21 @@ pub fn run(bed: &mut Bed, words: &[&str], out: &mut String) {
         ["read", seconds, ref usages @ ..] => {
             bed.advance(seconds.parse::<i64>().unwrap() * 1000);
             let usage = usage(bed, usages);
-            for write in autoscaler::collect(&bed.world, &bed.config.kinds, &usage, bed.now) {
-                let view = bed.state.view();
-                let overlay = kinds::write::Overlay::new(view.clone());
-                assert!(write.expectations.iter().all(|one| overlay.satisfies(one)));
-                writeln!(out, "{}", crate::testbed::describe(&write.intent)).unwrap();
-                bed.objects(vec![write.change]);
+            read(bed, &usage, &Answers::new(), out);
+        }
+        ["adapter", seconds, ref by_name @ ..] => {
+            bed.advance(seconds.parse::<i64>().unwrap() * 1000);
+            let (by_name, mut answers) = (json_from(by_name), Answers::new());
+            for query in autoscaler::queries(&bed.world, &bed.config.kinds) {
+                let path = query.segments.join("/");
+                writeln!(out, "GET {} {path} {:?}", query.group, query.parameters).unwrap();
+                let answer = match &by_name[query.segments.last().unwrap()] {
+                    Value::String(error) => Err(error.clone()),
+                    items => Ok(json!({"items": items})),
+                };
+                answers.insert(query, answer);
             }
-            bed.settle();
-            let prefix = format!(
-                "{} autoscaling/horizontalpodautoscalers/default/",
-                autoscaler::NAME
-            );
-            for line in std::mem::take(&mut bed.told) {
-                if let Some(action) = line
-                    .strip_prefix(&prefix)
-                    .filter(|rest| !rest.ends_with(": status"))
-                {
-                    writeln!(out, "  {action}").unwrap();
-                }
-            }
+            read(bed, &Usage::new(), &answers, out);
         }
         ["show"] => {
             for autoscaler in bed.list("autoscaling/horizontalpodautoscalers") {
@@ -93,6 +89,29 @@ pub fn run(bed: &mut Bed, words: &[&str], out: &mut String) {
         ["stored"] => writeln!(out, "{} stored", bed.world.readings().count()).unwrap(),
         ["takeover"] => bed.configure(|_| {}),
         _ => panic!("no such command: hpa {words:?}"),
+    }
+}
+
+fn read(bed: &mut Bed, usage: &Usage, answers: &Answers, out: &mut String) {
+    for write in autoscaler::collect(&bed.world, &bed.config.kinds, usage, answers, bed.now) {
+        let view = bed.state.view();
+        let overlay = kinds::write::Overlay::new(view.clone());
+        assert!(write.expectations.iter().all(|one| overlay.satisfies(one)));
+        writeln!(out, "{}", crate::testbed::describe(&write.intent)).unwrap();
+        bed.objects(vec![write.change]);
+    }
+    bed.settle();
+    let prefix = format!(
+        "{} autoscaling/horizontalpodautoscalers/default/",
+        autoscaler::NAME
+    );
+    for line in std::mem::take(&mut bed.told) {
+        if let Some(action) = line
+            .strip_prefix(&prefix)
+            .filter(|rest| !rest.ends_with(": status"))
+        {
+            writeln!(out, "  {action}").unwrap();
+        }
     }
 }
 

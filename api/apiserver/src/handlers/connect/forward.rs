@@ -1,5 +1,7 @@
 //! Sends a client's request through a tunnel as HTTP/1.1, without its credentials, and joins the two connections after an upgrade.
 
+use crate::aggregator::Connection;
+use crate::filters::authentication::{IDENTITY_PREFIXES, TOKEN_PROTOCOL_PREFIX};
 use crate::node_streams::Tunnel;
 use crate::response::Body;
 use agent_protocol::tunnel::splice;
@@ -7,6 +9,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, he
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
 use kinds::error::StatusError;
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Headers that concern only one connection (RFC 9110, 7.6.1).
 const HOP_BY_HOP: [&str; 8] = [
@@ -19,10 +23,17 @@ const HOP_BY_HOP: [&str; 8] = [
     "transfer-encoding",
     "upgrade",
 ];
-/// Prefixes of the headers that say who a request is from.
-const IDENTITY_PREFIXES: [&str; 3] = ["authorization", "impersonate-", "x-remote-"];
-/// Browsers cannot set headers on a WebSocket, so they send their token as a subprotocol with this prefix.
-const TOKEN_PROTOCOL_PREFIX: &str = "base64url.bearer.authorization.k8s.io.";
+
+/// The other end of a forwarded request.
+pub(crate) struct Backend {
+    /// For errors: "the pod".
+    pub name: &'static str,
+    pub io: Box<dyn Connection>,
+    /// Held until an upgraded connection ends.
+    pub permit: Option<Arc<OwnedSemaphorePermit>>,
+    /// Set last, so that the client can neither replace nor remove them.
+    pub headers: HeaderMap,
+}
 
 pub(super) fn is_upgrade(headers: &HeaderMap) -> bool {
     headers.contains_key(header::UPGRADE)
@@ -39,15 +50,36 @@ pub(super) fn host(request: &Request<Body>) -> &str {
 /// `path` includes the query.
 pub(super) async fn send(
     tunnel: Tunnel,
+    request: Request<Body>,
+    path: &str,
+) -> Result<Response<Body>, StatusError> {
+    let backend = Backend {
+        name: "the pod",
+        io: Box::new(tunnel.io),
+        permit: Some(tunnel.permit),
+        headers: HeaderMap::new(),
+    };
+    send_to(backend, request, path).await
+}
+
+pub(crate) async fn send_to(
+    backend: Backend,
     mut request: Request<Body>,
     path: &str,
 ) -> Result<Response<Body>, StatusError> {
+    let Backend {
+        name,
+        io,
+        permit,
+        headers: added,
+    } = backend;
     let failed = |error: hyper::Error| {
-        StatusError::service_unavailable(format!("error trying to reach the pod: {error}"))
+        StatusError::service_unavailable(format!("error trying to reach {name}: {error}"))
     };
     let upgrading = is_upgrade(request.headers());
     let client = hyper::upgrade::on(&mut request);
-    let headers = outgoing_headers(request.headers(), host(&request));
+    let mut headers = outgoing_headers(request.headers(), host(&request));
+    headers.extend(added);
     let method = request.method().clone();
     let mut outgoing = Request::new(request.into_body());
     *outgoing.method_mut() = method;
@@ -56,7 +88,7 @@ pub(super) async fn send(
         .parse()
         .map_err(|error| StatusError::bad_request(format!("invalid path {path:?}: {error}")))?;
 
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(tunnel.io));
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
     let (mut sender, connection) = handshake.await.map_err(failed)?;
     // Ends with the response's body, or when the client gives up.
     tokio::spawn(connection.with_upgrades());
@@ -65,7 +97,6 @@ pub(super) async fn send(
         remove_hop_by_hop(response.headers_mut());
     } else if upgrading {
         let backend = hyper::upgrade::on(&mut response).await.map_err(failed)?;
-        let permit = tunnel.permit;
         tokio::spawn(async move {
             if let Ok(client) = client.await {
                 splice(TokioIo::new(client), TokioIo::new(backend)).await;
@@ -73,9 +104,9 @@ pub(super) async fn send(
             drop(permit);
         });
     } else {
-        return Err(StatusError::service_unavailable(
-            "error trying to reach the pod: it switched protocols without being asked to",
-        ));
+        return Err(StatusError::service_unavailable(format!(
+            "error trying to reach {name}: it switched protocols without being asked to"
+        )));
     }
     let (parts, body) = response.into_parts();
     let mut relayed = Response::new(body.map_err(std::io::Error::other).boxed_unsync());

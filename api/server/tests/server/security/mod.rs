@@ -1,3 +1,4 @@
 //! Authentication, authorization, admission, audit and encryption on whole servers.
 
+mod authn;
 mod rbac;

@@ -5,6 +5,6 @@ mod default_objects;
 mod join;
 mod join_tokens;
 mod key_value;
-mod listener;
+pub(crate) mod listener;
 mod metrics;
 mod write_path;

@@ -55,7 +55,7 @@ pub fn check(teams: &Teams, webhooks: &Webhooks) {
     }
     teams.kubectl("get secrets -n rival -o json");
     let expected = [
-        json!({"user": {"username": "mallory"}, "verb": "list", "sourceIPs": ["127.0.0.1"],
+        json!({"user": {"username": "admin"}, "impersonatedUser": {"username": "mallory"}, "verb": "list", "sourceIPs": ["127.0.0.1"],
             "level": "Metadata", "objectRef": {"resource": "nodes"}, "responseStatus": {"code": 403},
             "annotations": {"authorization.k8s.io/decision": "forbid"}}),
         json!({"responseStatus": {"code": 401}, "stage": "ResponseComplete"}),

@@ -43,7 +43,7 @@ pub fn limits() -> Limits {
 
 pub struct Server {
     pub address: SocketAddr,
-    authority: CertifiedIssuer<'static, KeyPair>,
+    pub authority: CertifiedIssuer<'static, KeyPair>,
     /// The address of the servers that join. Nothing answers there.
     joiner: TcpListener,
     /// Cancelling it stops the server.
@@ -53,6 +53,14 @@ pub struct Server {
 
 impl Server {
     pub async fn start(limits: Limits) -> Self {
+        Self::start_with(limits, &|_| {}).await.unwrap()
+    }
+
+    /// Fails with the server's error if it does not start.
+    pub async fn start_with(
+        limits: Limits,
+        configure: &(dyn Fn(&mut Config) + Sync),
+    ) -> Result<Self, String> {
         let directory = tempfile::tempdir().unwrap();
         let file = |name: &str, text: String| {
             let path = directory.path().join(name);
@@ -69,7 +77,7 @@ impl Server {
         let address = socket.local_addr().unwrap();
         let data_dir = directory.path().join("data");
         std::fs::create_dir(&data_dir).unwrap();
-        let config = Config {
+        let mut config = Config {
             listen: address,
             advertise: address.to_string(),
             initial_cluster: vec![Member {
@@ -85,9 +93,10 @@ impl Server {
                 &data_dir,
             )
         };
+        configure(&mut config);
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
-        tokio::spawn(server::server::run_on(
+        let running = tokio::spawn(server::server::run_on(
             socket,
             move || limits,
             config,
@@ -100,10 +109,16 @@ impl Server {
             stop,
             _directory: directory,
         };
+        let admin = issue(&server.authority, "admin", "system:masters");
         for _ in 0..200 {
-            let mut client = server.http2(None).await;
-            if client.send(Request::get("/readyz"), "").await.0 == 200 {
-                return server;
+            if running.is_finished() {
+                return Err(running.await.unwrap().unwrap_err().to_string());
+            }
+            if let Ok(stream) = server.tls_showing(Some(&admin)).await {
+                let mut client = Client::on(stream).await;
+                if client.send(Request::get("/readyz"), "").await.0 == 200 {
+                    return Ok(server);
+                }
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -111,6 +126,14 @@ impl Server {
     }
 
     pub async fn tls(&self, who: Who) -> TlsStream<TcpStream> {
+        let pair = who.map(|(name, organization)| issue(&self.authority, name, organization));
+        self.tls_showing(pair.as_ref()).await.unwrap()
+    }
+
+    pub async fn tls_showing(
+        &self,
+        pair: Option<&(rcgen::Certificate, KeyPair)>,
+    ) -> std::io::Result<TlsStream<TcpStream>> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(self.authority.der().clone()).unwrap();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -118,28 +141,22 @@ impl Server {
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots);
-        let config = match who {
+        let config = match pair {
             None => builder.with_no_client_auth(),
-            Some((name, organization)) => {
-                let (certificate, key) = issue(&self.authority, name, organization);
+            Some((certificate, key)) => {
                 let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
                 let chain = vec![certificate.der().clone()];
                 builder.with_client_auth_cert(chain, key).unwrap()
             }
         };
-        let stream = TcpStream::connect(self.address).await.unwrap();
+        let stream = TcpStream::connect(self.address).await?;
         let connector = TlsConnector::from(Arc::new(config));
         let name = "server-1".try_into().unwrap();
-        connector.connect(name, stream).await.unwrap()
+        connector.connect(name, stream).await
     }
 
     pub async fn http2(&self, who: Who) -> Client {
-        let stream = TokioIo::new(self.tls(who).await);
-        let (sender, connection) = http2::handshake(TokioExecutor::new(), stream)
-            .await
-            .unwrap();
-        let closed = tokio::spawn(async { drop(connection.await) });
-        Client { sender, closed }
+        Client::on(self.tls(who).await).await
     }
 
     pub async fn channel(&self, name: &str, organization: &str) -> Channel {
@@ -178,7 +195,7 @@ impl Server {
     }
 }
 
-fn issue(
+pub fn issue(
     authority: &CertifiedIssuer<'static, KeyPair>,
     name: &str,
     organization: &str,
@@ -201,6 +218,14 @@ pub struct Client {
 }
 
 impl Client {
+    pub async fn on(stream: TlsStream<TcpStream>) -> Self {
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+            .await
+            .unwrap();
+        let closed = tokio::spawn(async { drop(connection.await) });
+        Self { sender, closed }
+    }
+
     async fn request(&mut self, request: Builder, body: Body) -> Response<Incoming> {
         let uri = format!("https://server-1{}", request.uri_ref().unwrap());
         let request = request.uri(uri).body(body).unwrap();

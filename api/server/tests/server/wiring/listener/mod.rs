@@ -1,7 +1,7 @@
 //! A real server on a loopback port, with small limits and short timeouts.
 
 mod drain;
-mod fixture;
+pub(crate) mod fixture;
 mod upgrade;
 
 use fixture::{ADMIN, Server, Who, is_closed_within, limits};

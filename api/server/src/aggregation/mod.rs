@@ -1,0 +1,67 @@
+//! Connects the aggregator to extension API servers: the client certificate (`credentials`), the ConfigMap from which they learn to trust
+//! it (`trust`), and the check of each APIService (`availability`).
+
+mod availability;
+mod credentials;
+mod trust;
+
+use crate::config::Config;
+use crate::https::{self, Connection, Route};
+use apiserver::Api;
+use apiserver::aggregator::{ServiceConnector, ServiceReference};
+use apiserver::node_streams::NodeStreams;
+use async_trait::async_trait;
+use credentials::Credentials;
+use kinds::kind::WebhookAddress;
+use replica::Replica;
+use std::sync::Arc;
+use tokio::task::AbortHandle;
+
+/// Does nothing in a fork. An error names the file at fault.
+pub(crate) fn start(
+    config: &Config,
+    api: &Api,
+    nodes: Arc<dyn NodeStreams>,
+    background: &mut Vec<AbortHandle>,
+) -> Result<(), String> {
+    let registry = api.registry();
+    if !registry.may_call_out() {
+        return Ok(());
+    }
+    let credentials = Arc::new(Credentials::load(config)?);
+    api.aggregator().set_connector(Arc::new(Connector {
+        replica: registry.replica().clone(),
+        nodes,
+        credentials: credentials.clone(),
+    }));
+    let publishing = trust::run(registry.clone(), config.clone(), credentials);
+    background.push(tokio::spawn(publishing).abort_handle());
+    background.push(tokio::spawn(availability::run(api.clone())).abort_handle());
+    Ok(())
+}
+
+struct Connector {
+    replica: Replica,
+    nodes: Arc<dyn NodeStreams>,
+    credentials: Arc<Credentials>,
+}
+
+#[async_trait]
+impl ServiceConnector for Connector {
+    async fn connect(&self, service: &ServiceReference) -> Result<Box<dyn Connection>, String> {
+        let address = WebhookAddress::Service {
+            namespace: service.namespace.clone(),
+            name: service.name.clone(),
+            port: service.port,
+            path: String::new(),
+        };
+        let route = Route::find(&self.replica, &address)?;
+        let identity = self.credentials.identity()?;
+        let connector = match service.skips_verification {
+            true => https::unverified_connector(&identity)?,
+            false => https::connector(&service.ca_bundle, Some(&identity))?,
+        };
+        let stream = route.via.connect(&*self.nodes).await?;
+        https::secure(&connector, &route.host, stream).await
+    }
+}

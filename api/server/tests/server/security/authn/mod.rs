@@ -1,0 +1,7 @@
+//! Authentication, impersonation and aggregation, on a real server with mock services on loopback.
+
+mod aggregation;
+mod chain;
+mod fixture;
+mod impersonation;
+mod tokens;
