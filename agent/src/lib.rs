@@ -15,6 +15,7 @@ pub mod runtime;
 pub mod session;
 pub mod simulated;
 pub mod streaming;
+pub mod tokens;
 pub mod unverified_tls;
 mod usage;
 pub mod volumes;

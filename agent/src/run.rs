@@ -234,6 +234,7 @@ impl Agent {
             archives: tokio::sync::Mutex::new(importer),
             outbox: Outbox::default(),
             objects: Objects::default(),
+            tokens: Default::default(),
             facts: NodeFacts {
                 cgroup_parent: names.cgroup_parent(),
                 memory_bytes: machine.memory_bytes,
@@ -285,6 +286,9 @@ impl Agent {
         let mut tasks = JoinSet::new();
         let (opened, sessions) = watch::channel(Seen::default());
         self.network.spawn(&mut tasks, dialer.clone(), sessions);
+        self.context.tokens.connect(dialer.clone());
+        let context = self.context.clone();
+        tasks.spawn(async move { context.tokens.follow_keys().await });
         tasks.spawn(link::keep(
             LinkConfig {
                 node_name: self.config.node_name.clone(),

@@ -13,6 +13,7 @@ mod mount_table;
 mod ownership;
 mod sources;
 mod sub_path;
+mod token_files;
 
 use std::fs;
 use std::io;
@@ -25,6 +26,7 @@ use types::quantity::Quantity;
 
 use crate::env::{Downward, EnvError};
 use crate::objects::{Missing, Objects};
+use crate::tokens::PodTokens;
 pub use claims::prepare_claims;
 pub use container_mounts::{MountSupport, mounts};
 pub use disk_usage::disk_usage;
@@ -43,6 +45,8 @@ pub enum VolumeError {
     Unsupported(String),
     #[error("PersistentVolumeClaim {0:?}: {1}")]
     Claim(String, String),
+    #[error("volume {0:?}: failed to fetch token: {1}")]
+    Token(String, String),
     #[error("volume mount {0:?} does not match any volume of the pod")]
     NoVolume(String),
     #[error("path {0:?} is outside its volume")]
@@ -108,6 +112,7 @@ pub fn create_private_dir(dir: &Path) -> io::Result<()> {
 pub fn prepare(
     dirs: &PodDirs,
     objects: &Objects,
+    tokens: &PodTokens,
     downward: &Downward<'_>,
     in_use: bool,
 ) -> Result<(), VolumeError> {
@@ -117,7 +122,7 @@ pub fn prepare(
     fs::create_dir_all(dirs.root.join("containers")).map_err(at(&dirs.root))?;
     let mut outcome = Ok(());
     for volume in &downward.pod.spec.volumes {
-        outcome = outcome.and(prepare_one(volume, dirs, objects, downward, in_use));
+        outcome = outcome.and(prepare_one(volume, dirs, objects, tokens, downward, in_use));
     }
     outcome
 }
@@ -126,6 +131,7 @@ fn prepare_one(
     volume: &Volume,
     dirs: &PodDirs,
     objects: &Objects,
+    tokens: &PodTokens,
     downward: &Downward<'_>,
     in_use: bool,
 ) -> Result<(), VolumeError> {
@@ -145,13 +151,17 @@ fn prepare_one(
     if volume.claim_name(&downward.pod.metadata.name).is_some() {
         return Ok(());
     }
-    let files = sources::files(volume, objects, downward)?
+    let mut files = sources::files(volume, objects, downward)?
         .ok_or_else(|| VolumeError::Unsupported(volume.name.clone()))?;
+    let Some(owners) = token_files::add(volume, downward.pod, tokens, &dir, in_use, &mut files)?
+    else {
+        return Ok(());
+    };
     fs::create_dir_all(&dir).map_err(at(&dir))?;
     if volume.config_map.is_none() {
         keep_in_memory(&dir, in_use).map_err(at(&dir))?;
     }
-    atomic::write(&dir, &files, fs_group).map_err(at(&dir))
+    atomic::write_owned(&dir, &files, &owners, fs_group).map_err(at(&dir))
 }
 
 /// Mounts a tmpfs on `dir`, so that Secrets never reach the disk.

@@ -9,6 +9,7 @@ mod handle;
 mod limits;
 mod pod_cgroup;
 mod probing;
+mod token_refresh;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::Value;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +33,7 @@ use crate::runtime::configs::NodeFacts;
 use crate::runtime::logs;
 use crate::runtime::observed::{Observed, State};
 use crate::session::outbox::Outbox;
+use crate::tokens::{PodTokens, TokenClient};
 use crate::volumes::{self, PodDirs};
 use crate::{Timestamp, WallClock, proto};
 use handle::Desired;
@@ -50,6 +52,7 @@ pub struct NodeContext {
     pub archives: tokio::sync::Mutex<Importer>,
     pub outbox: Outbox,
     pub objects: Objects,
+    pub tokens: TokenClient,
     pub facts: NodeFacts,
     pub host_ip: String,
     pub allocatable_cpu_milli: i64,
@@ -116,6 +119,8 @@ pub fn spawn(
         target_state: TargetState::Run,
         probers: BTreeMap::new(),
         storage_watch: None,
+        tokens: watch::Sender::default(),
+        token_refresh: None,
         findings,
         found,
         context,
@@ -148,6 +153,8 @@ struct Worker {
     /// By container id.
     probers: BTreeMap<String, AbortHandle>,
     storage_watch: Option<AbortHandle>,
+    tokens: watch::Sender<PodTokens>,
+    token_refresh: Option<AbortHandle>,
     findings: mpsc::Sender<ProbeResult>,
     found: mpsc::Receiver<ProbeResult>,
 }
@@ -157,6 +164,7 @@ impl Drop for Worker {
         self.probers
             .values()
             .chain(&self.storage_watch)
+            .chain(&self.token_refresh)
             .for_each(AbortHandle::abort);
     }
 }
@@ -173,6 +181,7 @@ impl Worker {
             self.watch_probes();
             self.check_unsupported_fields();
             self.watch_storage();
+            self.watch_tokens();
             let now = self.context.now();
             self.memory.deadline_exceeded |= self.deadline_passed(now);
             let mut plan = plan::plan(&self.input(now));
@@ -271,6 +280,7 @@ impl Worker {
         if let Err(error) = volumes::prepare(
             &self.dirs,
             &self.context.objects,
+            &self.tokens.borrow(),
             &self.downward(&ips),
             true,
         ) {
@@ -438,6 +448,7 @@ impl Worker {
                 pod: self.desired.pod.clone(),
                 dirs: self.dirs.clone(),
                 ips: self.ips(),
+                tokens: self.tokens.subscribe(),
                 had_sandbox: self.has_sandbox(),
                 memory: self.memory.clone(),
                 interrupt: interrupt.clone(),

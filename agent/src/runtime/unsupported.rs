@@ -43,17 +43,6 @@ pub fn fields(pod: &Pod, node: &NodeFeatures) -> Vec<String> {
 /// One message for each field that restricts nothing and has no effect.
 pub fn ignored_fields(pod: &Pod) -> Vec<String> {
     let mut found = Vec::new();
-    for (index, volume) in pod.spec.volumes.iter().enumerate() {
-        let mut sources = volume
-            .projected
-            .iter()
-            .flat_map(|projected| &projected.sources);
-        // Admission adds this volume to nearly every pod; its author did not ask for it.
-        let injected = volume.name.starts_with("kube-api-access-");
-        if !injected && sources.any(|source| source.service_account_token.is_some()) {
-            found.push(format!("spec.volumes[{index}].projected: serviceAccountToken is not supported; the file is missing"));
-        }
-    }
     for (path, container) in containers(pod) {
         for (field, probe) in [
             ("startupProbe", &container.startup_probe),
@@ -250,17 +239,12 @@ mod tests {
 
     #[test]
     fn ignored_fields_are_named() {
-        let token = |name: &str| json!({"name": name, "projected": {"sources": [{"serviceAccountToken": {}}]}});
         let pod = json!({"spec": {
-            "volumes": [token("kube-api-access-abcde"), token("own")],
             "containers": [{"livenessProbe": {"tcpSocket": {"port": 1}}, "readinessProbe": {"grpc": {"port": 1}}}],
         }});
         assert_eq!(
             ignored_fields(&Pod::parse(&pod).unwrap()),
-            [
-                "spec.volumes[1].projected: serviceAccountToken is not supported; the file is missing",
-                "spec.containers[0].readinessProbe.grpc: not supported; the probe always passes",
-            ]
+            ["spec.containers[0].readinessProbe.grpc: not supported; the probe always passes",]
         );
     }
 

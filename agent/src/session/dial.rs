@@ -17,7 +17,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
 use crate::proto::agents_client::AgentsClient;
-use crate::proto::{AgentMessage, ClusterUpdate, ServerMessage, TunnelFrame, WatchClusterRequest};
+use crate::proto::{
+    AgentMessage, ClusterUpdate, ServerMessage, Token, TokenKeys, TokenKeysRequest, TokenRequest,
+    TunnelFrame, WatchClusterRequest,
+};
 
 /// Messages that wait to be sent on one session. Past it the sender waits.
 pub const UP_QUEUE: usize = 64;
@@ -39,6 +42,8 @@ pub enum DialError {
     Broken(String),
     #[error("invalid credentials or server address: {0}")]
     Config(String),
+    #[error("{0}")]
+    Refused(String),
 }
 
 /// Opens sessions.
@@ -64,6 +69,16 @@ pub trait Dialer: Send + Sync {
         Err(DialError::Config(
             "this dialer does not support tunnels".to_owned(),
         ))
+    }
+
+    /// Calls `IssueToken` on the server that was dialled last. `None`: that server does not have the call.
+    async fn issue_token(&self, _request: TokenRequest) -> Result<Option<Token>, DialError> {
+        Ok(None)
+    }
+
+    /// The same for `ListTokenKeys`.
+    async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
+        Ok(None)
     }
 
     /// The servers to dial: the configured ones, then any others that the dialer knows of.
@@ -153,6 +168,14 @@ impl TonicDialer {
         channels.insert(server.to_owned(), channel.clone());
         Ok(channel)
     }
+
+    /// Never connects, because that would delay the session's own dial.
+    async fn session_client(&self) -> Result<AgentsClient<Channel>, DialError> {
+        let server = self.last_dialled.lock().await.clone();
+        let channel = self.channels.lock().await.get(&server).cloned();
+        let closed = || DialError::Broken("no session is open".to_owned());
+        channel.map(AgentsClient::new).ok_or_else(closed)
+    }
 }
 
 #[async_trait]
@@ -218,10 +241,27 @@ impl Dialer for TonicDialer {
         }
     }
 
+    async fn issue_token(&self, request: TokenRequest) -> Result<Option<Token>, DialError> {
+        unary(self.session_client().await?.issue_token(request).await)
+    }
+
+    async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
+        let mut client = self.session_client().await?;
+        unary(client.list_token_keys(TokenKeysRequest {}).await)
+    }
+
     fn servers(&self, configured: &[String]) -> Vec<String> {
         let learned = self.learned.read().unwrap_or_else(PoisonError::into_inner);
         let others = learned.iter().filter(|url| !configured.contains(url));
         configured.iter().chain(others).cloned().collect()
+    }
+}
+
+fn unary<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<Option<T>, DialError> {
+    match answer {
+        Ok(response) => Ok(Some(response.into_inner())),
+        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+        Err(status) => Err(DialError::Refused(status.message().to_owned())),
     }
 }
 

@@ -12,9 +12,20 @@ use sha2::{Digest, Sha256};
 
 /// Relative path to content and mode.
 pub type Files = BTreeMap<String, (Vec<u8>, u32)>;
+/// Relative path to user id, for the files that do not belong to root.
+pub type Owners = BTreeMap<String, u32>;
 
 /// Makes `dir` show exactly `files`. Unchanged files are left alone.
 pub fn write(dir: &Path, files: &Files, group: Option<u32>) -> io::Result<()> {
+    write_owned(dir, files, &Owners::new(), group)
+}
+
+pub fn write_owned(
+    dir: &Path,
+    files: &Files,
+    owners: &Owners,
+    group: Option<u32>,
+) -> io::Result<()> {
     let version = version_of(files);
     let data = dir.join("..data");
     let old = fs::read_link(&data).ok();
@@ -28,6 +39,9 @@ pub fn write(dir: &Path, files: &Files, group: Option<u32>) -> io::Result<()> {
         fs::set_permissions(&target, fs::Permissions::from_mode(0o755))?;
         for (path, (content, mode)) in files {
             write_file(&target.join(path), content, *mode, group)?;
+            if let Some(owner) = owners.get(path) {
+                chown(target.join(path), Some(*owner), None)?;
+            }
         }
         let swap = dir.join("..data_tmp");
         let _ = fs::remove_file(&swap);

@@ -9,7 +9,7 @@ use types::pod::{DownwardItem, Item, Volume};
 /// Kubernetes' default for all four.
 const DEFAULT_MODE: u32 = 0o644;
 
-/// `None`: the volume is none of these.
+/// `None`: the volume is none of these. `token_files` adds the service account tokens.
 pub(super) fn files(
     volume: &Volume,
     objects: &Objects,
@@ -63,7 +63,6 @@ pub(super) fn files(
             if let Some(source) = &part.downward_api {
                 add_downward(&source.items, mode, downward, &mut files)?;
             }
-            // A serviceAccountToken is skipped: nothing issues tokens yet.
         }
     } else {
         return Ok(None);
@@ -71,7 +70,7 @@ pub(super) fn files(
     Ok(Some(files))
 }
 
-fn mode(default: Option<u32>) -> u32 {
+pub(super) fn mode(default: Option<u32>) -> u32 {
     default.unwrap_or(DEFAULT_MODE)
 }
 
@@ -144,7 +143,12 @@ fn add_downward(
     Ok(())
 }
 
-fn insert(files: &mut Files, path: &str, content: Vec<u8>, mode: u32) -> Result<(), VolumeError> {
+pub(super) fn insert(
+    files: &mut Files,
+    path: &str,
+    content: Vec<u8>,
+    mode: u32,
+) -> Result<(), VolumeError> {
     let safe = !path.is_empty()
         && !path.starts_with('/')
         && path

@@ -63,7 +63,8 @@ fn downward(pod: &Pod) -> Downward<'_> {
 
 fn made(pod: &Pod, objects: &Objects, root: &Path) -> Result<PodDirs, VolumeError> {
     let dirs = PodDirs::new(root, "u");
-    prepare(&dirs, objects, &downward(pod), false).map(|()| dirs)
+    let tokens = PodTokens::new();
+    prepare(&dirs, objects, &tokens, &downward(pod), false).map(|()| dirs)
 }
 
 /// Visible files with content and mode.
@@ -229,7 +230,8 @@ fn a_secret_on_disk_moves_to_tmpfs_once_it_is_unused() {
     let old = atomic::Files::from([("password".to_owned(), (b"old".to_vec(), 0o644))]);
     atomic::write(&dir, &old, None).unwrap();
     for (in_use, mounts) in [(true, 0), (false, 1), (true, 1), (false, 1)] {
-        prepare(&dirs, &objects(json!({})), &downward(&pod), in_use).unwrap();
+        let (objects, tokens) = (objects(json!({})), PodTokens::new());
+        prepare(&dirs, &objects, &tokens, &downward(&pod), in_use).unwrap();
         assert_eq!(mounts_below(root.path()).unwrap().len(), mounts);
         assert_eq!(shown(&dir)["password"], "hunter2 644");
     }

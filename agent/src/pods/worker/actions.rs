@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use chrono::TimeDelta;
 use futures::future::join_all;
-use tokio::time::Instant;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use types::pod::{self, Pod};
 
@@ -20,10 +21,13 @@ use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Prob
 use crate::pods::probes;
 use crate::runtime::logs;
 use crate::runtime::{PodSummary, RuntimeError, configs, unsupported};
+use crate::tokens::{PodTokens, TokenSource};
 use crate::volumes::{self, PodDirs};
 
 /// A container that was told to stop gets at least this after its hook (Kubernetes: two seconds).
 const LEAST_GRACE_S: u32 = 2;
+/// How long a pod waits for its tokens before its status says so.
+const TOKEN_WAIT: Duration = Duration::from_secs(2);
 
 /// How an action, or a list of them, ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +49,7 @@ pub(super) struct ActionRunner {
     pub pod: Arc<Pod>,
     pub dirs: PodDirs,
     pub ips: Vec<String>,
+    pub tokens: watch::Receiver<PodTokens>,
     /// A sandbox was ready when the actions were planned.
     pub had_sandbox: bool,
     pub memory: Memory,
@@ -118,6 +123,12 @@ impl ActionRunner {
             self.ips.clone(),
         );
         let in_use = self.had_sandbox;
+        let wanted = TokenSource::all(&pod).len();
+        let answered = self
+            .tokens
+            .wait_for(|tokens| in_use || tokens.len() >= wanted);
+        drop(timeout(TOKEN_WAIT, answered).await);
+        let tokens = self.tokens.borrow().clone();
         let made = tokio::task::spawn_blocking(move || {
             let downward = Downward {
                 pod: &pod,
@@ -126,7 +137,7 @@ impl ActionRunner {
                 allocatable_cpu_milli: context.allocatable_cpu_milli,
                 allocatable_memory: context.allocatable_memory,
             };
-            volumes::prepare(&dirs, &context.objects, &downward, in_use)?;
+            volumes::prepare(&dirs, &context.objects, &tokens, &downward, in_use)?;
             volumes::prepare_claims(&dirs, &pod, &context.objects, &context.local_volumes)?;
             // The sandbox of an adopted pod has its address already.
             if ips.is_empty() {

@@ -28,6 +28,7 @@ fn bench() -> Bench {
         )),
         outbox: Outbox::default(),
         objects: Objects::default(),
+        tokens: Default::default(),
         facts: NodeFacts {
             cgroup_parent: "/t".into(),
             memory_bytes: 1 << 30,

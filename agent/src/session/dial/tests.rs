@@ -35,6 +35,17 @@ impl Agents for Greeter {
         Err(Status::unimplemented("not part of this test"))
     }
 
+    async fn issue_token(&self, _: Request<TokenRequest>) -> Result<Response<Token>, Status> {
+        Err(Status::unimplemented("not part of this test"))
+    }
+
+    async fn list_token_keys(
+        &self,
+        _: Request<TokenKeysRequest>,
+    ) -> Result<Response<TokenKeys>, Status> {
+        Err(Status::unimplemented("not part of this test"))
+    }
+
     async fn session(
         &self,
         request: Request<Streaming<AgentMessage>>,

@@ -1,0 +1,25 @@
+//! Runs the task that keeps a pod's service account tokens, from its worker's start until the pod has ended.
+
+use super::Worker;
+use crate::tokens::TokenSource;
+
+impl Worker {
+    pub(super) fn watch_tokens(&mut self) {
+        if self.memory.ended {
+            if let Some(task) = self.token_refresh.take() {
+                task.abort();
+            }
+            return;
+        }
+        if self.token_refresh.is_some() || TokenSource::all(&self.desired.pod).is_empty() {
+            return;
+        }
+        let (context, pod) = (self.context.clone(), self.desired.pod.clone());
+        let (tokens, handle) = (self.tokens.clone(), self.handle.clone());
+        let task = tokio::spawn(async move {
+            let changed = || handle.refresh();
+            context.tokens.keep(&pod, &tokens, &changed).await;
+        });
+        self.token_refresh = Some(task.abort_handle());
+    }
+}

@@ -1,0 +1,92 @@
+//! Token refresh against a fake server, on a paused clock.
+
+use std::sync::Mutex;
+
+use async_trait::async_trait;
+use serde_json::json;
+
+use super::*;
+use crate::proto::TokenKeys;
+use crate::session::dial::{Connection, DialError};
+
+#[derive(Clone, Copy, PartialEq)]
+enum Mode {
+    Old,
+    Down,
+    /// Signs with the key of this id, and accepts no other.
+    Up(&'static str),
+}
+
+/// Its mode, and the number of tokens that it has issued.
+struct Server(Mutex<(Mode, u32)>);
+
+#[async_trait]
+impl Dialer for Server {
+    async fn dial(&self, _: &str) -> Result<Connection, DialError> {
+        Err(DialError::Config("not part of this test".to_owned()))
+    }
+
+    async fn issue_token(&self, request: TokenRequest) -> Result<Option<Token>, DialError> {
+        let (mode, count) = &mut *self.0.lock().unwrap();
+        match *mode {
+            Mode::Old => Ok(None),
+            Mode::Down => Err(DialError::Refused("down".to_owned())),
+            Mode::Up(key) => {
+                *count += 1;
+                Ok(Some(Token {
+                    token: format!("{}-{count}", request.audience),
+                    key_id: key.to_owned(),
+                    expiration_seconds: request.expiration_seconds,
+                }))
+            }
+        }
+    }
+
+    async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
+        Ok(match self.0.lock().unwrap().0 {
+            Mode::Up(key) => Some(TokenKeys {
+                ids: vec![key.to_owned()],
+            }),
+            _ => None,
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_is_replaced_in_time_and_kept_while_no_server_answers() {
+    let source = json!({"serviceAccountToken": {"audience": "vault", "expirationSeconds": 1_000}});
+    let pod = json!({"spec": {"volumes": [{"name": "v", "projected": {"sources": [source]}}]}});
+    let (pod, client) = (Pod::parse(&pod).unwrap(), TokenClient::default());
+    let server = Arc::new(Server(Mutex::new((Mode::Down, 0))));
+    client.connect(server.clone());
+    let tokens = watch::Sender::<PodTokens>::default();
+    let check = async {
+        // The server's mode and for how many seconds; the pod's token afterwards.
+        for (mode, seconds, expected) in [
+            (Mode::Down, 1, "failed: down"),
+            (Mode::Old, 11, "unsupported"),
+            (Mode::Up("a"), 11, "vault-1"),
+            (Mode::Up("a"), 750, "vault-1"),
+            (Mode::Up("a"), 50, "vault-2"),
+            (Mode::Down, 2_000, "vault-2"),
+            (Mode::Old, 100, "vault-2"),
+            (Mode::Up("a"), 11, "vault-3"),
+            (Mode::Up("b"), 11, "vault-4"),
+            (Mode::Up("b"), 700, "vault-4"),
+        ] {
+            server.0.lock().unwrap().0 = mode;
+            sleep(Duration::from_secs(seconds)).await;
+            let found = match tokens.borrow().values().next().unwrap() {
+                TokenState::Issued(token) => token.clone(),
+                TokenState::Unsupported => "unsupported".to_owned(),
+                TokenState::Failed(why) => format!("failed: {why}"),
+            };
+            assert_eq!(found, expected, "after {seconds} s");
+        }
+    };
+    tokio::select! {
+        () = check => {}
+        () = client.keep(&pod, &tokens, &|| ()) => panic!("the refresh ended"),
+        () = client.follow_keys() => panic!("the check of keys ended"),
+    }
+}
