@@ -21,7 +21,7 @@ use crate::registry::read_at::Moment;
 use crate::request::headers::text;
 use crate::request::limits::{deadline, read_body};
 use crate::request::request_info::{RequestInfo, ResourcePath};
-use crate::request::{Caller, Query, RequestContext, Target};
+use crate::request::{Caller, OnAuthenticated, Query, RequestContext, Target};
 use crate::request_catalog;
 use crate::response::{self, Body, Reply, errors, pretty};
 use crate::routes::{self, Routes};
@@ -131,6 +131,7 @@ impl Api {
             .unwrap_or_else(|| authorization::access_of(&info));
         let identity =
             authentication::identify(state, &caller, &mut parts.headers, &info, &attributes).await;
+        OnAuthenticated::notify(&parts.extensions, identity.authenticated.as_ref());
         let user = identity.user;
         let annotations = Annotations::default();
         let actor = actor(user.as_ref().ok(), &parts.headers, &caller);

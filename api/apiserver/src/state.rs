@@ -4,11 +4,12 @@ use crate::aggregator::Aggregator;
 use crate::audit::Audit;
 use crate::authentication_settings::AuthenticationSettings;
 use crate::authorizers::Authorizers;
+use crate::bearer::TokenAuthenticator;
 use crate::catalogs::Catalogs;
-use crate::filters::bearer::TokenAuthenticator;
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
 use crate::registry::Registry;
+use crate::service_accounts::ServiceAccounts;
 use crate::watch_cache::WatchCache;
 use replica::Replica;
 use std::sync::Arc;
@@ -36,6 +37,8 @@ pub struct Security {
     pub audit: Arc<Audit>,
     pub authorizers: Authorizers,
     pub authentication: Arc<AuthenticationSettings>,
+    /// Issues service account tokens. It is also the first of `tokens`.
+    pub service_accounts: Option<Arc<ServiceAccounts>>,
     /// Asked in this order.
     pub tokens: Vec<Arc<dyn TokenAuthenticator>>,
 }

@@ -6,6 +6,7 @@ mod authorization;
 mod security;
 mod signing;
 
+pub use apiserver::service_accounts::TokenSettings;
 pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
 pub use authorization::AuthorizationConfig;
 pub use security::SecurityConfig;
@@ -164,8 +165,10 @@ impl Config {
         let pods = Some(self.cluster_cidr.clone()).filter(|own| own != Self::CLUSTER_CIDR);
         let pods = pods.map(|own| ("cluster-cidr", own));
         let all = archive.into_iter().chain(kept).chain(reserve).chain(pods);
+        let tokens = self.security.service_accounts.flags().into_iter();
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))
+            .chain(tokens.map(|(flag, value)| format!("{flag}={value}")))
             .chain((!self.load_balancer).then(|| "--no-load-balancer".to_owned()))
             .chain((!self.default_storage_class).then(|| "--no-default-storage-class".to_owned()))
             .collect()

@@ -11,6 +11,7 @@ use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::revocation::{self, Connections};
+use crate::security::service_accounts::{DiscoveryRoutes, KeyRoutes};
 use crate::signer::Signers;
 use crate::tls::{self, FrontProxyCa, TlsError};
 use crate::webhook_client::HttpsWebhookClient;
@@ -315,7 +316,8 @@ impl Parts {
         let mut background = Vec::new();
         let security =
             crate::security::start(config, &registry, &mut background).map_err(RunError::Place)?;
-        let extensions = Extensions {
+        let accounts = security.service_accounts.clone();
+        let mut extensions = Extensions {
             security,
             node_streams: Arc::new(hub.clone()),
             routes: vec![
@@ -326,6 +328,11 @@ impl Parts {
             readiness: vec![bootstrap::readiness()],
             collectors: vec![Box::new(collector)],
         };
+        if let Some(accounts) = accounts {
+            hub.set_service_accounts(accounts.clone());
+            extensions.routes.push(Box::new(DiscoveryRoutes(accounts)));
+            extensions.routes.push(Box::new(KeyRoutes));
+        }
         let api = Api::new(registry.clone(), settings, extensions);
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
         background.extend([

@@ -33,6 +33,7 @@ mod server;
 mod simulate;
 mod status;
 mod token;
+mod token_key;
 mod up;
 mod verify;
 mod version;
@@ -89,6 +90,8 @@ enum Command {
     Member(member::Args),
     /// Create, list and delete join tokens for servers and agents
     Token(token::Args),
+    /// List, rotate and retire the keys that sign service account tokens
+    TokenKey(token_key::Args),
     /// Print a kubeconfig with a new client certificate for a user
     Kubeconfig(kubeconfig::Args),
     /// Revoke certificates, and list the revocations
@@ -145,6 +148,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Status(args) => block_on(status::run(args)),
         Command::Member(args) => block_on(member::run(args)),
         Command::Token(args) => block_on(token::run(args)),
+        Command::TokenKey(args) => block_on(token_key::run(args)),
         Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
         Command::Certificate(args) => block_on(revocation::run(args)),
         Command::Apply(args) => block_on(apply::run(args)),

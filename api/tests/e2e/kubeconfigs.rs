@@ -67,7 +67,7 @@ const USERS: [(&str, &str); 15] = [
     ("+, as: bob, as-groups: [dev, 'system:masters']", WORKS),
     ("!cat certificate.json", WORKS),
     ("+, as: nobody", r#"User "nobody" cannot"#),
-    // The server issues no tokens. Without one, the answer would be Forbidden.
+    // The token is not valid. Without one, the answer would be Forbidden.
     ("!cat token.json", "(Unauthorized)"),
     ("tokenFile: token", "(Unauthorized)"),
     (

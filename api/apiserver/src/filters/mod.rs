@@ -4,9 +4,10 @@ pub mod actor;
 pub(crate) mod audit;
 pub(crate) mod authentication;
 pub mod authorization;
-pub mod bearer;
 mod front_proxy;
 mod impersonation;
 pub mod own_routes;
 pub(crate) mod past;
 pub(crate) mod requester;
+
+pub use crate::bearer;

@@ -2,23 +2,20 @@
 
 use super::update::{self, Part, Updated};
 use super::{apply_scale, body};
-use super::{eviction, log, patch, read};
+use super::{eviction, log, patch, read, token_request};
 use crate::registry::read_at::Moment;
 use crate::request::negotiate::patch_type;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use eventstore::Intent;
-use kinds::error::{FieldError, StatusError};
+use kinds::error::StatusError;
 use kinds::kind::Subresource;
 use kinds::patch::PatchType;
 use kinds::resources::core::pod::binding;
 use kinds::resources::scale;
 use kinds::schema::{Schema, SchemaSet};
-use serde_json::{Value, json};
-
-/// A token's shortest life (Kubernetes: 10 minutes).
-const TOKEN_S_MIN: i64 = 600;
+use serde_json::json;
 
 pub(crate) async fn serve(
     call: &RequestContext,
@@ -54,7 +51,7 @@ pub(crate) async fn serve(
             }
         }
         (Subresource::Log, "get") => log::serve(call, target, moment).await,
-        (Subresource::Token, "create") => token(call, target).await,
+        (Subresource::Token, "create") => token_request::serve(call, target).await,
         _ => Err(StatusError::method_not_allowed()),
     }
 }
@@ -155,39 +152,6 @@ pub(crate) async fn bind(call: &RequestContext, target: &Target) -> Result<Reply
     .await?;
     Ok(Reply::value(accept, 201, &update::created_status())
         .with_warnings(outcome.after_warnings(warnings).warnings))
-}
-
-/// POST of a TokenRequest. Checked as Kubernetes checks it; but nothing signs tokens yet, and it says so.
-async fn token(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
-    let options = WriteOptions::read(call, "CreateOptions")?;
-    let (request, _) = body::decode_body(
-        call,
-        schema("authentication.k8s.io", "v1", "TokenRequest")?,
-        options.validation,
-    )?;
-    read::find(call, target, None).await?;
-    if let Some(seconds) = request["spec"]["expirationSeconds"]
-        .as_i64()
-        .filter(|seconds| *seconds < TOKEN_S_MIN)
-    {
-        let error = FieldError::invalid(
-            "spec.expirationSeconds",
-            seconds,
-            "may not specify a duration less than 10 minutes",
-        );
-        return Err(StatusError::invalid(
-            "authentication.k8s.io",
-            "TokenRequest",
-            "",
-            &[error],
-        ));
-    }
-    Err(StatusError::new(
-        501,
-        "NotImplemented",
-        "this server does not issue service account tokens yet",
-        Value::Null,
-    ))
 }
 
 pub(super) fn schema<'a>(

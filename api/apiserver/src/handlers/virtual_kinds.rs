@@ -33,7 +33,7 @@ pub(crate) async fn serve(
             object["metadata"]["creationTimestamp"] = json!(call.replica().now().to_string());
             json!({"userInfo": call.user.to_value()})
         }
-        "TokenReview" => token_review(&object)?,
+        "TokenReview" => super::token_review::status(call, &object).await?,
         "SelfSubjectAccessReview" | "SubjectAccessReview" | "LocalSubjectAccessReview" => {
             access_reviews::access(call, kind.kind, &path.namespace, &mut object).await?
         }
@@ -72,18 +72,4 @@ async fn bind(
         },
     )
     .await
-}
-
-/// No token was ever issued, so none is valid.
-fn token_review(object: &Value) -> Result<Value, StatusError> {
-    if object["spec"]["token"]
-        .as_str()
-        .unwrap_or_default()
-        .is_empty()
-    {
-        return Err(StatusError::bad_request(
-            "token is required for TokenReview in authentication",
-        ));
-    }
-    Ok(json!({"user": {}, "error": "[invalid bearer token, this server issues no tokens yet]"}))
 }

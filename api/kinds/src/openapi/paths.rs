@@ -57,6 +57,7 @@ pub(super) struct Listing {
     /// The path without its slashes.
     pub name: String,
     operation: String,
+    /// Empty if the response has none.
     schema: String,
 }
 
@@ -81,6 +82,16 @@ impl Listing {
                 "version",
                 "getCodeVersion",
                 "io.k8s.apimachinery.pkg.version.Info".to_owned(),
+            ),
+            listing(
+                ".well-known/openid-configuration",
+                "getServiceAccountIssuerOpenIDConfiguration",
+                String::new(),
+            ),
+            listing(
+                "openid/v1/jwks",
+                "getServiceAccountIssuerOpenIDKeyset",
+                String::new(),
             ),
         ];
         groups.into_iter().map(of_group).chain(roots).collect()

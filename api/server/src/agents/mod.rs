@@ -14,6 +14,7 @@ mod service;
 mod session;
 mod session_liveness;
 mod streams;
+mod tokens;
 mod usage;
 mod volumes;
 
@@ -28,10 +29,11 @@ pub use usage::METHOD_USAGE;
 
 use agent_protocol::proto::ServerMessage;
 use apiserver::registry::Registry;
+use apiserver::service_accounts::ServiceAccounts;
 use replica::Replica;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
@@ -52,6 +54,7 @@ impl WeakHub {
 
 struct Inner {
     registry: Registry,
+    service_accounts: OnceLock<Arc<ServiceAccounts>>,
     grace: Duration,
     usage_period_ms: AtomicU32,
     sessions: Mutex<BTreeMap<String, Session>>,
@@ -83,6 +86,7 @@ impl Hub {
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
         let hub = Self(Arc::new(Inner {
             registry,
+            service_accounts: OnceLock::new(),
             grace,
             usage_period_ms: AtomicU32::new(usage::DEFAULT_PERIOD_MS),
             sessions: Mutex::default(),
@@ -108,6 +112,11 @@ impl Hub {
             .unwrap_or_else(PoisonError::into_inner)
             .drain(..)
             .for_each(|task| task.abort());
+    }
+
+    /// Only the first call has an effect.
+    pub(crate) fn set_service_accounts(&self, accounts: Arc<ServiceAccounts>) {
+        self.0.service_accounts.get_or_init(|| accounts);
     }
 
     pub(crate) fn downgrade(&self) -> WeakHub {

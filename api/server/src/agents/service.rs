@@ -6,9 +6,11 @@ use super::outbound::outbound;
 use super::session::SessionEnd;
 use agent_protocol::proto::agents_server::{Agents, AgentsServer};
 use agent_protocol::proto::{
-    AgentMessage, ClusterUpdate, ServerMessage, TunnelFrame, WatchClusterRequest, tunnel_frame,
+    AgentMessage, ClusterUpdate, ServerMessage, Token, TokenKeys, TokenKeysRequest, TokenRequest,
+    TunnelFrame, WatchClusterRequest, tunnel_frame,
 };
 use agent_protocol::tunnel::until_error;
+use apiserver::service_accounts::ServiceAccounts;
 use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use std::time::Duration;
@@ -26,6 +28,11 @@ impl Hub {
         AgentsServer::new(self.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    fn service_accounts(&self) -> Result<&ServiceAccounts, Status> {
+        let accounts = self.0.service_accounts.get().map(|accounts| &**accounts);
+        accounts.ok_or_else(|| Status::unavailable("the server is starting"))
     }
 }
 
@@ -64,6 +71,19 @@ impl Agents for Hub {
         let updates =
             super::cluster_watch::open(self.replica(), &identity, request.get_ref()).await?;
         Ok(Response::new(updates))
+    }
+
+    async fn issue_token(&self, request: Request<TokenRequest>) -> Result<Response<Token>, Status> {
+        let (accounts, identity) = (self.service_accounts()?, identity(&request)?);
+        let token = super::tokens::issue(accounts, &identity, request.get_ref()).await?;
+        Ok(Response::new(token))
+    }
+
+    async fn list_token_keys(
+        &self,
+        request: Request<TokenKeysRequest>,
+    ) -> Result<Response<TokenKeys>, Status> {
+        super::tokens::list_keys(self.service_accounts()?, &identity(&request)?).map(Response::new)
     }
 
     async fn session(

@@ -6,4 +6,5 @@ pub struct SecurityConfig {
     pub signing: super::SigningConfig,
     pub authentication: super::AuthenticationConfig,
     pub authorization: super::AuthorizationConfig,
+    pub service_accounts: super::TokenSettings,
 }

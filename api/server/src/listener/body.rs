@@ -1,30 +1,38 @@
 //! Request bodies bounded in size and time, and response bodies that keep their request in flight.
 
 use super::activity::InFlight;
+use super::allowance::Pass;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Sleep, sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+/// The largest body that needs no authentication is a request to join, of a few kilobytes.
+const ANONYMOUS_BYTES_MAX: usize = 32 << 10;
+
 pub(super) struct RequestBody {
     body: Incoming,
-    bytes_left: usize,
+    bytes_read: usize,
+    /// Set if the client has no certificate.
+    pass: Option<Arc<Pass>>,
     timeout: Option<Duration>,
     /// Started by the first wait, so that a body that is already there needs no timer.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl RequestBody {
-    pub fn new(body: Incoming, max_bytes: usize, timeout: Option<Duration>) -> Self {
+    pub fn new(body: Incoming, pass: Option<Arc<Pass>>, timeout: Option<Duration>) -> Self {
         Self {
             body,
-            bytes_left: max_bytes,
+            bytes_read: 0,
+            pass,
             timeout,
             timer: None,
         }
@@ -50,11 +58,14 @@ impl Body for RequestBody {
         };
         if let Some(Ok(frame)) = &frame {
             let bytes = frame.data_ref().map_or(0, Bytes::len);
-            let Some(left) = self.bytes_left.checked_sub(bytes) else {
-                let error = "the request body is too large for a client without a certificate";
+            self.bytes_read = self.bytes_read.saturating_add(bytes);
+            let is_anonymous = |pass: &Pass| !pass.is_authenticated();
+            if self.bytes_read > ANONYMOUS_BYTES_MAX
+                && self.pass.as_deref().is_some_and(is_anonymous)
+            {
+                let error = "the request body is too large for an anonymous client";
                 return Poll::Ready(Some(Err(io::Error::other(error))));
-            };
-            self.bytes_left = left;
+            }
         }
         Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)))
     }
@@ -71,6 +82,7 @@ impl Body for RequestBody {
 pub(super) struct ResponseBody {
     pub body: apiserver::response::Body,
     pub _in_flight: Option<InFlight>,
+    pub _pass: Option<Arc<Pass>>,
     /// Makes a stopping server wait for this response.
     pub _awaited: Option<TaskTrackerToken>,
     /// Ends a watch early.

@@ -4,6 +4,7 @@
 //! and ends this one, so no timeout applies to an upgraded connection.
 
 use super::activity::Activity;
+use super::allowance::Allowance;
 use super::body::ResponseBody;
 use super::coalesce::coalesced;
 use super::peer::Peer;
@@ -11,7 +12,9 @@ use super::{Drain, Limits, Listener, Socket, is_agent, route};
 use apiserver::LongRunning;
 use apiserver::request::Caller;
 use futures::FutureExt;
+use futures::future::OptionFuture;
 use http::Request;
+use http_body::Body;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -32,10 +35,10 @@ const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// The URL and headers of one HTTP/2 request, as in kube-apiserver. A label selector can be long.
 const HEADER_BYTES_MAX: u32 = 1 << 20;
-/// The same for clients without a certificate, which only probe health and join.
-const ANONYMOUS_STREAMS_MAX: u32 = 32;
-const ANONYMOUS_WINDOW_BYTES: u32 = 64 << 10;
-const ANONYMOUS_HEADER_BYTES_MAX: u32 = 16 << 10;
+/// The same for clients without a certificate, which may be anonymous: no more than HTTP/1 buffers. The window is kube-apiserver's
+/// for a stream, and a URL has at most 64 KiB.
+const UNCERTIFIED_WINDOW_BYTES: u32 = 256 << 10;
+const UNCERTIFIED_HEADER_BYTES_MAX: u32 = 128 << 10;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -44,12 +47,8 @@ pub(super) struct Client {
     pub caller: Caller,
     /// Set if the certificate is a server's.
     pub peer: Option<Peer>,
-}
-
-impl Client {
-    pub fn is_anonymous(&self) -> bool {
-        self.caller.certificate.is_none()
-    }
+    /// Set if there is no certificate.
+    pub allowance: Option<Arc<Allowance>>,
 }
 
 pub(super) async fn serve(
@@ -74,22 +73,34 @@ pub(super) async fn serve(
     }
     let stopping = draining.clone();
     let activity = Activity::new();
-    let builder = builder(&limits, client.is_anonymous());
+    let builder = builder(&limits, client.allowance.is_none());
+    let used_up = client.allowance.as_deref().map(Allowance::used_up);
     let requests = activity.clone();
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
         let (in_flight, awaited) = (requests.begin(), drain.requests.token());
         let stopping = stopping.clone();
-        // An anonymous client gets no long response, and must not stay active by not reading a short one.
-        let may_stream = !client.is_anonymous();
-        let answering = route::route(&listener, &client, request);
+        let admitted = client.allowance.as_ref().map(|it| it.admit(&mut request));
+        let (answering, pass, is_admitted) = match admitted.transpose() {
+            Ok(pass) => {
+                let answering = route::route(&listener, &client, request, pass.clone());
+                (answering, pass, true)
+            }
+            Err(code) => (route::refuse(code), None, false),
+        };
         async move {
             let response = answering.await;
-            let _in_flight = may_stream.then_some(in_flight);
+            let anonymous = pass.filter(|pass| !pass.is_authenticated());
+            if let Some(pass) = &anonymous {
+                pass.charge(response.body().size_hint().lower() as usize);
+            }
+            // An anonymous client gets no long response, and must not stay active by not reading a short one.
+            let _in_flight = (is_admitted && anonymous.is_none()).then_some(in_flight);
             let endless = response.extensions().get::<LongRunning>().copied();
             Ok::<_, Infallible>(response.map(|body| {
                 ResponseBody {
                     body,
                     _in_flight,
+                    _pass: anonymous,
                     _awaited: endless.is_none().then_some(awaited),
                     until: (endless == Some(LongRunning::Watch))
                         .then(|| Box::pin(stopping.cancelled_owned())),
@@ -118,6 +129,7 @@ pub(super) async fn serve(
                 ended = http.as_mut() => return ended.err(),
                 () = idle => {}
                 () = draining.cancelled() => {}
+                Some(()) = OptionFuture::from(used_up) => {}
             }
             http.as_mut().graceful_shutdown();
             let still_idle = async {
@@ -154,17 +166,16 @@ pub(super) async fn serve(
     }
 }
 
-fn builder(limits: &Limits, is_anonymous: bool) -> auto::Builder<TokioExecutor> {
-    let header_bytes = if is_anonymous {
-        ANONYMOUS_HEADER_BYTES_MAX
+fn builder(limits: &Limits, has_certificate: bool) -> auto::Builder<TokioExecutor> {
+    let (header_bytes, stream_window, connection_window) = if has_certificate {
+        (
+            HEADER_BYTES_MAX,
+            STREAM_WINDOW_BYTES,
+            CONNECTION_WINDOW_BYTES,
+        )
     } else {
-        HEADER_BYTES_MAX
-    };
-    let (streams, stream_window, connection_window) = if is_anonymous {
-        let window = ANONYMOUS_WINDOW_BYTES;
-        (ANONYMOUS_STREAMS_MAX, window, window)
-    } else {
-        (STREAMS_MAX, STREAM_WINDOW_BYTES, CONNECTION_WINDOW_BYTES)
+        let window = UNCERTIFIED_WINDOW_BYTES;
+        (UNCERTIFIED_HEADER_BYTES_MAX, window, window)
     };
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
@@ -174,7 +185,7 @@ fn builder(limits: &Limits, is_anonymous: bool) -> auto::Builder<TokioExecutor> 
     builder
         .http2()
         .timer(TokioTimer::new())
-        .max_concurrent_streams(streams)
+        .max_concurrent_streams(STREAMS_MAX)
         .max_header_list_size(header_bytes)
         .initial_stream_window_size(stream_window)
         .initial_connection_window_size(connection_window)

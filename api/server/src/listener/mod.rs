@@ -4,6 +4,7 @@
 //! `connection` serves HTTP until the client leaves or idles (`activity`), and `route` hands each request to its service.
 
 mod activity;
+mod allowance;
 mod body;
 mod coalesce;
 mod connection;
@@ -21,6 +22,7 @@ pub(crate) use route::Services;
 
 use crate::authority::Issued;
 use crate::tls::Acceptor;
+use allowance::Allowance;
 use apiserver::request::ClientCertificate;
 use connection::Client;
 use peer::Peer;
@@ -142,8 +144,14 @@ impl Listener {
         socket.registration =
             issued.map(|issued| connections.register(issued, chain.to_vec(), slot.closer()));
         let evicted = slot.evicted();
+        let allowance = || Allowance::new(slot.handle(), self.users.clone());
+        let allowance = certificate.is_none().then(allowance);
         socket.replace_slot(slot);
-        let client = Client { caller, peer };
+        let client = Client {
+            caller,
+            peer,
+            allowance,
+        };
         connection::serve(self, stream, client, evicted).await;
     }
 

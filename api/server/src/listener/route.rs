@@ -1,5 +1,6 @@
 //! Hands a request to its service. Agents, peers and the plain log have paths of their own; everything else is the API.
 
+use super::allowance::Pass;
 use super::body::RequestBody;
 use super::connection::Client;
 use super::{Drain, Listener};
@@ -10,18 +11,17 @@ use crate::revocation::Connections;
 use apiserver::Api;
 use apiserver::response::Body;
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::{Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use raft_grpc::{PEER_PATH_PREFIX, PeerService};
 use replica::Replica;
 use seams::TaskGroup;
 use std::convert::Infallible;
+use std::sync::Arc;
 use tower::ServiceExt;
 
 const AGENTS_PATH_PREFIX: &str = "/reckon.agent.v1.Agents/";
-/// The largest body without a certificate is a request to join, of a few kilobytes.
-const ANONYMOUS_BODY_BYTES_MAX: usize = 32 << 10;
 
 /// What connections are served with.
 pub(crate) struct Services {
@@ -40,15 +40,12 @@ pub(super) fn route(
     listener: &Listener,
     client: &Client,
     mut request: Request<Incoming>,
+    pass: Option<Arc<Pass>>,
 ) -> BoxFuture<'static, Response<Body>> {
     let (services, caller) = (&listener.services, &client.caller);
-    let max_bytes = match client.is_anonymous() {
-        true => ANONYMOUS_BODY_BYTES_MAX,
-        false => usize::MAX,
-    };
     let bounded = |request: Request<Incoming>, is_timed: bool| {
         let timeout = is_timed.then_some(listener.limits.body_timeout);
-        request.map(|body| RequestBody::new(body, max_bytes, timeout))
+        request.map(|body| RequestBody::new(body, pass, timeout))
     };
     let path = request.uri().path();
     if path.starts_with(PEER_PATH_PREFIX) {
@@ -78,6 +75,16 @@ pub(super) fn route(
     }
     let request = bounded(request, false).map(BodyExt::boxed_unsync);
     services.api.handle(request, caller.clone())
+}
+
+/// A response without a body, for a request that the listener does not admit.
+pub(super) fn refuse(code: StatusCode) -> BoxFuture<'static, Response<Body>> {
+    let mut response = Response::new(Body::default());
+    *response.status_mut() = code;
+    if code == StatusCode::TOO_MANY_REQUESTS {
+        response.headers_mut().insert(header::RETRY_AFTER, 1.into());
+    }
+    Box::pin(std::future::ready(response))
 }
 
 fn grpc(

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -31,12 +31,22 @@ type Slots = BTreeMap<u64, CancellationToken>;
 /// A holder's number of slots, its oldest slot, and its name.
 type Rank = (usize, Reverse<u64>, String);
 
-/// Frees its place when dropped.
 pub(super) struct Slot {
+    place: Arc<Mutex<Place>>,
+    evicted: CancellationToken,
+}
+
+/// Moves a slot to another pool, without keeping it taken.
+pub(super) struct SlotHandle {
+    place: Weak<Mutex<Place>>,
+    evicted: CancellationToken,
+}
+
+/// Freed when dropped.
+struct Place {
     pool: Pool,
     holder: String,
     id: u64,
-    evicted: CancellationToken,
 }
 
 impl Pool {
@@ -47,8 +57,14 @@ impl Pool {
         })))
     }
 
-    /// `holder`: a source address or a certificate's name.
+    /// `holder`: a source address or a user's name.
     pub fn take(&self, holder: String) -> Slot {
+        let evicted = CancellationToken::new();
+        let place = Arc::new(Mutex::new(self.place(holder, &evicted)));
+        Slot { place, evicted }
+    }
+
+    fn place(&self, holder: String, evicted: &CancellationToken) -> Place {
         let mut state = self.lock();
         if state.used >= state.capacity
             && let Some((_, Reverse(oldest), busiest)) = state.ranking.last().cloned()
@@ -57,13 +73,12 @@ impl Pool {
             evicted.cancel();
         }
         state.next_id += 1;
-        let (id, evicted) = (state.next_id, CancellationToken::new());
+        let id = state.next_id;
         state.update(&holder, |slots| slots.insert(id, evicted.clone()));
-        Slot {
+        Place {
             pool: self.clone(),
             holder,
             id,
-            evicted,
         }
     }
 
@@ -104,9 +119,25 @@ impl Slot {
     pub fn evicted(&self) -> WaitForCancellationFutureOwned {
         self.evicted.clone().cancelled_owned()
     }
+
+    pub fn handle(&self) -> SlotHandle {
+        SlotHandle {
+            place: Arc::downgrade(&self.place),
+            evicted: self.evicted.clone(),
+        }
+    }
 }
 
-impl Drop for Slot {
+impl SlotHandle {
+    pub fn move_to(&self, pool: &Pool, holder: String) {
+        if let Some(place) = self.place.upgrade() {
+            let new = pool.place(holder, &self.evicted);
+            *place.lock().unwrap_or_else(PoisonError::into_inner) = new;
+        }
+    }
+}
+
+impl Drop for Place {
     fn drop(&mut self) {
         let mut state = self.pool.lock();
         state.update(&self.holder, |slots| slots.remove(&self.id));

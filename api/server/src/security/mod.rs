@@ -5,6 +5,7 @@ mod authentication;
 mod authorization;
 pub(crate) mod reload;
 pub(crate) mod remote;
+pub(crate) mod service_accounts;
 
 use crate::config::Config;
 use apiserver::Security;
@@ -22,6 +23,7 @@ pub(crate) fn start(
         authorizers: authorization::start(&config.security.authorization, background)?,
         ..Security::default()
     };
+    service_accounts::start(config, registry, &mut security, background);
     authentication::start(config, registry, &mut security, background)?;
     Ok(security)
 }

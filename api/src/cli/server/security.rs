@@ -3,6 +3,7 @@
 mod audit;
 mod authentication;
 mod authorization;
+mod service_accounts;
 mod signing;
 
 use server::config::SecurityConfig;
@@ -16,6 +17,8 @@ pub struct SecurityArgs {
     #[command(flatten)]
     authorization: authorization::AuthorizationArgs,
     #[command(flatten)]
+    service_accounts: service_accounts::ServiceAccountArgs,
+    #[command(flatten)]
     signing: signing::SigningArgs,
 }
 
@@ -26,6 +29,7 @@ impl SecurityArgs {
             authentication: self.authentication.config(),
             authorization: self.authorization.config(),
             signing: self.signing.config(),
+            service_accounts: self.service_accounts.config(),
         }
     }
 
@@ -34,6 +38,7 @@ impl SecurityArgs {
         [
             self.authentication.flags(),
             self.authorization.flags(),
+            self.service_accounts.flags(),
             self.signing.flags(),
             self.audit.flags(),
         ]

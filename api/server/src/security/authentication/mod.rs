@@ -17,8 +17,6 @@ use std::sync::Arc;
 use token_webhook::TokenWebhook;
 use tokio::task::AbortHandle;
 
-const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
-
 /// Appends to `security.tokens`, which must have the authenticator of service accounts already.
 pub(super) fn start(
     config: &Config,
@@ -27,6 +25,7 @@ pub(super) fn start(
     background: &mut Vec<AbortHandle>,
 ) -> Result<(), String> {
     let own = &config.security.authentication;
+    let accounts = &config.security.service_accounts;
     let mut settings = AuthenticationSettings::default();
     if !own.refuses_bootstrap_tokens {
         let tokens = BootstrapTokens(registry.clone());
@@ -34,7 +33,7 @@ pub(super) fn start(
         background.push(tokio::spawn(token_upkeep::run(registry.clone())).abort_handle());
     }
     if let Some(path) = &own.file {
-        let oidc = Oidc::start(path, vec![ISSUER.to_owned()], background)?;
+        let oidc = Oidc::start(path, accounts.issuers.clone(), background)?;
         if let Some(anonymous) = oidc.anonymous() {
             settings.refuses_anonymous = !anonymous.enabled;
             let conditions = anonymous.conditions.into_iter();
@@ -43,7 +42,7 @@ pub(super) fn start(
         security.tokens.push(Arc::new(oidc));
     }
     if let Some(webhook) = &own.token_webhook {
-        let webhook = TokenWebhook::new(webhook, vec![ISSUER.to_owned()])?;
+        let webhook = TokenWebhook::new(webhook, accounts.audiences())?;
         security.tokens.push(Arc::new(webhook));
     }
     if let Some(front_proxy) = &own.front_proxy {
