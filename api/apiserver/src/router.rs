@@ -6,7 +6,7 @@ use crate::filters::actor::actor;
 use crate::filters::audit::Observed;
 use crate::filters::authentication;
 use crate::filters::authorization;
-use crate::filters::requester::{Annotations, ApiRequester};
+use crate::filters::requester::{Annotations, ApiRequester, Warnings};
 use crate::filters::{own_routes, past};
 use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
@@ -29,6 +29,7 @@ use crate::state::{ApiState, ReadinessCheck, Security, Settings};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response, header};
+use kinds::access::Decision;
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::{ALL_VERBS, Kind, Subresource};
@@ -70,6 +71,7 @@ impl Api {
     pub fn new(registry: Registry, settings: Settings, extensions: Extensions) -> Self {
         let mut collectors = extensions.collectors;
         collectors.push(extensions.security.audit.collector());
+        collectors.push(Box::new(registry.webhook_metrics().clone()));
         let state = Arc::new(ApiState {
             aggregator: Aggregator::new(registry.clone()),
             registry,
@@ -80,6 +82,14 @@ impl Api {
             metrics: Metrics::new(collectors),
             watch_cache: Arc::default(),
         });
+        // Weak, because the state holds the registry.
+        let api = Arc::downgrade(&state);
+        state
+            .registry
+            .set_authorizer(Arc::new(move |user, asked| match api.upgrade() {
+                Some(api) => authorization::decide_now(&api, user, asked),
+                None => Decision::Error("the server is stopping".to_owned()),
+            }));
         let mut routes = extensions.routes;
         routes.push(Box::new(AtomicApply));
         let flow_control = FlowControl::new(&state.replica().view());
@@ -134,6 +144,7 @@ impl Api {
         OnAuthenticated::notify(&parts.extensions, identity.authenticated.as_ref());
         let user = identity.user;
         let annotations = Annotations::default();
+        let warnings = Warnings::default();
         let actor = actor(user.as_ref().ok(), &parts.headers, &caller);
         let mut audit_id = text(&parts.headers, AUDIT_ID);
         let opened = state.replica().request_called(&audit_id, actor);
@@ -192,6 +203,7 @@ impl Api {
                     user: user.clone(),
                     annotations: annotations.clone(),
                     questions: Default::default(),
+                    warnings: warnings.clone(),
                 }),
                 user,
                 request: std::sync::Mutex::new(opened),
@@ -209,6 +221,9 @@ impl Api {
             let record = observed.answered(record, &mut reply, error.as_ref());
             if let Some(warning) = kind_of(&catalog, &info).and_then(Kind::deprecation_warning) {
                 reply.warnings.insert(0, warning.to_owned());
+            }
+            if let Ok(mut warnings) = warnings.lock() {
+                reply.warnings.append(&mut warnings);
             }
             let took = (!info.long_running()).then(|| started.elapsed());
             state

@@ -255,7 +255,12 @@ impl Record {
         let added = self.annotations.lock();
         let added = added.unwrap_or_else(PoisonError::into_inner).clone();
         for (key, value) in added {
-            self.annotate(&key, value);
+            // A webhook's patch is a part of the request's body.
+            if self.event.level >= Level::Request
+                || !key.starts_with("patch.webhook.admission.k8s.io/")
+            {
+                self.annotate(&key, value);
+            }
         }
         let elapsed_ms = self.started.elapsed().as_millis() as i64;
         self.event.stage = stage;

@@ -10,10 +10,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The annotations of one request's audit event.
 pub(crate) type Annotations = Arc<Mutex<BTreeMap<String, String>>>;
 
+/// What admission adds to a response's `Warning` headers outside a write's result.
+pub(crate) type Warnings = Arc<Mutex<Vec<String>>>;
+/// Further ones are dropped. The deletion of a collection may have some for each object.
+const MAX_WARNINGS: usize = 100;
+
 pub(crate) struct ApiRequester {
     pub api: Arc<ApiState>,
     pub user: User,
     pub annotations: Annotations,
+    pub warnings: Warnings,
     pub questions: Mutex<Questions>,
 }
 
@@ -82,6 +88,15 @@ impl Requester for ApiRequester {
         Box::pin(async move {
             answered.await;
         })
+    }
+
+    fn warn(&self, new: Vec<String>) {
+        let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        for warning in new {
+            if warnings.len() < MAX_WARNINGS && !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
     }
 
     fn annotate(&self, key: &str, value: String) {

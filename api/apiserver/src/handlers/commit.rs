@@ -1,11 +1,12 @@
 //! Sends a client's write through the registry, and makes the object that the response shows.
 
+use super::review;
 use crate::conversion;
 use crate::registry::{Committed, Planner, Writer};
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::{Reply, ResponseObject};
-use eventstore::{Deletion, Intent};
+use eventstore::{Deletion, Intent, View};
 use kinds::error::StatusError;
 use kinds::write::{Effect, Origin, Written};
 use replica::Request;
@@ -78,9 +79,16 @@ pub(super) async fn commit(
     planner: &mut Planner<'_>,
 ) -> Result<Outcome, StatusError> {
     let mut request = call.request();
+    let mut with_options = |view: &View| {
+        let mut plan = planner(view)?;
+        if let Some(write) = plan.writes.last_mut() {
+            write.options = review::options(call);
+        }
+        Ok(plan)
+    };
     let result = call
         .registry()
-        .write(writer(call, &mut request, dry_run), planner)
+        .write(writer(call, &mut request, dry_run), &mut with_options)
         .await;
     call.put_request(request);
     let mut committed = result?;

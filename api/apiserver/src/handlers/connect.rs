@@ -6,7 +6,7 @@
 pub(super) mod forward;
 mod proxy;
 
-use super::{log, read};
+use super::{log, read, review};
 use crate::filters::authorization;
 use crate::node_streams::Tunnel;
 use crate::request::request_info::ResourcePath;
@@ -18,7 +18,8 @@ use http_body_util::{BodyExt, Limited};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::kind::Subresource;
-use serde_json::Value;
+use serde_json::{Value, json};
+use types::json::{items, text};
 
 /// As much of an agent's refusal as is passed on.
 const REFUSAL_BYTES_MAX: usize = 16 << 10;
@@ -70,12 +71,15 @@ async fn stream(
     let mut asked = authorization::access_of(&call.info);
     asked.verb = "create".to_owned();
     authorization::authorize(&call.api, &call.user, &asked).await?;
+    let mut options = options(&call.query, subresource)?;
+    let warnings = review::unstored(call, target, subresource, &mut options, None).await?;
+    call.requester.warn(warnings);
     let pod = read::find(call, target, None).await?.to_value();
-    let container = || log::container(&pod, &target.name, call.query.text("container"));
+    let container = || log::container(&pod, &target.name, text(&options["container"]));
     let to = match subresource {
-        Subresource::Exec => tunnel_request::Target::Exec(exec(&call.query, container()?)?),
-        Subresource::Attach => tunnel_request::Target::Attach(attach(&call.query, container()?)?),
-        _ => tunnel_request::Target::PortForward(port_forward(&call.query)?),
+        Subresource::Exec => tunnel_request::Target::Exec(exec(&options, container()?)?),
+        Subresource::Attach => tunnel_request::Target::Attach(attach(&options, container()?)?),
+        _ => tunnel_request::Target::PortForward(port_forward(&options)?),
     };
     let to = tunnel_request(&pod, to)?;
     if !forward::is_upgrade(request.headers()) {
@@ -93,16 +97,45 @@ async fn stream(
     Err(log::refusal(if code >= 400 { code } else { 500 }, text))
 }
 
-fn attach(query: &Query, container: String) -> Result<RemoteCommand, StatusError> {
-    let tty = query.flag("tty");
+/// The query as the object that admission sees, and may change.
+fn options(query: &Query, subresource: Subresource) -> Result<Value, StatusError> {
+    let (_, version, kind) = subresource
+        .other_kind("Pod")
+        .ok_or_else(StatusError::no_such_path)?;
+    let mut options = json!({"kind": kind, "apiVersion": version});
+    if subresource == Subresource::PortForward {
+        let ports = query.all("ports").flat_map(|ports| ports.split(','));
+        let ports = ports.map(|port| port_number(port).ok_or_else(|| invalid_port(port)));
+        let ports: Vec<u32> = ports.collect::<Result<_, _>>()?;
+        if !ports.is_empty() {
+            options["ports"] = json!(ports);
+        }
+        return Ok(options);
+    }
+    for flag in ["stdin", "stdout", "stderr", "tty"] {
+        if query.flag(flag) {
+            options[flag] = json!(true);
+        }
+    }
+    if !query.text("container").is_empty() {
+        options["container"] = json!(query.text("container"));
+    }
+    if subresource == Subresource::Exec {
+        options["command"] = query.all("command").collect();
+    }
+    Ok(options)
+}
+
+fn attach(asked: &Value, container: String) -> Result<RemoteCommand, StatusError> {
+    let flag = |name: &str| asked[name] == true;
     let options = RemoteCommand {
         container,
         command: Vec::new(),
-        stdin: query.flag("stdin"),
-        stdout: query.flag("stdout"),
+        stdin: flag("stdin"),
+        stdout: flag("stdout"),
         // A terminal has one output.
-        stderr: query.flag("stderr") && !tty,
-        tty,
+        stderr: flag("stderr") && !flag("tty"),
+        tty: flag("tty"),
     };
     if !(options.stdin || options.stdout || options.stderr) {
         return Err(StatusError::bad_request(
@@ -112,9 +145,13 @@ fn attach(query: &Query, container: String) -> Result<RemoteCommand, StatusError
     Ok(options)
 }
 
-fn exec(query: &Query, container: String) -> Result<RemoteCommand, StatusError> {
-    let mut options = attach(query, container)?;
-    options.command = query.all("command").map(str::to_owned).collect();
+fn exec(asked: &Value, container: String) -> Result<RemoteCommand, StatusError> {
+    let mut options = attach(asked, container)?;
+    options.command = Vec::from_iter(
+        items(&asked["command"])
+            .iter()
+            .map(|word| text(word).to_owned()),
+    );
     if options.command.is_empty() {
         return Err(StatusError::bad_request(
             "you must specify at least one command for the container",
@@ -123,9 +160,9 @@ fn exec(query: &Query, container: String) -> Result<RemoteCommand, StatusError> 
     Ok(options)
 }
 
-fn port_forward(query: &Query) -> Result<PortForward, StatusError> {
-    let ports = query.all("ports").flat_map(|ports| ports.split(','));
-    let ports = ports.map(|port| port_number(port).ok_or_else(|| invalid_port(port)));
+fn port_forward(asked: &Value) -> Result<PortForward, StatusError> {
+    let ports = items(&asked["ports"]).iter().map(Value::to_string);
+    let ports = ports.map(|port| port_number(&port).ok_or_else(|| invalid_port(&port)));
     Ok(PortForward {
         ports: ports.collect::<Result<_, _>>()?,
     })

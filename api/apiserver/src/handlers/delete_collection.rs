@@ -35,7 +35,10 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         let options = options.clone();
         async move {
             match delete::delete(&own, &one, &options, Intent::DeleteCollection).await {
-                Ok(deleted) => Ok(Some(deleted.object.to_value())),
+                Ok(deleted) => {
+                    own.requester.warn(deleted.warnings);
+                    Ok(Some(deleted.object.to_value()))
+                }
                 // Somebody else was quicker: it is what was asked for.
                 Err(error) if error.code == 404 => Ok(None),
                 Err(error) => Err(error),

@@ -2,17 +2,18 @@
 
 use super::delete_options::DeleteRequest;
 use super::subresources::schema;
-use super::{body, commit, update};
-use crate::errors;
+use super::{body, commit, review, update};
 use crate::registry::Plan;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use eventstore::{Intent, View};
 use kinds::error::StatusError;
+use kinds::kind::Subresource;
 use kinds::resources::core::pod::binding;
 use kinds::resources::policy::eviction;
 use kinds::write::Write;
+use serde_json::json;
 use types::json::text;
 use types::write::Operation;
 
@@ -22,11 +23,19 @@ pub(super) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let accept = call.accept()?;
     let options = WriteOptions::read(call, "CreateOptions")?;
     let schema = schema("policy", "v1", "Eviction")?;
-    let (sent, warnings) = body::decode_body(call, schema, options.validation)?;
+    let (mut sent, mut warnings) = body::decode_body(call, schema, options.validation)?;
+    binding::eviction_options(&target.name, &sent)?;
+    sent["metadata"]["namespace"] = json!(target.namespace);
+    // This also waits until the server has seen every budget that was acknowledged: a proposal cannot expect that none exists.
+    let admitting = review::unstored(
+        call,
+        target,
+        Subresource::Eviction,
+        &mut sent,
+        Some(&options),
+    );
+    warnings.extend(admitting.await?);
     let request = DeleteRequest::from_value(&binding::eviction_options(&target.name, &sent)?)?;
-    // A proposal cannot expect that no budget exists, so this server must first see every budget that was acknowledged.
-    let caught_up = call.replica().linearizable(call.deadline).await;
-    caught_up.map_err(|error| errors::unavailable(&error))?;
     let dry_run = request.dry_run || options.dry_run;
     let mut planner = |view: &View| plan(call, target, &request, view);
     let outcome = commit::commit(call, target, dry_run, &mut planner).await?;
@@ -61,6 +70,10 @@ fn plan(
     for operation in status.into_iter().chain([delete]) {
         writes.push(Write::new(&target.kind, key.clone(), operation));
     }
+    // Policies and webhooks have seen the Eviction.
+    writes
+        .iter_mut()
+        .for_each(|write| write.skips_review = true);
     let reason = format!("evicted by {}", call.user.name).as_str().into();
     Ok(Plan::new(Intent::Evict { reason }, writes))
 }

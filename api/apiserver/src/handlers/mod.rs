@@ -20,6 +20,7 @@ mod openapi;
 pub(crate) mod patch;
 pub(crate) mod read;
 pub(crate) mod resource_metrics;
+mod review;
 pub(crate) mod subresources;
 mod token_request;
 mod token_restriction;

@@ -1,23 +1,14 @@
-//! The one write path, up to the proposal: the pure stages of `kinds::write`, with webhooks awaited between them.
+//! The one write path, up to the proposal: the pure stages of `kinds::write`, with policies and webhooks between them.
+//!
+//! ```text
+//! mutating plugins ▸ policies ▸ webhooks ▸ (if those changed anything: the plugins, and those that ask for it, once more)
+//!   ▸ validation ▸ validating plugins ▸ policies ▸ webhooks ▸ quota
+//! ```
 
-use super::Registry;
-use super::webhook::{Phase, Webhook};
-use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
-use kinds::error::StatusError;
-use kinds::kind::Kind;
-use kinds::write::{Origin, Pending, Refusal, Stage, Transaction, Write, Written};
-use std::sync::Arc;
-use tokio::time::{Instant, timeout_at};
-
-/// What to do when a webhook handles a write.
-#[derive(Clone, Copy, Debug)]
-pub enum Webhooks {
-    Call {
-        deadline: Instant,
-    },
-    /// Give up with `Ok(None)`. The future is then always ready, and needs no runtime.
-    Defer,
-}
+use super::reviewer::{Halt, Reviewer, Rounds};
+use super::{Answers, Registry, Webhooks};
+use futures::FutureExt;
+use kinds::write::{Origin, Pending, Refusal, Review, Stage, Transaction, Write, Written};
 
 impl Registry {
     /// Admits one write into a transaction. Unless the result is `Ok(Some(_))`, the transaction is unchanged.
@@ -26,103 +17,115 @@ impl Registry {
         transaction: &mut Transaction<'_>,
         write: Write,
         mode: Webhooks,
+        answers: &Answers,
     ) -> Result<Option<Written>, Refusal> {
-        let webhooks = match transaction.environment().origin {
-            // A webhook's own pod may be what is being restored.
-            Origin::Restore => Arc::default(),
-            _ => self.webhooks(),
-        };
-        let converting = match mode {
-            _ if !write.kind.calls_webhook() => None,
-            Webhooks::Call { deadline } => {
-                Some(self.converting(&write.kind, Some(deadline), false))
+        let env = transaction.environment();
+        let authorizing = env.requester.as_deref().filter(|one| one.has_webhook());
+        if !env.dynamic.is_active() && !write.kind.calls_webhook() && authorizing.is_none() {
+            return transaction.write(write).map(Some);
+        }
+        let staged = match authorizing {
+            None => Box::pin(self.run_stages(transaction, write, mode, answers)).await,
+            Some(requester) => {
+                let stages = &*transaction;
+                let mut run = || {
+                    self.run_stages(stages, write.clone(), mode, answers)
+                        .boxed()
+                };
+                mode.authorizing(requester, &mut run).await
             }
-            Webhooks::Defer => return Ok(None),
         };
-        let mut pending = match &converting {
-            Some(kind) => Box::pin(begin_converting(transaction, kind, write)).await?,
-            None => transaction.begin(write)?,
-        };
-        if !review(&webhooks, Phase::Mutating, transaction, &mut pending, mode).await? {
-            return Ok(None);
+        match staged {
+            Ok(pending) => transaction.commit(pending).map(Some),
+            Err(Halt::Deferred) => Ok(None),
+            Err(Halt::Refused(refusal)) => Err(refusal),
         }
-        transaction.validate(&mut pending)?;
-        if !review(
-            &webhooks,
-            Phase::Validating,
-            transaction,
-            &mut pending,
-            mode,
-        )
-        .await?
-        {
-            return Ok(None);
-        }
-        if let Some(kind) = &converting
-            && kind.to_storage(pending.object().clone()).is_err()
-        {
-            // The commit makes the same conversion, and finds the answer.
-            Box::pin(answer_questions(kind)).await;
-        }
-        transaction.commit(pending).map(Some)
     }
-}
 
-/// Runs the first stage until the conversion webhook has answered all that it needs.
-async fn begin_converting(
-    transaction: &Transaction<'_>,
-    kind: &Kind,
-    mut write: Write,
-) -> Result<Pending, Refusal> {
-    write.kind = kind.clone();
-    for _ in 0..MAX_ROUNDS {
-        let begun = transaction.begin(write.clone());
-        if !answer_questions(kind).await {
-            return begun.map_err(|refusal| match refusal.status.code {
+    /// All but the commit.
+    async fn run_stages(
+        &self,
+        transaction: &Transaction<'_>,
+        mut write: Write,
+        mode: Webhooks,
+        answers: &Answers,
+    ) -> Result<Pending, Halt> {
+        let converting = answers.converting(self, &write.kind);
+        let converts = write.kind.calls_webhook();
+        let mut pending = if converts {
+            write.kind = converting.clone();
+            let begun = mode
+                .converting(&converting, &mut || transaction.begin(write.clone()))
+                .await?;
+            begun.map_err(|refusal| match refusal.status.code {
                 500 => Stage::Webhook.refuses(*refusal.status),
                 _ => refusal,
-            });
+            })?
+        } else {
+            transaction.begin(write)?
+        };
+        let env = transaction.environment();
+        let reviewer = Reviewer {
+            registry: self,
+            env,
+            cluster: transaction.cluster(),
+            webhooks: &self.webhooks(env),
+            mode,
+            answers,
+        };
+        // A controller writes in the stored version, but a rule may name another, so a review always converts.
+        let review_of = |pending: &Pending, is_mutating| -> Result<Option<Review>, Refusal> {
+            if !pending
+                .subject()
+                .is_some_and(|subject| reviewer.names(subject, is_mutating))
+            {
+                return Ok(None);
+            }
+            let mut review = pending.review(env)?;
+            review.kind = converting.clone();
+            Ok(Some(review))
+        };
+        let mut warnings = Vec::new();
+        if env.origin != Origin::Restore
+            && let Some(mut review) = review_of(&pending, true)?
+        {
+            let mutated = mutate(&reviewer, transaction, &mut pending, &mut review).await;
+            mutated.map_err(|halt| halt.with_warnings(&mut review))?;
+            warnings = review.warnings;
         }
+        transaction.validate(&mut pending)?;
+        if let Some(mut review) = review_of(&pending, false)? {
+            review.warnings = warnings;
+            let validated = reviewer.validate(&mut review).await;
+            validated.map_err(|halt| halt.with_warnings(&mut review))?;
+            warnings = review.warnings;
+        }
+        pending.warn(warnings);
+        if converts {
+            // The commit makes the same conversion, and finds the answer.
+            let mut convert = || drop(converting.to_storage(pending.object().clone()));
+            mode.converting(&converting, &mut convert).await?;
+        }
+        Ok(pending)
     }
-    Err(Stage::Webhook.refuses(too_many_rounds()))
 }
 
-/// Calls one phase's webhooks in order. False if the write is deferred instead.
-async fn review(
-    webhooks: &[Arc<dyn Webhook>],
-    phase: Phase,
+async fn mutate(
+    reviewer: &Reviewer<'_>,
     transaction: &Transaction<'_>,
     pending: &mut Pending,
-    mode: Webhooks,
-) -> Result<bool, Refusal> {
-    for webhook in webhooks.iter().filter(|webhook| webhook.phase() == phase) {
-        let request = pending.attributes(transaction.environment());
-        if !webhook.handles(&request, transaction.cluster()) {
-            continue;
+    review: &mut Review,
+) -> Result<(), Halt> {
+    let mut rounds = Rounds::default();
+    loop {
+        reviewer.mutate(review, &mut rounds).await?;
+        pending.take_mutations(review)?;
+        if !rounds.reinvoke() {
+            return Ok(());
         }
-        let Webhooks::Call { deadline } = mode else {
-            return Ok(false);
-        };
-        let name = webhook.name();
-        let late = |_| {
-            Err(StatusError::timeout(
-                &format!("admission webhook {name:?} did not answer in time"),
-                0,
-            ))
-        };
-        let answer = timeout_at(deadline, webhook.review(request, pending.object())).await;
-        let verdict = answer
-            .unwrap_or_else(late)
-            .map_err(|error| Stage::Webhook.refuses(error))?;
-        pending.warn(verdict.warnings);
-        let replaced = match (verdict.object, phase) {
-            (None, _) => Ok(()),
-            (Some(object), Phase::Mutating) => pending.replace_object(object),
-            (Some(_), Phase::Validating) => Err(StatusError::internal(&format!(
-                "validating admission webhook {name:?} may not modify the object"
-            ))),
-        };
-        replaced.map_err(|error| Stage::Webhook.refuses(error))?;
+        let before = pending.shown_object()?;
+        transaction.reinvoke_plugins(pending)?;
+        review.object = pending.shown_object()?;
+        rounds.note_change(review.object != before);
     }
-    Ok(true)
 }

@@ -1,15 +1,18 @@
 //! The `Registry` handle: what every write needs besides the objects.
 
+use super::configured::Configured;
 use super::turns::Turns;
-use super::{Webhook, WebhookClient};
+use super::webhook::WebhookSet;
+use super::{WebhookClient, WebhookMetrics, outbound};
 use crate::catalogs::Catalogs;
 use crate::secrets::Secrets;
 use eventstore::{Actor, Key};
+use kinds::admission::dynamic::Operation as Verb;
 use kinds::admission::{Chain, Random};
 use kinds::error::StatusError;
-use kinds::write::{Environment, Origin, Write};
+use kinds::write::{Authorizer, Dynamic, Environment, Origin, Write};
 use replica::Replica;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use types::json::text;
 use types::write::Operation;
 
@@ -21,7 +24,8 @@ struct Inner {
     replica: Replica,
     catalogs: Catalogs,
     plugins: Arc<Chain>,
-    webhooks: RwLock<Arc<[Arc<dyn Webhook>]>>,
+    configured: Configured,
+    authorizer: OnceLock<Authorizer>,
     webhook_client: OnceLock<Arc<dyn WebhookClient>>,
     service_cidr: Arc<str>,
     random: Random,
@@ -38,7 +42,8 @@ impl Registry {
             replica,
             catalogs,
             plugins: Arc::new(plugins),
-            webhooks: RwLock::default(),
+            configured: Configured::default(),
+            authorizer: OnceLock::new(),
             webhook_client: OnceLock::new(),
             service_cidr: service_cidr.into(),
             random: Random::new(move || entropy.next_u64()),
@@ -63,23 +68,42 @@ impl Registry {
         &self.0.turns
     }
 
-    /// Replaces this server's webhooks. They are called in this order.
-    pub fn set_webhooks(&self, webhooks: Vec<Arc<dyn Webhook>>) {
-        *self
-            .0
-            .webhooks
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = webhooks.into();
-    }
-
-    /// Empty if outbound calls are disabled.
-    pub fn webhooks(&self) -> Arc<[Arc<dyn Webhook>]> {
-        let webhooks = self.0.webhooks.read();
-        let webhooks = webhooks.unwrap_or_else(PoisonError::into_inner).clone();
-        match webhooks.is_empty() || self.may_call_out() {
-            true => webhooks,
+    /// At least as new as those that `env` was made with. If they are newer, its version is outdated and the proposal will fail.
+    pub(super) fn webhooks(&self, env: &Environment) -> Arc<WebhookSet> {
+        // A restore was admitted once, and a webhook's own pod may be what it brings back.
+        match env.dynamic.has_webhooks && env.origin != Origin::Restore {
+            true => self
+                .0
+                .configured
+                .get(&self.0.replica.view())
+                .webhooks
+                .clone(),
             false => Arc::default(),
         }
+    }
+
+    /// Whether the rules of any webhook or policy name an update of this built-in resource or of its status.
+    pub fn reviews_updates_of(&self, resource: &str) -> bool {
+        let (compiled, catalog) = (
+            self.0.configured.get(&self.0.replica.view()),
+            self.0.catalogs.base(),
+        );
+        catalog.by_resource(resource).is_some_and(|kind| {
+            ["", "status"].into_iter().any(|part| {
+                let mut webhooks = compiled.webhooks.all();
+                webhooks.any(|webhook| webhook.matcher.names(kind, part, Verb::Update))
+                    || compiled.policies.names(kind, part, Verb::Update)
+            })
+        })
+    }
+
+    pub fn webhook_metrics(&self) -> &WebhookMetrics {
+        &self.0.configured.metrics
+    }
+
+    /// What CEL's `authorizer` asks in the writes of controllers, agents and the server. Only the first call has an effect.
+    pub fn set_authorizer(&self, authorizer: Authorizer) {
+        self.0.authorizer.get_or_init(|| authorizer);
     }
 
     /// Only the first call has an effect.
@@ -105,9 +129,26 @@ impl Registry {
             now: self.0.replica.now(),
             random: self.0.random.clone(),
             plugins: self.0.plugins.clone(),
+            dynamic: self.dynamic(),
             service_cidr: self.0.service_cidr.clone(),
             sealer: Some(self.0.secrets.sealer()),
         }
+    }
+
+    fn dynamic(&self) -> Dynamic {
+        let view = self.0.replica.view();
+        let compiled = self.0.configured.get(&view);
+        let mut dynamic = Dynamic {
+            policies: (!compiled.policies.is_empty()).then(|| compiled.policies.clone()),
+            has_webhooks: !compiled.webhooks.is_empty() && !outbound::is_disabled(&view),
+            version: Some(compiled.version.clone()),
+            ..Dynamic::default()
+        };
+        if dynamic.is_active() {
+            dynamic.catalog = Some(self.0.catalogs.refreshed());
+            dynamic.authorizer = self.0.authorizer.get().cloned();
+        }
+        dynamic
     }
 
     /// A write in the storage version of the key's resource, for writers that work on stored objects. A custom resource is written in

@@ -3,16 +3,23 @@
 //! Clients, controllers, agents, restore and bootstrap all write through [`Registry`]. It has no HTTP types and knows no kind.
 
 mod admit;
+mod answers;
+mod configured;
+mod dispatch;
 mod handle;
 pub mod outbound;
 pub mod read_at;
+mod reviewer;
 mod turns;
+mod unstored;
 mod webhook;
 mod webhook_client;
 mod write;
 
-pub use admit::Webhooks;
+pub use answers::Answers;
 pub use handle::Registry;
-pub use webhook::{Phase, Verdict, Webhook};
+pub use reviewer::Webhooks;
+pub use unstored::Unstored;
+pub use webhook::WebhookMetrics;
 pub use webhook_client::WebhookClient;
-pub use write::{Committed, Plan, Planner, WriteError, Writer};
+pub use write::{Committed, Plan, Planner, WEBHOOKS_TIMEOUT, WriteError, Writer};

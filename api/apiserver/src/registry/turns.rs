@@ -16,7 +16,7 @@ const TURNS_BETWEEN_PAUSES: u32 = 8;
 /// A pause lasts as long as this many turns took on average.
 const TURNS_IN_A_PAUSE: u32 = 4;
 const MAX_PAUSE: Duration = Duration::from_millis(250);
-/// A request then goes on without its turn, because the holder may be waiting for a webhook that made this request.
+/// A request then goes on without its turn.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// One queue for each key that requests of this server contend for. A queue lasts as long as a request is in it.

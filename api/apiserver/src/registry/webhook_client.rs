@@ -23,6 +23,17 @@ pub trait WebhookClient: Send + Sync {
         body: Bytes,
         max_answer_bytes: usize,
     ) -> Result<Bytes, String>;
+
+    /// The same, and tells the webhook in the query parameter `timeout` how long the caller will wait.
+    async fn post_with_timeout(
+        &self,
+        config: &ClientConfig,
+        body: Bytes,
+        max_answer_bytes: usize,
+        _timeout: Duration,
+    ) -> Result<Bytes, String> {
+        self.post(config, body, max_answer_bytes).await
+    }
 }
 
 struct Caller {
@@ -34,9 +45,18 @@ struct Caller {
 impl Registry {
     /// `kind` with a way to its conversion webhook, for one request. A watch has no deadline. `is_optional`: see [`Conversions`].
     pub fn converting(&self, kind: &Kind, deadline: Option<Instant>, is_optional: bool) -> Kind {
-        if !kind.calls_webhook() {
-            return kind.clone();
+        match kind.calls_webhook() {
+            true => self.with_conversions(kind, deadline, is_optional),
+            false => kind.clone(),
         }
+    }
+
+    pub(super) fn with_conversions(
+        &self,
+        kind: &Kind,
+        deadline: Option<Instant>,
+        is_optional: bool,
+    ) -> Kind {
         let caller = Caller {
             registry: self.clone(),
             timeout: if is_optional {

@@ -3,7 +3,7 @@
 //! The log checks only what is proposed. So a client's write that ends without a proposal (not found, already exists, nothing to
 //! change) is first confirmed against a linearizable view; otherwise a lagging server would answer from the past.
 
-use super::{Registry, Webhooks};
+use super::{Answers, Registry, Webhooks};
 use crate::errors;
 use eventstore::{Event, Intent, Key, Object, Rejection, View};
 use futures::future::BoxFuture;
@@ -21,6 +21,8 @@ use tokio::time::{Instant, sleep};
 /// How long a create waits for an object that a controller is about to make, such as a new namespace's ServiceAccount.
 const EARLY_WAIT: Duration = Duration::from_secs(5);
 const EARLY_POLL: Duration = Duration::from_millis(50);
+/// How long the webhooks of one write may take together, unless a client has set the deadline. It is Kubernetes' request timeout.
+pub const WEBHOOKS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Who writes, and until when.
 pub struct Writer<'a> {
@@ -73,6 +75,9 @@ impl Committed {
 pub enum WriteError {
     #[error("{}", .0.message)]
     Refused(StatusError),
+    /// A webhook or a policy has refused an agent's report. The report is still true, so it is worth trying again later.
+    #[error("{}", .0.message)]
+    Denied(StatusError),
     #[error(transparent)]
     Propose(#[from] ProposeError),
 }
@@ -80,7 +85,7 @@ pub enum WriteError {
 impl From<WriteError> for StatusError {
     fn from(error: WriteError) -> Self {
         match error {
-            WriteError::Refused(status) => status,
+            WriteError::Refused(status) | WriteError::Denied(status) => status,
             WriteError::Propose(error) => errors::propose(error),
         }
     }
@@ -110,12 +115,24 @@ impl Registry {
         let replica = self.replica();
         let mut view = replica.view();
         let mut is_confirmed = writer.origin != Origin::Client;
-        // Some once this request has queued for a contended object. Its turn lasts until it returns.
+        // Some once this request has queued for a contended object. Its turn lasts until it returns or must call a webhook.
         let mut turn = None;
+        let answers = match writer.origin {
+            Origin::Client => Answers::until(writer.deadline),
+            _ => Answers::default(),
+        };
+        // It has just given up its turn for a webhook, and proposes without queueing again.
+        let mut has_queued = false;
         for _ in 0..ATTEMPTS_MAX {
-            let attempt = self.attempt(&mut writer, &view, planner).await;
+            let may_call = turn.is_none();
+            let attempt = self.attempt(&mut writer, &view, planner, &answers, may_call);
+            let Some(attempt) = attempt.await.transpose() else {
+                (turn, has_queued) = (None, true);
+                continue;
+            };
+            let may_queue = !std::mem::take(&mut has_queued) && turn.is_none();
             let draft = attempt.as_ref().ok().and_then(|made| made.draft.as_ref());
-            if let Some(draft) = draft.filter(|_| turn.is_none())
+            if let Some(draft) = draft.filter(|_| may_queue)
                 && let Some(key) = self.turns().contended(&draft.expectations)
             {
                 turn = Some(self.turns().take(key, writer.deadline).await);
@@ -159,15 +176,20 @@ impl Registry {
             };
             if !is_confirmed && result.as_ref().err().is_none_or(depends_on_state) {
                 is_confirmed = true;
-                let fresh = replica.linearizable(writer.deadline).await;
-                let fresh =
-                    fresh.map_err(|error| WriteError::Refused(errors::unavailable(&error)))?;
-                if fresh.revision != view.revision {
-                    view = fresh;
-                    continue;
+                let is_by_webhook =
+                    matches!(&result, Err(refusal) if refusal.stage == Stage::Webhook);
+                match replica.linearizable(writer.deadline).await {
+                    Ok(fresh) if fresh.revision != view.revision => {
+                        view = fresh;
+                        continue;
+                    }
+                    Ok(_) => {}
+                    // The webhook may have used up the time, and its refusal says more.
+                    Err(_) if is_by_webhook => {}
+                    Err(error) => return Err(WriteError::Refused(errors::unavailable(&error))),
                 }
             }
-            return result.map_err(|refusal| WriteError::Refused(*refusal.status));
+            return result.map_err(|refusal| writer.refused(refusal));
         }
         Err(WriteError::Refused(StatusError::too_many_requests(
             "the object changes faster than this request could be applied, please try again",
@@ -175,12 +197,15 @@ impl Registry {
         )))
     }
 
+    /// None if it needs an answer of a webhook, and may not call it.
     async fn attempt(
         &self,
         writer: &mut Writer<'_>,
         view: &View,
         planner: &mut Planner<'_>,
-    ) -> Result<Attempt, Refusal> {
+        answers: &Answers,
+        may_call: bool,
+    ) -> Result<Option<Attempt>, Refusal> {
         let plan = planner(view).map_err(|error| Stage::Precondition.refuses(error))?;
         if let Some(revision) = plan.cause {
             writer.request.cause.revision = revision;
@@ -188,13 +213,25 @@ impl Registry {
         let mut env = self.environment(writer.origin, &writer.request.actor);
         env.dry_run = writer.dry_run;
         env.requester = writer.requester.clone();
+        answers.pin(&mut env);
         let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
-        let webhooks = Webhooks::Call {
-            deadline: writer.deadline,
-        };
         let mut written = Vec::with_capacity(plan.writes.len());
-        for write in plan.writes {
-            written.extend(self.admit(&mut transaction, write, webhooks).await?);
+        for (index, write) in plan.writes.into_iter().enumerate() {
+            // The deadlines of agents and servers are meant for the log, and are shorter than a webhook may take.
+            let started =
+                (env.dynamic.has_webhooks && writer.origin != Origin::Client).then(Instant::now);
+            let deadline = started.map_or(writer.deadline, |started| started + WEBHOOKS_TIMEOUT);
+            let mode = match may_call {
+                true => Webhooks::Call { deadline },
+                false => Webhooks::Defer,
+            };
+            answers.begin_write(index);
+            let admitted = self.admit(&mut transaction, write, mode, answers).await;
+            writer.deadline += started.map(|started| started.elapsed()).unwrap_or_default();
+            match admitted? {
+                Some(one) => written.push(one),
+                None => return Ok(None),
+            }
         }
         let Prepared {
             expectations,
@@ -203,7 +240,7 @@ impl Registry {
         } = transaction.finish();
         let proposes = !changes.is_empty() && !writer.dry_run;
         let draft = proposes.then(|| Draft::objects(plan.intent, expectations, changes));
-        Ok(Attempt { draft, written })
+        Ok(Some(Attempt { draft, written }))
     }
 
     /// Waits briefly while a plugin says that a create has come too early.
@@ -240,7 +277,20 @@ impl Registry {
     }
 }
 
-/// A refusal that the request's body alone, or a webhook, has decided needs no confirmation.
+impl Writer<'_> {
+    fn refused(&self, mut refusal: Refusal) -> WriteError {
+        if let Some(requester) = &self.requester {
+            refusal.tell(&**requester);
+        }
+        match (self.origin, refusal.stage) {
+            (Origin::Agent, Stage::Policy | Stage::Webhook) => WriteError::Denied(*refusal.status),
+            _ => WriteError::Refused(*refusal.status),
+        }
+    }
+}
+
+/// A refusal that the request's body alone has decided needs no confirmation. A webhook or a policy may have been deleted already.
 fn depends_on_state(refusal: &Refusal) -> bool {
-    refusal.stage != Stage::Webhook && !matches!(refusal.status.code, 400 | 406 | 413 | 415)
+    matches!(refusal.stage, Stage::Policy | Stage::Webhook)
+        || !matches!(refusal.status.code, 400 | 406 | 413 | 415)
 }

@@ -133,6 +133,7 @@ impl Cluster {
             now: Time::from_s(1),
             random: Random::new(|| 4),
             plugins: Arc::new(Chain::builtin(300)),
+            dynamic: Default::default(),
             service_cidr: "10.96.0.0/16".into(),
             sealer: Some(self.secrets.sealer()),
         };

@@ -7,7 +7,7 @@ use super::step::{Note, Step};
 use crate::audit::viewer::{Viewer, access_to};
 use apiserver::filters::authorization::{authorize, forbidden};
 use apiserver::filters::own_routes::{HISTORY, RESTORES, own};
-use apiserver::registry::Webhooks;
+use apiserver::registry::{Answers, Webhooks};
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use eventstore::{Key, View};
@@ -83,8 +83,8 @@ impl Rights {
             errors.clear();
             for write in std::mem::take(&mut writes) {
                 let deadline = Instant::now() + REQUEST_TIMEOUT;
-                let admitted =
-                    registry.admit(&mut transaction, write.clone(), Webhooks::Call { deadline });
+                let (mode, answers) = (Webhooks::Call { deadline }, Answers::until(deadline));
+                let admitted = registry.admit(&mut transaction, write.clone(), mode, &answers);
                 // Allocation comes after all of admission, and the plan has settled it.
                 if let Err(refusal) = admitted.await
                     && refusal.stage != Stage::Allocation

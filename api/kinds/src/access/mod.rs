@@ -1,10 +1,12 @@
 //! Who asks for what: the terms that authentication, authorization, admission and audit share.
 
+mod actors;
 mod request;
 mod requester;
 mod rule;
 mod user;
 
+pub use actors::user_of;
 pub use request::Access;
 pub use requester::{Decision, Requester};
 pub use rule::{HeldRules, Rule};

@@ -13,6 +13,9 @@ pub trait Requester: Send + Sync {
     /// Adds an annotation to the request's audit event.
     fn annotate(&self, key: &str, value: String);
 
+    /// Adds `Warning` headers to the response, also to a refusal.
+    fn warn(&self, _warnings: Vec<String>) {}
+
     fn may(&self, access: &Access) -> bool {
         self.decide(self.user(), access).is_allowed()
     }

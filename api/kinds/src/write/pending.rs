@@ -1,6 +1,7 @@
 //! A write between two stages, and the first stage: preconditions, defaults, managed fields and mutating plugins.
 
-use super::{Environment, Refusal, Stage, Write, preconditions};
+use super::mutations::Mutation;
+use super::{Environment, Refusal, RequestOptions, Stage, Write, preconditions};
 use crate::admission::{Attributes, Effects, Origin, Overlay, Verb};
 use crate::error::StatusError;
 use crate::kind::{Checked, Kind};
@@ -28,6 +29,10 @@ pub struct Pending {
     pub(super) has_generated_name: bool,
     /// An `Operation::Record`.
     pub(super) is_optional: bool,
+    pub(super) options: RequestOptions,
+    pub(super) skips_review: bool,
+    /// What policies and webhooks have changed, in order.
+    pub(super) mutations: Vec<Mutation>,
 }
 
 /// The version that a write replaces.
@@ -85,16 +90,23 @@ impl Pending {
                 &now,
             );
         }
-        if env.origin != Origin::Restore && !matches!(pending.step, Step::Delete(_)) {
-            let mut object = pending.object.take();
-            let request = pending.attributes(env);
-            for plugin in env.plugins.matching(&request) {
-                let mutated = plugin.mutate(&request, &mut object, cluster);
-                mutated.map_err(|error| Stage::Admission.refuses(error))?;
-            }
-            pending.object = object;
-        }
+        pending.mutate(env, cluster)?;
         Ok(pending)
+    }
+
+    /// Runs the mutating plugins.
+    pub(super) fn mutate(&mut self, env: &Environment, cluster: &Overlay) -> Result<(), Refusal> {
+        if env.origin == Origin::Restore || matches!(self.step, Step::Delete(_)) {
+            return Ok(());
+        }
+        let mut object = self.object.take();
+        let request = self.attributes(env);
+        for plugin in env.plugins.matching(&request) {
+            let mutated = plugin.mutate(&request, &mut object, cluster);
+            mutated.map_err(|error| Stage::Admission.refuses(error))?;
+        }
+        self.object = object;
+        Ok(())
     }
 
     fn new(write: Write, current: Option<&Arc<Object>>) -> Checked<Self> {
@@ -141,6 +153,9 @@ impl Pending {
             warnings: Vec::new(),
             allow_immutable: write.allow_immutable,
             is_optional,
+            options: write.options,
+            skips_review: write.skips_review,
+            mutations: Vec::new(),
         })
     }
 
@@ -168,41 +183,11 @@ impl Pending {
         &self.object
     }
 
-    /// Takes a mutating webhook's result, and fills in the defaults of what the webhook added.
-    pub fn replace_object(&mut self, object: Value) -> Checked<()> {
-        if matches!(self.step, Step::Delete(_)) {
-            return Err(StatusError::internal(
-                "an admission webhook may not modify an object that is being deleted",
-            ));
-        }
-        if !object["metadata"].is_object() {
-            return Err(StatusError::internal(
-                "an admission webhook returned an object without metadata",
-            ));
-        }
-        // A new object may be renamed, because its key is read after this phase.
-        let fixed: &[&str] = match self.step {
-            Step::Create => &["namespace"],
-            _ => &["namespace", "name"],
-        };
-        if let Some(field) = fixed
-            .iter()
-            .find(|field| object["metadata"][field] != self.object["metadata"][field])
-        {
-            return Err(StatusError::internal(&format!(
-                "an admission webhook may not change metadata.{field}"
-            )));
-        }
-        self.object = object;
-        self.apply_defaults();
-        Ok(())
-    }
-
     pub fn warn(&mut self, warnings: Vec<String>) {
         self.warnings.extend(warnings);
     }
 
-    fn apply_defaults(&mut self) {
+    pub(super) fn apply_defaults(&mut self) {
         defaults::default(self.kind.schema(), &mut self.object);
         self.kind.strategy.default(&mut self.object);
         if let Some(stored) = &self.stored {

@@ -1,6 +1,6 @@
 //! The inputs and results of the write path.
 
-use super::Sealer;
+use super::{Dynamic, Sealer};
 use crate::access::Requester;
 use crate::admission::{Chain, Origin, Random};
 use crate::error::StatusError;
@@ -21,8 +21,10 @@ pub struct Environment {
     pub dry_run: bool,
     /// The log's clock.
     pub now: Time,
+    /// Not for keys or nonces: a write that is admitted again may get the same numbers.
     pub random: Random,
     pub plugins: Arc<Chain>,
+    pub dynamic: Dynamic,
     /// Where Services get their addresses: `10.96.0.0/16`.
     pub service_cidr: Arc<str>,
     /// None only in tests.
@@ -49,6 +51,16 @@ pub struct Write {
     pub is_patch: bool,
     /// Preconditions on other objects that the writer has relied on.
     pub expectations: Vec<Expectation>,
+    pub options: RequestOptions,
+    /// Policies and webhooks do not see it, because it is a step that Kubernetes takes below admission, as an eviction's deletion is.
+    pub skips_review: bool,
+}
+
+/// The query parameters that a review shows in `options`, besides `dryRun`. Empty if they were not given.
+#[derive(Clone, Debug, Default)]
+pub struct RequestOptions {
+    pub field_manager: String,
+    pub field_validation: String,
 }
 
 impl Write {
@@ -63,6 +75,8 @@ impl Write {
             allow_immutable: false,
             is_patch: false,
             expectations: Vec::new(),
+            options: RequestOptions::default(),
+            skips_review: false,
         }
     }
 }
@@ -100,6 +114,8 @@ pub enum Effect {
 pub struct Refusal {
     pub stage: Stage,
     pub status: Box<StatusError>,
+    /// Of the policies and webhooks that were asked until then.
+    pub warnings: Vec<String>,
 }
 
 /// The part of the write path that refused.
@@ -107,7 +123,11 @@ pub struct Refusal {
 pub enum Stage {
     /// The object is missing, exists already, or has another uid or revision.
     Precondition,
+    /// A built-in plugin.
     Admission,
+    /// An admission policy.
+    Policy,
+    /// An admission or conversion webhook.
     Webhook,
     Validation,
     /// An address or a port is taken or out of range.
@@ -119,6 +139,7 @@ impl Stage {
         Refusal {
             stage: self,
             status: Box::new(status),
+            warnings: Vec::new(),
         }
     }
 }

@@ -45,6 +45,7 @@ impl Cluster {
             now: Time::from_s(1_000),
             random: Random::new(move || counter.fetch_add(1, Ordering::Relaxed)),
             plugins: Arc::new(Chain::builtin(300)),
+            dynamic: Default::default(),
             service_cidr: "10.96.0.0/16".into(),
         };
         let mut cluster = Self {

@@ -1,6 +1,6 @@
 //! The writes of one proposal, which the log accepts or rejects together.
 
-use super::{Effect, Environment, Pending, Refusal, Write, Written, charges};
+use super::{Effect, Environment, Pending, Refusal, Write, Written, charges, mutations};
 use crate::admission::{Effects, Overlay};
 use eventstore::{Body, Change, Expectation, Key, Mutation, Object};
 use std::sync::Arc;
@@ -43,10 +43,16 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Runs all stages without webhooks. A refused write leaves the transaction as it was.
+    /// Runs all stages, without mutating policies and webhooks. A refused write leaves the transaction as it was.
     pub fn write(&mut self, write: Write) -> Result<Written, Refusal> {
         let mut pending = self.begin(write)?;
         self.validate(&mut pending)?;
+        if pending.is_named_by_policy(self.env) {
+            let mut review = pending.review(self.env)?;
+            let warnings = review.check_policies(self.env, &self.cluster)?;
+            review.warnings.extend(warnings);
+            pending.warn(review.warnings);
+        }
         self.commit(pending)
     }
 
@@ -55,13 +61,20 @@ impl<'a> Transaction<'a> {
         Pending::begin(self.env, &self.cluster, write, current.as_ref())
     }
 
+    /// Runs the mutating plugins again, over what policies and webhooks have added.
+    pub fn reinvoke_plugins(&self, pending: &mut Pending) -> Result<(), Refusal> {
+        pending.mutate(self.env, &self.cluster)
+    }
+
     pub fn validate(&self, pending: &mut Pending) -> Result<(), Refusal> {
         pending.validate(self.env, &self.cluster)
     }
 
     pub fn commit(&mut self, mut pending: Pending) -> Result<Written, Refusal> {
+        pending.run_validating_plugins(self.env, &self.cluster, true)?;
         let effect = pending.commit(self.env, &self.cluster)?;
         if effect != Effect::Unchanged {
+            pending.guard_configuration(self.env);
             if !pending.is_optional {
                 pending
                     .effects
@@ -78,6 +91,8 @@ impl<'a> Transaction<'a> {
             for (quota, body) in pending.effects.charges {
                 self.charge(quota, body);
             }
+            let record = mutations::record(&pending.key, &pending.mutations);
+            self.effects.changes.extend(record);
         }
         Ok(Written {
             key: pending.key,

@@ -23,9 +23,23 @@ impl Pending {
             .prepare(env, cluster)
             .map_err(|error| Stage::Validation.refuses(error))?;
         self.warnings.extend(warnings);
+        self.run_validating_plugins(env, cluster, false)
+    }
+
+    /// Runs the plugins that come before policies and webhooks or, with `is_last`, after them.
+    pub(super) fn run_validating_plugins(
+        &mut self,
+        env: &Environment,
+        cluster: &Overlay,
+        is_last: bool,
+    ) -> Result<(), Refusal> {
         let mut effects = std::mem::take(&mut self.effects);
         let request = self.attributes(env);
-        for plugin in env.plugins.matching(&request) {
+        for plugin in env
+            .plugins
+            .matching(&request)
+            .filter(|plugin| plugin.is_last() == is_last)
+        {
             let checked = plugin.validate(&request, &self.object, cluster, &mut effects);
             checked.map_err(|error| Stage::Admission.refuses(error))?;
         }

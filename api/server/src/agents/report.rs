@@ -33,6 +33,9 @@ pub(super) enum ReportError {
     Invalid(String),
     #[error("{0}")]
     Later(String),
+    /// By an admission webhook or policy, or by the failure of a webhook.
+    #[error("{0}")]
+    Denied(String),
 }
 
 impl From<WriteError> for ReportError {
@@ -47,6 +50,7 @@ impl From<WriteError> for ReportError {
             WriteError::Refused(status) if status.code < 500 && status.code != 429 => {
                 Self::Invalid(status.message)
             }
+            WriteError::Denied(status) => Self::Denied(status.message),
             other => Self::Later(other.to_string()),
         }
     }

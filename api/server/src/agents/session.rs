@@ -170,7 +170,8 @@ impl Hub {
         let mut ended = end.subscribe();
         let replica = self.replica().clone();
         let writer = report::Writer::new(self.registry().clone(), node, epoch);
-        if let Err(error) = writer.register(hello).await {
+        let registers_later = writer.registers_later();
+        if !registers_later && let Err(error) = writer.register(hello).await {
             return match error {
                 report::ReportError::Fenced(reason) => SessionEnd::Fenced(reason),
                 other => SessionEnd::Unavailable(other.to_string()),
@@ -202,6 +203,9 @@ impl Hub {
             return SessionEnd::Unavailable("this server is stopping".to_owned());
         }
         let (reports, worker) = report::worker(writer, outbound.clone());
+        if registers_later {
+            reports.register(hello);
+        }
         // Ends with the session, however that ends.
         let _worker = AbortOnDropHandle::new(tokio::spawn(worker));
         loop {

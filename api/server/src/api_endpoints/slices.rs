@@ -111,6 +111,7 @@ mod tests {
             now: Time::default(),
             random: Random::new(|| 0),
             plugins: Chain::builtin(300).into(),
+            dynamic: Default::default(),
             service_cidr: "10.96.0.0/16".into(),
         };
         let catalog = Catalog::builtin();

@@ -1,87 +1,54 @@
 //! Passes controllers' decisions through the write path.
 //!
 //! A round's decisions are admitted on the round's thread, over one overlay. A decision that a webhook handles leaves the round whole,
-//! because its drafts depend on each other, and is admitted by a task of its own.
+//! because its drafts depend on each other, and a task of its own collects the webhooks' answers. A later batch admits it again with
+//! those answers, so that it is charged to the quotas as they are then.
 
-use apiserver::registry::{Registry, Webhooks};
-use eventstore::{Actor, Cause, Change, Expectation, Intent, Key, Time};
+use super::decision::{Admitted, AdmittedDraft, Answered, Decision, Source};
+use apiserver::registry::{Answers, Registry, WEBHOOKS_TIMEOUT, Webhooks};
+use eventstore::{Actor, Key, Time};
 use futures::FutureExt;
 use kinds::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction};
-use reconcilers::{Decided, Draft, Reconcilers, Refusal, Verb, World};
+use reconcilers::{Draft, Reconcilers, Refusal, Verb, World};
+use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::definition::DEFINITIONS;
 use types::write::Operation;
 
-/// How long the webhooks of one write may take together.
-const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(30);
+/// After this long a decision calls no webhook for a further draft. What was answered is proposed, and the key is decided again.
+const CALLING_TIME: Duration = Duration::from_secs(10);
+/// How long the webhooks of an Event may delay the writes beside it. After one that took so long, the decision's Events are dropped.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whose decision it is, and why it was made.
-#[derive(Clone, Debug)]
-pub(super) struct Source {
-    pub reconciler: &'static str,
-    pub key: Key,
-    pub cause: Cause,
-    pub stops_at_refusal: bool,
-    /// The drafts report a refusal, and are not reported themselves.
-    pub is_report: bool,
+/// One admission of a decision.
+struct Pass<'a> {
+    mode: Mode<'a>,
+    answers: &'a Answers,
+    /// The position of the draft, and the number of its first write.
+    draft: usize,
+    write: usize,
+    drops_events: bool,
 }
 
-/// The drafts that one reconciler has made for one key.
-#[derive(Clone, Debug)]
-pub(super) struct Decision {
-    pub source: Source,
-    pub drafts: Vec<Draft>,
-}
-
-/// What admission has made of a decision.
-pub(super) struct Admitted {
-    pub source: Source,
-    pub drafts: Vec<AdmittedDraft>,
-    /// The first refusal.
-    pub refusal: Option<Refusal>,
-    /// An object has changed since the reconciler read it.
-    pub has_conflict: bool,
-}
-
-pub(super) struct AdmittedDraft {
-    pub intent: Intent,
-    pub expectations: Vec<Expectation>,
-    pub changes: Vec<Change>,
+#[derive(Clone, Copy, PartialEq)]
+enum Mode<'a> {
+    /// A write that needs a webhook defers the decision.
+    Round,
+    Call {
+        until: Instant,
+    },
+    /// The decision ends before the first draft that lacks an answer.
+    Resume {
+        accepted: &'a BTreeSet<usize>,
+    },
 }
 
 enum Failure {
     Conflict,
     Refused(Refusal),
     Deferred,
-}
-
-/// Groups a round's drafts by decision.
-pub(super) fn decisions(drafts: Vec<Decided>) -> Vec<Decision> {
-    let mut decisions: Vec<Decision> = Vec::new();
-    for decided in drafts {
-        match decisions.last_mut() {
-            Some(Decision { source, drafts })
-                if source.reconciler == decided.reconciler && source.key == decided.key =>
-            {
-                drafts.push(decided.draft);
-            }
-            _ => decisions.push(Decision {
-                source: Source {
-                    reconciler: decided.reconciler,
-                    key: decided.key,
-                    cause: Cause {
-                        revision: decided.woken_by,
-                        round: Cause::THIS_ROUND,
-                    },
-                    stops_at_refusal: decided.stops_at_refusal,
-                    is_report: false,
-                },
-                drafts: vec![decided.draft],
-            }),
-        }
-    }
-    decisions
 }
 
 /// Decisions that are proposed together. Each sees the changes of those before it.
@@ -116,19 +83,43 @@ impl Batch {
         now: Time,
     ) {
         // Admission consumes the drafts, so a copy is needed where it may be deferred.
-        let copy = (!self.registry.webhooks().is_empty()).then(|| decision.clone());
-        let (source, overlay) = (decision.source.clone(), self.overlay.clone());
-        match self.run(decision, false).now_or_never().flatten() {
+        let copy = self.env.dynamic.is_active().then(|| decision.clone());
+        let overlay = self.overlay.clone();
+        let answers = Answers::default();
+        match self
+            .run(decision, Mode::Round, &answers)
+            .now_or_never()
+            .flatten()
+        {
             Some(admitted) => self.push(admitted, reconcilers, world, now),
             None => {
                 self.overlay = overlay;
-                match copy {
-                    Some(decision) => self.deferred.push(decision),
-                    // The first webhook was registered just now.
-                    None => self.admitted.push(Admitted::conflict(source)),
-                }
+                self.deferred.extend(copy);
             }
         }
+    }
+
+    /// Admits a deferred decision with its webhooks' answers.
+    pub fn resume(
+        &mut self,
+        answered: Answered,
+        reconcilers: &Reconcilers,
+        world: &World,
+        now: Time,
+    ) {
+        let (decision, env) = (&answered.decision, self.env.clone());
+        answered.answers.pin(&mut self.env);
+        let mode = Mode::Resume {
+            accepted: &answered.accepted,
+        };
+        let admitted = self
+            .run(decision.clone(), mode, &answered.answers)
+            .now_or_never()
+            .flatten();
+        self.env = env;
+        let mut admitted = admitted.unwrap_or_else(|| Admitted::conflict(decision.source.clone()));
+        admitted.answered = Some(answered);
+        self.push(admitted, reconcilers, world, now);
     }
 
     /// Adds an admitted decision, followed by its reconciler's report of a refusal.
@@ -164,26 +155,49 @@ impl Batch {
         (self.admitted, self.deferred)
     }
 
-    /// Admits a deferred decision, calling its webhooks.
-    pub async fn admit_with_webhooks(mut self, decision: Decision) -> Admitted {
-        let source = decision.source.clone();
-        let admitted = self.run(decision, true).await;
-        admitted.unwrap_or_else(|| Admitted::conflict(source))
+    /// Collects the answers for a deferred decision, by admitting it into a batch that is never proposed.
+    pub async fn call_webhooks(mut self, decision: Decision) -> Answered {
+        let (answers, until) = (Answers::default(), Instant::now() + CALLING_TIME);
+        answers.pin(&mut self.env);
+        self.run(decision.clone(), Mode::Call { until }, &answers)
+            .await;
+        Answered::new(decision, answers)
     }
 
     /// None if it must be deferred.
-    async fn run(&mut self, decision: Decision, calls_webhooks: bool) -> Option<Admitted> {
+    async fn run(
+        &mut self,
+        decision: Decision,
+        mode: Mode<'_>,
+        answers: &Answers,
+    ) -> Option<Admitted> {
         let Decision { source, drafts } = decision;
         self.env.actor = actor(source.reconciler, self.term);
         let mut admitted = Admitted {
             has_conflict: false,
             ..Admitted::conflict(source)
         };
-        for draft in drafts {
+        let mut pass = Pass {
+            mode,
+            answers,
+            draft: 0,
+            write: 0,
+            drops_events: false,
+        };
+        let mut writes = 0;
+        for (position, draft) in drafts.into_iter().enumerate() {
+            (pass.draft, pass.write) = (position, writes);
+            writes += draft.writes.len();
+            match mode {
+                Mode::Call { until } if Instant::now() > until => break,
+                Mode::Resume { accepted } if accepted.contains(&position) => continue,
+                _ => {}
+            }
             // A panic would otherwise crash each leader in turn.
-            let result = AssertUnwindSafe(self.admit_draft(draft, calls_webhooks))
-                .catch_unwind()
-                .await;
+            let result =
+                AssertUnwindSafe(self.admit_draft(admitted.source.reconciler, draft, &mut pass))
+                    .catch_unwind()
+                    .await;
             let panicked = |_| {
                 Err(Failure::Refused(Refusal {
                     key: admitted.source.key.clone(),
@@ -193,6 +207,10 @@ impl Batch {
             };
             match result.unwrap_or_else(panicked) {
                 Ok(draft) => admitted.drafts.extend(draft),
+                Err(Failure::Deferred) if mode != Mode::Round => {
+                    admitted.has_conflict = true;
+                    break;
+                }
                 Err(Failure::Deferred) => return None,
                 Err(Failure::Conflict) => admitted.has_conflict = true,
                 Err(Failure::Refused(refusal)) => {
@@ -209,8 +227,9 @@ impl Batch {
     /// None if the draft changes nothing.
     async fn admit_draft(
         &mut self,
+        reconciler: &str,
         draft: Draft,
-        calls_webhooks: bool,
+        pass: &mut Pass<'_>,
     ) -> Result<Option<AdmittedDraft>, Failure> {
         let mut transaction = Transaction::new(&self.env, self.overlay.clone());
         for expectation in draft.expectations {
@@ -219,21 +238,31 @@ impl Batch {
             }
             transaction.expect(expectation);
         }
-        for (key, operation) in draft.writes {
+        for (index, (key, operation)) in (pass.write..).zip(draft.writes) {
             let is_optional = matches!(operation, Operation::Record(_));
             let verb = Verb::of(&operation);
-            let webhooks = match calls_webhooks {
-                true => Webhooks::Call {
-                    deadline: Instant::now() + WEBHOOK_TIMEOUT,
-                },
-                false => Webhooks::Defer,
+            let deadline = match (pass.mode, is_optional) {
+                (Mode::Call { .. }, false) => Some(Instant::now() + WEBHOOKS_TIMEOUT),
+                (Mode::Call { .. }, true) if !pass.drops_events => {
+                    Some(Instant::now() + EVENT_TIMEOUT)
+                }
+                _ => None,
             };
+            let webhooks = deadline.map_or(Webhooks::Defer, |deadline| Webhooks::Call { deadline });
+            pass.answers.begin_write(index);
             let result = match self.registry.resolve(key.clone(), operation) {
-                Ok(write) => self.registry.admit(&mut transaction, write, webhooks).await,
+                Ok(mut write) => {
+                    write.skips_review = is_below_admission(reconciler, &key);
+                    self.registry
+                        .admit(&mut transaction, write, webhooks, pass.answers)
+                        .await
+                }
                 Err(error) => Err(Stage::Validation.refuses(error)),
             };
+            pass.drops_events |= deadline.is_some_and(|deadline| Instant::now() >= deadline);
             match result {
                 Ok(Some(_)) => {}
+                Ok(None) if is_optional && pass.mode != Mode::Round => {}
                 Ok(None) => return Err(Failure::Deferred),
                 Err(error) if is_optional => {
                     tracing::debug!(%key, %error, "failed to record an Event")
@@ -252,6 +281,7 @@ impl Batch {
         } = transaction.finish();
         self.overlay = overlay;
         Ok((!changes.is_empty()).then_some(AdmittedDraft {
+            position: pass.draft,
             intent: draft.intent,
             expectations,
             changes,
@@ -259,16 +289,10 @@ impl Batch {
     }
 }
 
-impl Admitted {
-    /// Nothing is proposed, and the key is decided again.
-    pub fn conflict(source: Source) -> Self {
-        Self {
-            source,
-            drafts: Vec::new(),
-            refusal: None,
-            has_conflict: true,
-        }
-    }
+/// In Kubernetes no admission sees an Event expire, or the objects of a deleted CustomResourceDefinition go.
+fn is_below_admission(reconciler: &str, key: &Key) -> bool {
+    reconciler == "event-retention"
+        || (reconciler == "crd-controller" && key.resource != DEFINITIONS)
 }
 
 pub(super) fn actor(reconciler: &str, term: u64) -> Actor {

@@ -6,6 +6,7 @@
 mod adapter_metrics;
 mod admission;
 mod broken;
+mod decision;
 mod propose;
 mod readings;
 mod term;

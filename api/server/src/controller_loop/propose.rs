@@ -1,6 +1,7 @@
 //! Appends the leader's proposals to the log, and waits for their outcomes.
 
-use super::admission::{Admitted, actor};
+use super::admission::actor;
+use super::decision::Admitted;
 use eventstore::{Cause, Command, Expectation, Intent, Outcome, Proposal, ProposalId};
 use reconcilers::Config;
 use replica::Replica;

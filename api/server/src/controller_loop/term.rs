@@ -2,12 +2,13 @@
 //!
 //! Both are proposed from here, one batch at a time, so each batch is decided or confirmed over a world that holds the one before.
 
-use super::admission::{self, Admitted, Batch, Decision, Source};
+use super::admission::Batch;
+use super::decision::{Admitted, Answered, Decision, Source, decisions};
 use super::propose::Proposer;
 use super::{BrokenDecisions, LeaderError, POLL_INTERVAL};
 use apiserver::registry::Registry;
 use eventstore::{Command, Round, Time, VERSION_ROUND_DIGEST};
-use reconcilers::{Draft, LOGIC, Limits, Reconcilers, RoundState, WorkQueue, World, run_round};
+use reconcilers::{LOGIC, Limits, Reconcilers, RoundState, WorkQueue, World, run_round};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -27,9 +28,6 @@ pub(super) struct Shared {
     pub broken: BrokenDecisions,
 }
 
-/// A decision whose webhooks have answered, with the drafts as the reconciler made them.
-type Resumed = (Admitted, Vec<Draft>);
-
 /// Dropping it cancels the webhook calls in flight.
 pub(super) struct Term {
     pub number: u64,
@@ -37,8 +35,8 @@ pub(super) struct Term {
     /// Nothing is decided until the world holds this revision: all that was applied when the term began, and all of its own batches.
     /// Over an older world the scheduler would not see the pods that it has placed.
     min_revision: u64,
-    parked: JoinSet<Resumed>,
-    resumed: Vec<Resumed>,
+    parked: JoinSet<Answered>,
+    resumed: Vec<Answered>,
 }
 
 impl Term {
@@ -101,7 +99,7 @@ impl Term {
         let (queue, outcome, batch) = seams::run(&*shared.worker, move || {
             let mut outcome =
                 run_round(&reconcilers, &own_world, &mut queue, now, Limits::default());
-            for decision in admission::decisions(std::mem::take(&mut outcome.drafts)) {
+            for decision in decisions(std::mem::take(&mut outcome.drafts)) {
                 batch.admit(decision, &reconcilers, &own_world, now);
             }
             (queue, outcome, batch)
@@ -132,7 +130,7 @@ impl Term {
         now: Time,
     ) -> Result<(), LeaderError> {
         let resumed = std::mem::take(&mut self.resumed);
-        for (Admitted { source, .. }, _) in &resumed {
+        for source in resumed.iter().map(|one| &one.decision.source) {
             self.queue
                 .unpark(&shared.reconcilers, source.reconciler, &source.key);
         }
@@ -140,24 +138,19 @@ impl Term {
         let mut batch = Batch::new(&shared.registry, self.number);
         let batch = seams::run(&*shared.worker, move || {
             let mut state = RoundState::default();
-            for (mut admitted, drafts) in resumed {
-                let Source {
-                    reconciler, key, ..
-                } = &admitted.source;
-                if !admitted.drafts.is_empty()
-                    && !reconcilers::confirm(
+            for answered in resumed {
+                let Decision { source, drafts } = &answered.decision;
+                let (name, key) = (source.reconciler, &source.key);
+                if reconcilers::confirm(&reconcilers, name, &world, key, drafts, &mut state, now) {
+                    batch.resume(answered, &reconcilers, &world, now);
+                } else {
+                    batch.push(
+                        Admitted::conflict(answered.decision.source),
                         &reconcilers,
-                        reconciler,
                         &world,
-                        key,
-                        &drafts,
-                        &mut state,
                         now,
-                    )
-                {
-                    admitted = Admitted::conflict(admitted.source);
+                    );
                 }
-                batch.push(admitted, &reconcilers, &world, now);
             }
             batch
         })
@@ -174,9 +167,12 @@ impl Term {
             replica,
             term: self.number,
         };
-        let counts: Vec<usize> = admitted.iter().map(|one| one.drafts.len()).collect();
+        let positions =
+            |one: &Admitted| Vec::from_iter(one.drafts.iter().map(|draft| draft.position));
+        let drafts: Vec<Vec<usize>> = admitted.iter().map(positions).collect();
         // A round that leads to nothing leaves no record.
-        let round = round.filter(|_| !deferred.is_empty() || counts.iter().any(|count| *count > 0));
+        let round =
+            round.filter(|_| !deferred.is_empty() || drafts.iter().any(|own| !own.is_empty()));
         let has_round = round.is_some();
         let mut proposals = Vec::from_iter(round.map(|round| proposer.opening(round)));
         proposals.extend(admitted.iter_mut().flat_map(|one| proposer.proposals(one)));
@@ -189,24 +185,27 @@ impl Term {
                 Vec::new()
             }
         };
+        let has_outcomes = !revisions.is_empty();
         let last = revisions.iter().flatten().max();
         self.min_revision = self.min_revision.max(last.copied().unwrap_or_default());
         // A proposal without a revision was rejected.
         let mut revisions = revisions.into_iter().chain(std::iter::repeat(None));
         let round_revision = has_round.then(|| revisions.next().flatten());
-        for (one, count) in admitted.iter().zip(counts) {
-            let rejected = revisions
-                .by_ref()
-                .take(count)
-                .filter(Option::is_none)
-                .count();
+        for (one, mut accepted) in admitted.into_iter().zip(drafts) {
+            let count = accepted.len();
+            accepted.retain(|_| revisions.next().flatten().is_some());
+            let is_rejected = accepted.len() < count;
             if let Some(refusal) = &one.refusal {
                 let (reconciler, object, error) =
                     (one.source.reconciler, &refusal.key, &refusal.message);
                 tracing::warn!(reconciler, %object, error, "failed to write an object; retrying with back-off");
                 self.back_off(shared, &one.source, now);
-            } else if rejected > 0 || one.has_conflict {
-                self.retry(shared, &one.source, now);
+            } else if is_rejected || one.has_conflict {
+                let answered = one.answered.filter(|_| is_rejected && has_outcomes);
+                match answered.and_then(|answered| answered.again(accepted.into_iter())) {
+                    Some(answered) => self.resumed.push(answered),
+                    None => self.retry(shared, &one.source, now),
+                }
             }
         }
         for mut decision in deferred {
@@ -228,12 +227,8 @@ impl Term {
         let source = &decision.source;
         self.queue
             .park(&shared.reconcilers, source.reconciler, &source.key);
-        let (batch, drafts) = (
-            Batch::new(&shared.registry, self.number),
-            decision.drafts.clone(),
-        );
-        self.parked
-            .spawn(async move { (batch.admit_with_webhooks(decision).await, drafts) });
+        let batch = Batch::new(&shared.registry, self.number);
+        self.parked.spawn(batch.call_webhooks(decision));
     }
 
     fn retry(&mut self, shared: &Shared, source: &Source, now: Time) {

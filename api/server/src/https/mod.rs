@@ -5,7 +5,7 @@ mod unverified;
 mod verifier;
 
 pub(crate) use apiserver::aggregator::Connection;
-pub(crate) use route::Route;
+pub(crate) use route::{Route, Via};
 
 use bytes::Bytes;
 use http::{Response, StatusCode};

@@ -59,6 +59,7 @@ impl Admission {
             now,
             random: self.random.clone(),
             plugins,
+            dynamic: Default::default(),
             service_cidr: "10.96.0.0/16".into(),
         };
         let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));

@@ -5,6 +5,7 @@ mod documents;
 mod plan;
 
 use crate::errors;
+use crate::registry::Answers;
 use crate::request::RequestContext;
 use crate::request::options::WriteOptions;
 use crate::response::Reply;
@@ -39,10 +40,11 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         force: call.query.flag("force"),
     };
     let (replica, mut request) = (call.replica(), call.request());
+    let answers = Answers::until(call.deadline);
     for _ in 0..ATTEMPTS_MAX {
         let view = replica.linearizable(call.deadline).await;
         let view = view.map_err(|error| errors::unavailable(&error))?;
-        let plan = plan::plan(call, &options, view, &documents).await;
+        let plan = plan::plan(call, &options, view, &documents, &answers).await;
         let Plan { prepared, objects } = plan.map_err(|failures| refused(&failures))?;
         let mut revision = None;
         if !options.dry_run && !prepared.changes.is_empty() {

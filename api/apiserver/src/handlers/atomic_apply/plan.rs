@@ -4,8 +4,8 @@ use super::documents::Document;
 use crate::conversion;
 use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
 use crate::filters::authorization;
-use crate::handlers::body;
-use crate::registry::Webhooks;
+use crate::handlers::{body, review};
+use crate::registry::{Answers, Webhooks};
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use eventstore::{Key, View};
@@ -14,7 +14,7 @@ use kinds::catalog::{Catalog, Definitions};
 use kinds::error::StatusError;
 use kinds::kind::Kind;
 use kinds::patch::apply::{Apply, apply};
-use kinds::write::{Effect, Origin, Overlay, Prepared, Stage, Transaction, Write, Written};
+use kinds::write::{Effect, Origin, Overlay, Prepared, Transaction, Write, Written};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +38,7 @@ struct Planner<'a> {
     call: &'a RequestContext,
     options: &'a WriteOptions,
     transaction: Transaction<'a>,
+    answers: &'a Answers,
     /// With the custom resources that the set itself defines.
     catalog: Arc<Catalog>,
     /// The document that named each object.
@@ -51,14 +52,17 @@ pub(super) async fn plan(
     options: &WriteOptions,
     view: View,
     documents: &[Document],
+    answers: &Answers,
 ) -> Result<Plan, Vec<Failure>> {
     let mut env = call
         .registry()
         .environment(Origin::Client, &call.request().actor);
     env.dry_run = options.dry_run;
     env.requester = Some(call.requester.clone());
+    answers.pin(&mut env);
     let mut planner = Planner {
         call,
+        answers,
         options,
         transaction: Transaction::new(&env, Overlay::new(view)),
         catalog: call.registry().catalogs().refreshed(),
@@ -66,7 +70,8 @@ pub(super) async fn plan(
         is_unauthorized: false,
     };
     let (mut objects, mut failures) = (Vec::new(), Vec::new());
-    for document in documents {
+    for (index, document) in documents.iter().enumerate() {
+        answers.begin_write(index);
         match planner.add(document).await {
             Ok(object) => objects.push(object),
             Err(error) => failures.push(Failure {
@@ -126,6 +131,7 @@ impl<'a> Planner<'a> {
         }
         let write = Write {
             is_patch: old.is_some(),
+            options: review::options(self.call),
             old,
             ..Write::new(&target.kind, key.clone(), operation)
         };
@@ -201,12 +207,10 @@ impl<'a> Planner<'a> {
         let written = self
             .call
             .registry()
-            .admit(&mut self.transaction, write, webhooks)
+            .admit(&mut self.transaction, write, webhooks, self.answers)
             .await;
-        let written = written.map_err(|refusal| {
-            if matches!(refusal.stage, Stage::Admission | Stage::Webhook) {
-                (self.call.requester).annotate("reckon.dev/refused-by", "admission".into());
-            }
+        let written = written.map_err(|mut refusal| {
+            refusal.tell(&*self.call.requester);
             *refusal.status
         })?;
         Ok(written.expect("a write is deferred only when webhooks are not called"))

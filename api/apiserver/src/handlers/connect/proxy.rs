@@ -3,16 +3,17 @@
 //! Only pods are ever reached: an endpoint of a service counts only if it refers to a pod that has the endpoint's address.
 
 use super::{forward, invalid_port, open, port_number, tunnel_request};
-use crate::handlers::read;
-use crate::request::{RequestContext, Target};
+use crate::handlers::{read, review};
+use crate::request::{RequestContext, Target, query};
 use crate::response::{self, Body, Reply};
 use crate::service_endpoints::{is_tcp, name_of, number_of, pod_of, ready_endpoints, service_port};
 use agent_protocol::proto::PodPort;
 use agent_protocol::proto::tunnel_request::Target as To;
 use http::{HeaderName, Method, Request, Response, StatusCode, Uri, header};
 use kinds::error::StatusError;
-use serde_json::Value;
-use types::json::items;
+use kinds::kind::Subresource;
+use serde_json::{Value, json};
+use types::json::{items, text};
 
 /// The slashes of `/api/v1/namespaces/NAMESPACE/pods/NAME/proxy`.
 const PREFIX_SLASHES: usize = 7;
@@ -24,6 +25,7 @@ pub(super) async fn serve(
 ) -> Result<Reply, StatusError> {
     let uri = request.uri().clone();
     let (prefix, path) = split_path(uri.path()).ok_or_else(StatusError::no_such_path)?;
+    let path = &admit(call, &target, path).await?;
     let query = uri.query().map(|query| format!("?{query}"));
     let query = query.unwrap_or_default();
     let id = std::mem::take(&mut target.name);
@@ -69,6 +71,25 @@ pub(super) async fn serve(
         forward::set(response.headers_mut(), header::LOCATION, location);
     }
     Ok(Reply::relayed(response))
+}
+
+/// Admits the connection, and returns the path to ask the pod for.
+async fn admit(call: &RequestContext, target: &Target, path: &str) -> Result<String, StatusError> {
+    let (_, version, kind) =
+        (Subresource::Proxy.other_kind(&target.kind.kind)).ok_or_else(StatusError::no_such_path)?;
+    let (mut options, decoded) = (
+        json!({"kind": kind, "apiVersion": version}),
+        query::decode(path, false),
+    );
+    if !decoded.is_empty() {
+        options["path"] = json!(decoded);
+    }
+    let warnings = review::unstored(call, target, Subresource::Proxy, &mut options, None).await?;
+    call.requester.warn(warnings);
+    Ok(match text(&options["path"]) {
+        same if same == decoded => path.to_owned(),
+        mutated => format!("/{}", mutated.trim_start_matches('/')),
+    })
 }
 
 /// The path up to `proxy`, and the rest, both still percent-encoded.

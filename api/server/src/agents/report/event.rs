@@ -67,7 +67,7 @@ impl Writer {
         };
         match self.change(&key, &decide).await {
             // Most often its namespace is being deleted.
-            Err(ReportError::Invalid(error)) => {
+            Err(ReportError::Invalid(error) | ReportError::Denied(error)) => {
                 tracing::debug!(%key, error, "failed to record an Event");
                 Ok(())
             }

@@ -46,6 +46,13 @@ pub(in crate::agents) fn check_simulated(view: &View, name: &str) -> Result<Expe
 }
 
 impl Writer {
+    /// Whether the session of a known node must open before the Node is updated. A webhook that has to admit the update may run on
+    /// this very node, where it is reached through the session.
+    pub(in crate::agents) fn registers_later(&self) -> bool {
+        self.replica.view().get(&self.node_key()).is_some()
+            && self.registry.reviews_updates_of(NODES)
+    }
+
     /// Creates the Node, or takes over its status and its labels under kubernetes.io, except what a cloud provider owns.
     ///
     /// A refused label is left out and reported. The session opens all the same, because the agent's pods are running.

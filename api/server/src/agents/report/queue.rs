@@ -1,22 +1,25 @@
 //! The reports of one session that wait to be written, and the worker that writes them.
 //!
 //! Only the newest report of a pod matters, so it replaces the one that waits and a burst costs one write per pod. Heartbeats
-//! never wait for the worker.
+//! never wait for the worker. What admission denies is set aside for a while, so that the reports behind it are written: one of them may
+//! say that the pod of the failing webhook is ready.
 
 use super::{ReportError, Writer};
 use crate::agents::outbound::message;
 use agent_protocol::proto::{
-    NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage, VolumeReport,
-    server_message::Kind,
+    Hello, NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage,
+    VolumeReport, server_message::Kind,
 };
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// After a write that failed, until it is tried again.
 const RETRY: Duration = Duration::from_millis(500);
+/// The same after a write that admission denied.
+const DENIED_RETRY: Duration = Duration::from_secs(3);
 /// Pod events that may wait; the newest are dropped past it (they may be lost).
 const EVENTS_MAX: usize = 256;
 
@@ -25,11 +28,24 @@ const EVENTS_MAX: usize = 256;
 struct Pending {
     order: VecDeque<String>,
     pods: BTreeMap<String, PodReport>,
+    /// A registration that is still to be written. The node's status waits for it.
+    hello: Option<Box<Hello>>,
     node: Option<NodeStatus>,
     /// By volume id.
     volumes: BTreeMap<String, VolumeReport>,
     events: VecDeque<PodEvent>,
     fenced: Option<String>,
+    denied: Denied,
+}
+
+/// The waiting reports that are not tried again before `until`.
+#[derive(Default)]
+struct Denied {
+    until: Option<Instant>,
+    node: bool,
+    volumes: bool,
+    /// These are not in `order`.
+    pods: BTreeSet<String>,
 }
 
 enum PodReport {
@@ -38,6 +54,7 @@ enum PodReport {
 }
 
 enum Next {
+    Hello(Box<Hello>),
     Node(NodeStatus),
     Pod(PodReport),
     Volume(String, VolumeReport),
@@ -56,7 +73,7 @@ impl Reports {
     pub fn pod_status(&self, status: PodStatus) {
         self.add(|pending| {
             let uid = status.uid.clone();
-            if !pending.pods.contains_key(&uid) {
+            if !pending.pods.contains_key(&uid) || pending.denied.pods.remove(&uid) {
                 pending.order.push_back(uid.clone());
             }
             pending.pods.insert(uid, PodReport::Status(status));
@@ -66,11 +83,15 @@ impl Reports {
     pub fn pod_gone(&self, gone: PodGone) {
         self.add(|pending| {
             let uid = gone.uid.clone();
-            if !pending.pods.contains_key(&uid) {
+            if !pending.pods.contains_key(&uid) || pending.denied.pods.remove(&uid) {
                 pending.order.push_back(uid.clone());
             }
             pending.pods.insert(uid, PodReport::Gone(gone));
         });
+    }
+
+    pub fn register(&self, hello: &Hello) {
+        self.add(|pending| pending.hello = Some(Box::new(hello.clone())));
     }
 
     pub fn node_status(&self, status: NodeStatus) {
@@ -113,10 +134,23 @@ impl Reports {
 
     fn next(&self) -> Option<Next> {
         let mut pending = self.lock();
-        if let Some(status) = pending.node.take() {
-            return Some(Next::Node(status));
+        if pending
+            .denied
+            .until
+            .is_some_and(|until| until <= Instant::now())
+        {
+            let denied = std::mem::take(&mut pending.denied);
+            pending.order.extend(denied.pods);
         }
-        if let Some((id, report)) = pending.volumes.pop_first() {
+        if !pending.denied.node {
+            let hello = pending.hello.take().map(Next::Hello);
+            if let Some(next) = hello.or_else(|| pending.node.take().map(Next::Node)) {
+                return Some(next);
+            }
+        }
+        if !pending.denied.volumes
+            && let Some((id, report)) = pending.volumes.pop_first()
+        {
             return Some(Next::Volume(id, report));
         }
         if let Some(uid) = pending.order.pop_front() {
@@ -126,11 +160,19 @@ impl Reports {
     }
 
     /// Puts back what could not be written, unless something newer has come.
-    fn put_back(&self, next: Next) {
+    fn put_back(&self, next: Next, is_denied: bool) {
         let mut pending = self.lock();
+        if is_denied {
+            (pending.denied.until).get_or_insert_with(|| Instant::now() + DENIED_RETRY);
+        }
         match next {
+            Next::Hello(hello) => {
+                pending.hello = Some(hello);
+                pending.denied.node = is_denied;
+            }
             Next::Node(status) => {
                 pending.node.get_or_insert(status);
+                pending.denied.node = is_denied;
             }
             Next::Pod(report) => {
                 let uid = match &report {
@@ -138,12 +180,16 @@ impl Reports {
                     PodReport::Gone(gone) => gone.uid.clone(),
                 };
                 if !pending.pods.contains_key(&uid) {
-                    pending.order.push_back(uid.clone());
+                    match is_denied {
+                        true => drop(pending.denied.pods.insert(uid.clone())),
+                        false => pending.order.push_back(uid.clone()),
+                    }
                     pending.pods.insert(uid, report);
                 }
             }
             Next::Volume(id, report) => {
                 pending.volumes.entry(id).or_insert(report);
+                pending.denied.volumes = is_denied;
             }
             Next::Event(event) => pending.events.push_front(event),
         }
@@ -169,10 +215,15 @@ pub(in crate::agents) fn worker(
     let work = async move {
         loop {
             let Some(next) = taken.next() else {
-                taken.more.notified().await;
+                let until = taken.lock().denied.until;
+                match until {
+                    Some(until) => drop(timeout_at(until, taken.more.notified()).await),
+                    None => taken.more.notified().await,
+                }
                 continue;
             };
             let result = match &next {
+                Next::Hello(hello) => writer.register(hello).await,
                 Next::Node(status) => writer.write_node_status(status).await,
                 Next::Pod(PodReport::Status(status)) => {
                     writer.write_pod_status(status, &outbound).await
@@ -201,8 +252,16 @@ pub(in crate::agents) fn worker(
                 }
                 Err(ReportError::Later(reason)) => {
                     tracing::debug!(node = writer.node, reason, "a report waits");
-                    taken.put_back(next);
+                    taken.put_back(next, false);
                     sleep(RETRY).await;
+                }
+                Err(ReportError::Denied(reason)) => {
+                    tracing::warn!(
+                        node = writer.node,
+                        reason,
+                        "admission denied an agent's report; retrying"
+                    );
+                    taken.put_back(next, true);
                 }
             }
         }

@@ -2,3 +2,4 @@
 
 mod authn;
 mod rbac;
+mod webhooks;

@@ -1,13 +1,11 @@
 //! What a session may write, and for which nodes a certificate may open one. The tests play the agents.
 
-use crate::harness::webhook::Mock;
+use crate::harness::webhook::{MUTATING, Mock, VALIDATING, add, deny, on, unreachable, when};
 use crate::harness::{Server, deep_managed_fields, server};
 use agent_protocol::proto::{
     AgentMessage, Hello, NodeStatus, PodEvent, PodGone, PodStatus, ServerMessage,
     agent_message::Kind as Up, server_message::Kind as Down,
 };
-use apiserver::registry::{Phase, Verdict};
-use kinds::admission::{Attributes, Origin};
 use serde_json::{Value, json};
 use server::agents::{AgentIdentity, outbound};
 use std::time::Duration;
@@ -176,15 +174,12 @@ async fn an_agent_writes_only_its_own_pods() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agents_writes_are_admitted() {
     let server = server().await;
-    let by_agent = |request: &Attributes| request.origin == Origin::Agent;
-    let mock = Mock::install(&server, Phase::Mutating, by_agent, |object| {
-        let mut object = object.clone();
-        object["metadata"]["annotations"] = json!({"admitted": "yes"});
-        Ok(Verdict {
-            object: Some(object),
-            ..Verdict::default()
-        })
-    });
+    let by_agent = when(
+        on("*", "*/*"),
+        "request.userInfo.username == 'system:node:a'",
+    );
+    let annotate = |_: &Value| add("/metadata/annotations", json!({"admitted": "yes"}));
+    let mock = Mock::install(&server, MUTATING, "mock", by_agent, annotate).await;
     let agent = Agent::open(&server, "a", false, json!({})).await.unwrap();
     agent.send_status(
         &create_pod(&server, "own", "a").await,
@@ -197,6 +192,41 @@ async fn an_agents_writes_are_admitted() {
         .await;
     }
     mock.called(2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broken_webhook_keeps_no_agent_out_and_loses_no_report() {
+    let server = server().await;
+    drop(Agent::open(&server, "a", false, json!({})).await.unwrap());
+    let (serving, denied) = (
+        create_pod(&server, "serving", "a").await,
+        create_pod(&server, "denied", "a").await,
+    );
+    Mock::install(
+        &server,
+        VALIDATING,
+        "nodes",
+        on("*", "nodes nodes/status"),
+        unreachable,
+    )
+    .await;
+    let one_pod = when(on("UPDATE", "pods/status"), "request.name == 'denied'");
+    let denying = Mock::install(&server, VALIDATING, "pods", one_pod, deny).await;
+
+    let labels = json!({"topology.kubernetes.io/zone": "z"});
+    let agent = Agent::open(&server, "a", false, labels).await.unwrap();
+    let is_running = |pod: &Value| pod["status"]["phase"] == "Running";
+    agent.send_status(&denied, &json!({"phase": "Running"}));
+    agent.send_status(&serving, &json!({"phase": "Running"}));
+    wait_for(&server, &format!("{PODS}/serving"), is_running).await;
+    denying.called(1).await;
+
+    assert_eq!(server.json("DELETE", VALIDATING, json!({})).await.0, 200);
+    wait_for(&server, &format!("{PODS}/denied"), is_running).await;
+    wait_for(&server, "/api/v1/nodes/a", |node| {
+        node["metadata"]["labels"]["topology.kubernetes.io/zone"] == "z"
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,13 +2,12 @@
 
 use super::chains::Scene;
 use super::*;
-use crate::harness::webhook::Mock;
-use apiserver::registry::{Phase, outbound};
+use crate::harness::webhook::{Mock, VALIDATING, deny, on};
+use apiserver::registry::outbound;
 use eventstore::{Cause, Intent, Key, Object};
 use history::archive::Moment;
 use history::archive::new_base::{self, When};
 use history::restore::new_cluster::fork;
-use kinds::error::StatusError;
 use replica::Draft;
 use std::path::Path;
 use std::time::Duration;
@@ -85,10 +84,9 @@ async fn propose(server: &Server, change: eventstore::Change) {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_webhook_is_called_once_outbound_calls_are_disabled() {
     let server = server().await;
-    let refuse = |_: &_| Err(StatusError::bad_request("refused by the webhook"));
-    Mock::install(&server, Phase::Validating, |_| true, refuse);
+    Mock::install(&server, VALIDATING, "mock", on("*", "*/*"), deny).await;
     let map = json!({"metadata": {"name": "a"}});
-    assert_eq!(server.json("POST", MAPS, map.clone()).await.0, 400);
+    assert_eq!(server.json("POST", MAPS, map.clone()).await.0, 403);
     propose(&server, outbound::disable()).await;
     assert_eq!(server.json("POST", MAPS, map).await.0, 201);
 }

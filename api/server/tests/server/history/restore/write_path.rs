@@ -1,13 +1,11 @@
 //! A restore goes through the write path: it validates, but it neither mutates nor calls webhooks.
 
 use super::{furnished, gone, items, map, newest, put, restore};
-use crate::harness::webhook::Mock;
+use crate::harness::webhook::{MUTATING, Mock, on, unreachable};
 use crate::harness::{MAPS, Server, server};
-use apiserver::registry::Phase;
 use eventstore::{Actor, Body, Cause, Change, Intent, Key, Mutation};
-use kinds::error::StatusError;
 use replica::Draft;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -32,8 +30,7 @@ async fn restored_pod_is_not_mutated_again_and_no_webhook_is_called() {
     let account = "/api/v1/namespaces/default/serviceaccounts/default";
     assert_eq!(server.json("PATCH", account, secrets).await.0, 200);
     // The pod may be the one that serves the webhook.
-    let unreachable = |_: &Value| Err(StatusError::internal("connection refused"));
-    Mock::install(&server, Phase::Mutating, |_| true, unreachable);
+    Mock::install(&server, MUTATING, "mock", on("*", "*/*"), unreachable).await;
     let (code, refused) = server.json("POST", MAPS, map("other", "1")).await;
     assert_eq!(code, 500, "{refused}");
 

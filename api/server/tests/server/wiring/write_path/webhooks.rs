@@ -1,38 +1,26 @@
-//! Admission plugins that answer asynchronously: they see every writer, and delay only what they handle.
+//! Admission webhooks see every writer, and delay only what they handle.
 
 use super::*;
-use crate::harness::webhook::Mock;
+use crate::harness::webhook::{MUTATING, Mock, VALIDATING, add, allow, deny, on, when, with};
 use crate::harness::{MAPS, map, server};
-use apiserver::registry::{Phase, Verdict};
-use kinds::admission::{Attributes, Origin, Verb};
-use kinds::error::StatusError;
+use http_body_util::BodyExt;
 
-fn allow(_: &Value) -> Result<Verdict, StatusError> {
-    Ok(Verdict::default())
-}
-
-fn deny(_: &Value) -> Result<Verdict, StatusError> {
-    Err(StatusError::forbidden("", "", "", "denied by the mock"))
-}
-
-fn inject_sidecar(pod: &Value) -> Result<Verdict, StatusError> {
-    let mut pod = pod.clone();
-    let containers = pod["spec"]["containers"].as_array_mut().unwrap();
-    containers.push(json!({"name": "sidecar", "image": "proxy:1"}));
-    Ok(Verdict {
-        object: Some(pod),
-        warnings: vec!["a sidecar was added".to_owned()],
-    })
+fn inject_sidecar(_: &Value) -> Value {
+    let answer = add(
+        "/spec/containers/-",
+        json!({"name": "sidecar", "image": "proxy:1"}),
+    );
+    with(answer, "warnings", json!(["a sidecar was added"]))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hanging_webhook_parks_one_key_and_then_mutates_its_pods() {
     let server = server().await;
-    let in_default =
-        |request: &Attributes| request.creates("pods") && request.key.namespace == "default";
-    let mock = Mock::install(&server, Phase::Mutating, in_default, inject_sidecar);
-    mock.gate.send_replace(false);
-    let spec = pod_spec(&json!({}));
+    let in_default = when(on("CREATE", "pods"), "request.namespace == 'default'");
+    let mock = Mock::install(&server, MUTATING, "mock", in_default, inject_sidecar).await;
+    mock.answer_up_to(0);
+    // Without the token's volume, whose name is random, the pods' reviews are equal.
+    let spec = pod_spec(&json!({"automountServiceAccountToken": false}));
     create(&server, REPLICA_SETS, replica_set("web", 2, &spec)).await;
     mock.called(1).await;
 
@@ -56,9 +44,9 @@ async fn a_hanging_webhook_parks_one_key_and_then_mutates_its_pods() {
     .await;
     assert_eq!(other["spec"]["containers"].as_array().unwrap().len(), 1);
     pods_of(&server, "web", 0).await;
-    assert_eq!(*mock.calls.borrow(), 1, "a parked key is not decided again");
+    assert_eq!(mock.calls(), 1, "a parked key is not decided again");
 
-    mock.gate.send_replace(true);
+    mock.release();
     for pod in pods_of(&server, "web", 2).await.as_array().unwrap() {
         let sidecar = &pod["spec"]["containers"][1];
         assert_eq!(sidecar["name"], "sidecar");
@@ -67,7 +55,24 @@ async fn a_hanging_webhook_parks_one_key_and_then_mutates_its_pods() {
             "defaults follow the mutation"
         );
     }
-    assert_eq!(*mock.calls.borrow(), 2);
+    assert_eq!(mock.calls(), 2);
+    assert_eq!(
+        mock.requests()[0]["userInfo"]["username"],
+        "system:serviceaccount:kube-system:replicaset-controller"
+    );
+    let replayed = server
+        .open("/reckon/v1/replay?from=1")
+        .await
+        .collect()
+        .await
+        .unwrap()
+        .to_bytes();
+    let lines = serde_json::Deserializer::from_slice(&replayed).into_iter::<Value>();
+    let summary = lines.last().unwrap().unwrap();
+    assert!(
+        summary["rounds"].as_u64() > Some(0) && summary["equal"] == summary["rounds"],
+        "{summary}"
+    );
 
     // The delayed create names the round that decided it, and not one that ran in between.
     let store = server.replica().store();
@@ -108,13 +113,8 @@ async fn a_hanging_webhook_parks_one_key_and_then_mutates_its_pods() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_decision_that_went_stale_during_the_call_is_made_again() {
     let server = server().await;
-    let mock = Mock::install(
-        &server,
-        Phase::Validating,
-        |request| request.creates("pods"),
-        allow,
-    );
-    mock.gate.send_replace(false);
+    let mock = Mock::install(&server, VALIDATING, "mock", on("CREATE", "pods"), allow).await;
+    mock.answer_up_to(0);
     create(
         &server,
         REPLICA_SETS,
@@ -127,7 +127,7 @@ async fn a_decision_that_went_stale_during_the_call_is_made_again() {
         .json("PATCH", &path, json!({"spec": {"replicas": 1}}))
         .await;
     assert_eq!(code, 200);
-    mock.gate.send_replace(true);
+    mock.release();
     wait_for(&server, &path, |set| {
         (set["status"]["observedGeneration"] == 2).then_some(Value::Null)
     })
@@ -147,9 +147,14 @@ async fn a_decision_that_went_stale_during_the_call_is_made_again() {
 async fn a_denial_reaches_clients_and_controllers() {
     let server = server().await;
     create(&server, MAPS, map("kept", "1")).await;
-    let handles =
-        |request: &Attributes| request.creates("pods") || &*request.key.resource == "configmaps";
-    Mock::install(&server, Phase::Validating, handles, deny);
+    Mock::install(
+        &server,
+        VALIDATING,
+        "mock",
+        on("*", "pods configmaps"),
+        deny,
+    )
+    .await;
     let kept = format!("{MAPS}/kept");
     for (method, path, body) in [
         ("POST", MAPS, map("new", "1")),
@@ -177,62 +182,26 @@ async fn a_denial_reaches_clients_and_controllers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_late_or_bad_answer_refuses_the_write() {
+async fn a_webhook_that_hangs_on_events_costs_only_the_events() {
     let server = server().await;
-    let maps = |request: &Attributes| request.creates("configmaps");
-    let mock = Mock::install(&server, Phase::Mutating, maps, allow);
-    mock.gate.send_replace(false);
-    let (code, status) = server
-        .json("POST", &format!("{MAPS}?timeout=200ms"), map("a", "1"))
-        .await;
-    assert_eq!(code, 504, "{status}");
-    assert!(
-        status["message"]
-            .as_str()
-            .unwrap()
-            .contains("mock.example.com"),
-        "{status}"
-    );
-
-    fn replace(object: Value) -> Result<Verdict, StatusError> {
-        Ok(Verdict {
-            object: Some(object),
-            ..Verdict::default()
-        })
-    }
-    type Answer = fn(&Value) -> Result<Verdict, StatusError>;
-    let rows: [(Phase, Answer, u16); 4] = [
-        (Phase::Validating, |object| replace(object.clone()), 500),
-        (Phase::Mutating, |_| replace(json!([])), 500),
-        (
-            Phase::Mutating,
-            |_| replace(json!({"metadata": {"name": "a", "namespace": "kube-system"}})),
-            500,
-        ),
-        (
-            Phase::Mutating,
-            |_| replace(json!({"metadata": {"name": "Not A Name", "namespace": "default"}})),
-            422,
-        ),
-    ];
-    for (phase, answer, expected) in rows {
-        Mock::install(&server, phase, maps, answer);
-        let (code, status) = server.json("POST", MAPS, map("a", "1")).await;
-        assert_eq!(code, expected, "{status}");
-    }
-    assert_eq!(server.get(&format!("{MAPS}/a")).await.0, 404);
+    let mock = Mock::install(&server, VALIDATING, "mock", on("*", "events"), allow).await;
+    mock.answer_up_to(0);
+    create(
+        &server,
+        REPLICA_SETS,
+        replica_set("web", 20, &pod_spec(&json!({"schedulerName": "none"}))),
+    )
+    .await;
+    pods_of(&server, "web", 20).await;
+    assert!((1..20).contains(&mock.calls()), "{}", mock.calls());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delayed_bind_does_not_overcommit_its_node() {
     let server = server().await;
-    let slow_bind = |request: &Attributes| {
-        request.verb == Verb::Update
-            && request.subresource == "binding"
-            && request.key.name == "slow"
-    };
-    let mock = Mock::install(&server, Phase::Validating, slow_bind, allow);
-    mock.gate.send_replace(false);
+    let slow_bind = when(on("CREATE", "pods/binding"), "request.name == 'slow'");
+    let mock = Mock::install(&server, VALIDATING, "mock", slow_bind, allow).await;
+    mock.answer_up_to(0);
     let status = json!({
         "allocatable": {"cpu": "1", "memory": "1Gi", "pods": "10"},
         "conditions": [{"type": "Ready", "status": "True"}],
@@ -256,7 +225,7 @@ async fn a_delayed_bind_does_not_overcommit_its_node() {
     })
     .await;
 
-    mock.gate.send_replace(true);
+    mock.release();
     let slow = wait_for(&server, &format!("{PODS}/slow"), |pod| {
         pod["status"].get("conditions").map(|_| pod.clone())
     })
@@ -278,5 +247,9 @@ async fn a_delayed_bind_does_not_overcommit_its_node() {
         pod["spec"].get("nodeName").cloned()
     })
     .await;
-    assert_eq!(*mock.origins.lock().unwrap(), [Origin::Controller; 2]);
+    let users = mock
+        .requests()
+        .into_iter()
+        .map(|mut request| request["userInfo"]["username"].take());
+    assert_eq!(Vec::from_iter(users), ["system:kube-scheduler"; 2]);
 }
