@@ -49,6 +49,30 @@ pub fn changes(item: &Value) -> String {
     shown.join("; ")
 }
 
+/// One text for each webhook or policy that changed the object: `mutated by webhook a.example.com (configuration a): spec.volumes`.
+pub fn mutations(item: &Value) -> Vec<String> {
+    let mutations = item["mutations"].as_array().map_or(&[][..], Vec::as_slice);
+    let line = |mutation: &Value| {
+        let text = |field: &str| mutation[field].as_str().unwrap_or_default();
+        let source = if text("kind") == "policy" {
+            "binding"
+        } else {
+            "configuration"
+        };
+        let paths = mutation["paths"].as_array().into_iter().flatten();
+        let mut paths = Vec::from_iter(paths.filter_map(Value::as_str)).join(", ");
+        if let Some(count) = mutation["omittedPaths"].as_u64() {
+            paths += &format!(" and {count} more");
+        }
+        let (kind, name) = (text("kind"), text("name"));
+        escape(&format!(
+            "mutated by {kind} {name} ({source} {}): {paths}",
+            text(source)
+        ))
+    };
+    mutations.iter().map(line).collect()
+}
+
 /// `spec.replicas: 3 → 10`
 pub fn field(change: &Value) -> String {
     format!(
@@ -100,6 +124,19 @@ mod tests {
         ] {
             assert_eq!(actor(&given), expected);
         }
+    }
+
+    #[test]
+    fn mutations_name_their_source() {
+        let item = json!({"mutations": [
+            {"kind": "policy", "name": "p", "binding": "b", "paths": ["a", "b\n"], "omittedPaths": 2},
+            {"kind": "webhook", "name": "w.example.com", "configuration": "w", "paths": ["c"]},
+        ]});
+        let expected = [
+            r"mutated by policy p (binding b): a, b\n and 2 more",
+            "mutated by webhook w.example.com (configuration w): c",
+        ];
+        assert_eq!(mutations(&item), expected);
     }
 
     #[test]

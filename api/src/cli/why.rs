@@ -9,7 +9,7 @@ use history::audit::mask;
 use serde_json::Value;
 
 use super::Connection;
-use super::event_text::{actor, changes, intent, key, time};
+use super::event_text::{actor, changes, intent, key, mutations, time};
 use super::resource::Target;
 use crate::{input, output};
 
@@ -116,6 +116,9 @@ fn causes(answer: &Value) -> String {
         text.push_str(&format!("    {}    {subject}\n", intent(event)));
         if event["change"] == "updated" {
             text.push_str(&format!("    {}\n", changes(event)));
+        }
+        for mutation in mutations(event) {
+            text.push_str(&format!("    {mutation}\n"));
         }
     }
     if let Some(last) = chain.last().filter(|_| answer["complete"] != true) {

@@ -1,5 +1,6 @@
 //! Field-level differences between two versions of an object, for people who read history.
 
+pub(crate) use kinds::write::mutations::below;
 use serde_json::{Value, json};
 
 /// What is shown of one change at most.
@@ -71,15 +72,6 @@ fn walk(path: &str, before: &Value, after: &Value, most: usize, lines: &mut Vec<
             }
         }
         _ => lines.push(json!({"path": path, "from": before, "to": after})),
-    }
-}
-
-/// A key with dots in it stands in brackets, so that the path can be read back.
-pub(crate) fn below(path: &str, key: &str) -> String {
-    match (path.is_empty(), key.contains('.')) {
-        (_, true) => format!("{path}[{key:?}]"),
-        (true, false) => key.to_owned(),
-        (false, false) => format!("{path}.{key}"),
     }
 }
 

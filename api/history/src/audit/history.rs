@@ -2,6 +2,7 @@
 //! `GET /reckon/v1/revision`: the cluster's revision.
 
 use super::event_json::{self, Restores};
+use super::mutations;
 use super::query::{before_horizon, named, number};
 use super::viewer::Viewer;
 use apiserver::request::RequestContext;
@@ -55,7 +56,7 @@ fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, St
     }
     let envelopes = versions.iter().map(|version| &version.event.envelope);
     let restores = restores(call, envelopes)?;
-    let items: Vec<Value> = versions
+    let mut items: Vec<Value> = versions
         .iter()
         .map(|version| {
             event_json::with_change(
@@ -68,6 +69,10 @@ fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, St
             )
         })
         .collect();
+    for (version, item) in versions.iter().zip(&mut items) {
+        mutations::add(call.replica().store(), &version.event.envelope, item)
+            .map_err(past_error)?;
+    }
     Ok(Reply::json(200, &json!({"items": items})))
 }
 

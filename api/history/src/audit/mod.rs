@@ -11,6 +11,7 @@ pub(crate) mod event_json;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub mod mask;
+pub(crate) mod mutations;
 pub(crate) mod query;
 pub(crate) mod resource;
 pub mod verify;

@@ -12,6 +12,7 @@ mod pod;
 mod state;
 
 use crate::audit::event_json::{self, Restores};
+use crate::audit::mutations;
 use crate::audit::query::{before_horizon, named, number, unseen_revision};
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
@@ -100,10 +101,13 @@ fn chain(
     let envelopes = events.iter().map(|(event, _, _)| &event.envelope);
     let restores = Restores::among(call.replica().store(), envelopes);
     let restores = restores.map_err(|error| past_error(error.into()))?;
-    let chain: Vec<Value> = events
+    let mut chain: Vec<Value> = events
         .iter()
         .map(|(event, revision, wanted)| link(viewer, &restores, event, *revision, wanted.as_ref()))
         .collect();
+    for ((event, _, _), item) in events.iter().zip(&mut chain) {
+        mutations::add(call.replica().store(), &event.envelope, item).map_err(past_error)?;
+    }
     Ok(links(chain, ended, is_forbidden))
 }
 

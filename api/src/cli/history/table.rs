@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use crate::cli::event_text::{actor, changes, field, intent, time};
+use crate::cli::event_text::{actor, changes, field, intent, mutations, time};
 use crate::cli::search::Folded;
 use crate::output::escape;
 
@@ -164,7 +164,7 @@ fn cells(item: &Value) -> [String; 7] {
         text(&key["namespace"]),
         object,
         intent(item),
-        what(item),
+        [vec![what(item)], mutations(item)].concat().join("; "),
     ]
     .map(|cell| escape(&cell))
 }

@@ -3,3 +3,4 @@
 mod certificates;
 mod history;
 mod tokens;
+mod webhooks;

@@ -8,6 +8,7 @@ use super::range::{Revisions, before_horizon};
 use super::request::Search;
 use super::verb::Verb;
 use crate::audit::diff::full_diff;
+use crate::audit::mutations;
 use crate::audit::viewer::Viewer;
 use apiserver::catalogs::Catalogs;
 use apiserver::request::RequestContext;
@@ -237,9 +238,9 @@ impl Scan<'_> {
                     object: search.objects.then_some(last_version),
                     deleted_by,
                 };
-                self.page
-                    .items
-                    .push(item.into_json(self.viewer, search.show_secrets));
+                let mut item = item.into_json(self.viewer, search.show_secrets);
+                mutations::add(self.store, event, &mut item)?;
+                self.page.items.push(item);
             }
         }
         Ok(())
