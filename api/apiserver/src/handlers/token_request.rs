@@ -1,7 +1,7 @@
 //! `POST` of a TokenRequest to a ServiceAccount's `token`. Nothing is stored.
 
 use super::subresources::schema;
-use super::{body, token_restriction};
+use super::{body, review, token_restriction};
 use crate::errors;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
@@ -9,6 +9,7 @@ use crate::response::Reply;
 use crate::service_accounts::{BoundObject, TokenSpec};
 use eventstore::Object;
 use kinds::error::{FieldError, StatusError};
+use kinds::kind::Subresource;
 use serde_json::{Value, json};
 use types::json::{items, text};
 
@@ -26,6 +27,14 @@ pub(super) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let (mut request, mut warnings) =
         body::decode_body(call, schema(GROUP, "v1", KIND)?, options.validation)?;
     check_place(target, &request)?;
+    let admitting = review::unstored(
+        call,
+        target,
+        Subresource::Token,
+        &mut request,
+        Some(&options),
+    );
+    warnings.extend(admitting.await?);
     let view = call.replica().linearizable(call.deadline).await;
     let view = view.map_err(|error| errors::unavailable(&error))?;
     let account = view.get(&target.key()).ok_or_else(|| target.not_found())?;
