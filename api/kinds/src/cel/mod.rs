@@ -4,6 +4,7 @@
 //! `check` turns its syntax tree into a typed `Node` tree, `estimate` predicts that tree's cost, and `evaluate` runs it against a `Budget`.
 //! `rules`, `admission` and `device` declare the variables of the three places where Kubernetes uses CEL.
 
+mod access_check;
 pub mod admission;
 pub mod authentication;
 pub mod authorization;

@@ -1,8 +1,8 @@
 //! The values that the expressions of an admission policy or a webhook share. A policy's variables are evaluated on first use, and once.
 
+use super::access_check::Check;
 use super::budget::Budget;
 use super::error::{Error, failed};
-use super::library::Check;
 use super::program::Program;
 use super::schema::Schema;
 use super::value::{Map, Outcome, Value};

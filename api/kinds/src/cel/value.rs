@@ -1,8 +1,8 @@
 //! Runtime values. JSON is borrowed and converted only where an expression reads it, and cloning a value takes constant time.
 
+use super::access_check::Check;
 use super::budget::{Budget, ELEMENT, ENTRY, UNIT};
 use super::error::{Error, failed};
-use super::library::Check;
 use super::schema::{Form, Schema, unescape};
 use super::time;
 use crate::uri::Uri;

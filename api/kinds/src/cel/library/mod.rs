@@ -25,7 +25,6 @@ use super::typing::Type;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-pub use authorizer::Check;
 pub(super) use lists::sort_by_key;
 
 const LIBRARIES: [(&[&str], Implementation); 13] = [
