@@ -2,8 +2,8 @@
 
 use super::webhook::{MUTATING, VALIDATING, WebhookMetrics, WebhookSet};
 use eventstore::{Expectation, View};
-use kinds::admission::dynamic::{self, Policies};
-use kinds::write::{Overlay, version_key};
+use kinds::admission::dynamic::{self, OpenSecret, Policies};
+use kinds::write::{Overlay, Sealer, version_key};
 use seams::blocking;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
@@ -13,6 +13,8 @@ pub(super) struct Configured {
     /// Held during a compilation, so that concurrent writes do not all make it.
     compiling: Mutex<()>,
     pub metrics: WebhookMetrics,
+    /// What the first compilation of policies starts from.
+    no_policies: Arc<Policies>,
 }
 
 pub(super) struct Compiled {
@@ -25,6 +27,15 @@ pub(super) struct Compiled {
 }
 
 impl Configured {
+    /// `sealer` opens the Secrets that are params of a policy.
+    pub fn new(sealer: Arc<dyn Sealer>) -> Self {
+        let open: OpenSecret = Arc::new(move |key, secret| sealer.open(key, secret));
+        Self {
+            no_policies: Arc::new(Policies::new(Some(open))),
+            ..Self::default()
+        }
+    }
+
     /// At least as new as `view`.
     pub fn get(&self, view: &View) -> Arc<Compiled> {
         let version = version_key();
@@ -48,7 +59,7 @@ impl Configured {
         let (policies, webhooks) = match self.current() {
             Some(current) if current.revision >= revision => return current,
             Some(current) => (current.policies.clone(), current.webhooks.clone()),
-            None => Default::default(),
+            None => (self.no_policies.clone(), Arc::default()),
         };
         let compiled = Arc::new(Compiled {
             revision,

@@ -37,12 +37,13 @@ impl Registry {
     /// `service_cidr`: where Services get their addresses.
     pub fn new(replica: Replica, catalogs: Catalogs, plugins: Chain, service_cidr: &str) -> Self {
         let entropy = replica.seams().entropy.clone();
+        let secrets = Secrets::new(entropy.clone());
         Self(Arc::new(Inner {
-            secrets: Secrets::new(entropy.clone()),
+            configured: Configured::new(secrets.sealer()),
+            secrets,
             replica,
             catalogs,
             plugins: Arc::new(plugins),
-            configured: Configured::default(),
             authorizer: OnceLock::new(),
             webhook_client: OnceLock::new(),
             service_cidr: service_cidr.into(),

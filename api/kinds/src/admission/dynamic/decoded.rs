@@ -11,8 +11,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// The size of the cached objects as JSON. A full cache is emptied.
 const MAX_BYTES: usize = 8 << 20;
 
+/// Turns a stored Secret into plaintext.
+pub type OpenSecret = Arc<dyn Fn(&Key, &mut Value) -> Checked<()> + Send + Sync>;
+
 #[derive(Default)]
-pub(super) struct Decoded(Mutex<Entries>);
+pub(super) struct Decoded {
+    entries: Mutex<Entries>,
+    /// The cache keeps a Secret as it is stored, so that no plaintext outlives its request.
+    pub open_secret: Option<OpenSecret>,
+}
 
 #[derive(Default)]
 struct Entries {
@@ -22,8 +29,15 @@ struct Entries {
 }
 
 impl Decoded {
+    pub fn new(open_secret: Option<OpenSecret>) -> Self {
+        Self {
+            entries: Mutex::default(),
+            open_secret,
+        }
+    }
+
     pub fn get(&self, object: &Arc<Object>) -> Arc<Value> {
-        let entries = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let entries = || self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((source, value)) = entries().objects.get(&object.key)
             && Arc::ptr_eq(source, object)
         {

@@ -16,6 +16,7 @@ mod tests;
 mod type_checking;
 mod validating;
 
+pub use decoded::OpenSecret;
 pub use matcher::Matcher;
 pub use mutating::Mutator;
 pub use policies::{Policies, RESOURCES};

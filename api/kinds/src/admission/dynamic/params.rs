@@ -80,19 +80,26 @@ pub(super) fn collect(
     let found: Vec<_> = if reference.name.is_empty() {
         let selector = reference.selector.as_ref().map_err(ToString::to_string)?;
         let all = cluster.list(&kind.resource(), namespace);
-        all.map(|object| decoded.get(object))
-            .filter(|object| selector.matches(&object["metadata"]["labels"]))
+        all.map(|object| (&object.key, decoded.get(object)))
+            .filter(|(_, object)| selector.matches(&object["metadata"]["labels"]))
             .take(MAX_PARAMS + 1)
             .collect()
     } else {
         let key = Key::new(kind.resource(), namespace, reference.name.as_str());
-        Vec::from_iter(cluster.get(&key).map(|object| decoded.get(object)))
+        Vec::from_iter(
+            cluster
+                .get(&key)
+                .map(|object| (&object.key, decoded.get(object))),
+        )
     };
     match found.len() {
         0 if !reference.is_optional => {
             Err("no params found for policy binding with `Deny` parameterNotFoundAction".into())
         }
-        0..=MAX_PARAMS => found.into_iter().map(|one| served(kind, one)).collect(),
+        0..=MAX_PARAMS => found
+            .into_iter()
+            .map(|(key, stored)| served(kind, key, stored, decoded))
+            .collect(),
         _ => Err(format!(
             "paramRef.selector matches more than {MAX_PARAMS} objects"
         )),
@@ -100,7 +107,21 @@ pub(super) fn collect(
 }
 
 /// A stored object as a read in this version returns it.
-fn served(kind: &Kind, stored: Arc<Value>) -> Result<Arc<Value>, String> {
+fn served(
+    kind: &Kind,
+    key: &Key,
+    stored: Arc<Value>,
+    decoded: &Decoded,
+) -> Result<Arc<Value>, String> {
+    if let Some(open) = decoded
+        .open_secret
+        .as_ref()
+        .filter(|_| key.resource == "secrets")
+    {
+        let mut secret = Value::clone(&stored);
+        open(key, &mut secret).map_err(|error| error.message)?;
+        return Ok(Arc::new(secret));
+    }
     if !kind.converts() && !kind.schema().normalizes_stored() {
         return Ok(stored);
     }

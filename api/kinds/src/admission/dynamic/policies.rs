@@ -1,6 +1,6 @@
 //! The admission policies of a cluster that have bindings, compiled. Policies, and the bindings of each, are in the order of their names.
 
-use super::decoded::Decoded;
+use super::decoded::{Decoded, OpenSecret};
 use super::policy::{Binding, Policy};
 use super::validating::Validator;
 use super::{
@@ -32,9 +32,17 @@ pub struct Policies {
 }
 
 impl Policies {
+    /// No policies. Those that are folded from it can read encrypted Secrets as params.
+    pub fn new(open_secret: Option<OpenSecret>) -> Self {
+        Self {
+            decoded: Arc::new(Decoded::new(open_secret)),
+            ..Self::default()
+        }
+    }
+
     /// Compiles only the policies whose spec `previous` does not have.
     pub fn fold(view: &View, previous: &Self) -> Self {
-        let mut new = Self::default();
+        let mut new = Self::new(previous.decoded.open_secret.clone());
         for (policy, bindings) in
             new.bound(view, VALIDATING_POLICIES, VALIDATING_BINDINGS, previous)
         {

@@ -250,3 +250,32 @@ fn warn_and_audit_admit_the_request_and_report() {
         );
     }
 }
+
+#[test]
+fn a_secret_is_opened_before_it_is_a_param() {
+    let mut policy = checks("params.data.key == 'plain'");
+    policy["paramKind"] = yaml("{apiVersion: v1, kind: Secret}");
+    let empty = Policies::new(Some(std::sync::Arc::new(
+        |key: &Key, secret: &mut Value| {
+            secret["data"] = json!({"key": "plain"});
+            match key.name.as_str() {
+                "known" => Ok(()),
+                _ => Err(StatusError::internal("the key is missing")),
+            }
+        },
+    )));
+    for (name, is_admitted) in [("known", true), ("shredded", false)] {
+        let mut cluster = cluster(&policy, &format!("{{paramRef: {{name: {name}}}}}"));
+        cluster.store("secrets", "shop", name, "{sealed: ciphertext}");
+        let (kind, object) = (example::builtin("pods"), json!({}));
+        let request = cluster.create(&kind, &object);
+        let policies = Policies::fold(&cluster.view(), &empty);
+        let result = policies.validate(
+            &request,
+            &cluster.overlay(),
+            &cluster.catalog,
+            &mut Vec::new(),
+        );
+        assert_eq!(result.is_ok(), is_admitted, "{result:?}");
+    }
+}
