@@ -22,7 +22,6 @@ use apiserver::{Api, Extensions, Settings};
 use history::HistoryRoutes;
 use history::archive;
 use history::restore::new_cluster::{FirstStartError, begin};
-use kinds::admission::Chain;
 use raft::DiskIdentity;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
@@ -257,6 +256,8 @@ impl Parts {
         root_ca_pem: String,
         tamper: Option<Tamper>,
     ) -> Result<Self, RunError> {
+        let plugins =
+            crate::security::admission_config::plugins(config).map_err(RunError::Place)?;
         let cluster = authority::digest(&root_ca_pem);
         let store = eventstore_disk::StoreConfig {
             max_supported_version: config.max_supported_version,
@@ -274,7 +275,6 @@ impl Parts {
             tamper,
         };
         let replica = Replica::start(replica, seams).await?;
-        let plugins = Chain::builtin(config.default_not_ready_toleration_s);
         let registry = Registry::new(
             replica.clone(),
             Catalogs::new(replica.store().clone()),

@@ -2,6 +2,8 @@
 
 #[derive(Clone, Debug, Default)]
 pub struct SecurityConfig {
+    /// An AdmissionConfiguration.
+    pub admission_control_file: Option<std::path::PathBuf>,
     pub audit: super::audit::AuditConfig,
     pub signing: super::SigningConfig,
     pub authentication: super::AuthenticationConfig,

@@ -1,8 +1,10 @@
 //! Builds authentication, authorization and audit from a server's configuration.
 
+pub(crate) mod admission_config;
 mod audit;
 mod authentication;
 mod authorization;
+mod policy_status;
 pub(crate) mod reload;
 pub(crate) mod remote;
 pub(crate) mod service_accounts;
@@ -18,6 +20,7 @@ pub(crate) fn start(
     registry: &Registry,
     background: &mut Vec<AbortHandle>,
 ) -> Result<Security, String> {
+    background.push(tokio::spawn(policy_status::run(registry.clone())).abort_handle());
     let mut security = Security {
         audit: audit::start(&config.security.audit, background)?.into(),
         authorizers: authorization::start(&config.security.authorization, background)?,

@@ -1,5 +1,6 @@
 //! The flags for authentication, authorization, encryption and audit.
 
+mod admission;
 mod audit;
 mod authentication;
 mod authorization;
@@ -10,6 +11,8 @@ use server::config::SecurityConfig;
 
 #[derive(clap::Args)]
 pub struct SecurityArgs {
+    #[command(flatten)]
+    admission: admission::AdmissionArgs,
     #[command(flatten)]
     audit: audit::AuditArgs,
     #[command(flatten)]
@@ -25,6 +28,7 @@ pub struct SecurityArgs {
 impl SecurityArgs {
     pub fn config(&self) -> SecurityConfig {
         SecurityConfig {
+            admission_control_file: self.admission.admission_control_config_file.clone(),
             audit: self.audit.config(),
             authentication: self.authentication.config(),
             authorization: self.authorization.config(),
@@ -37,6 +41,7 @@ impl SecurityArgs {
     pub fn flags(&self) -> Vec<(&'static str, Option<String>)> {
         [
             self.authentication.flags(),
+            self.admission.flags(),
             self.authorization.flags(),
             self.service_accounts.flags(),
             self.signing.flags(),

@@ -10,15 +10,12 @@ pub use labels::{is_in_domain, node_may_set};
 
 use super::dynamic::Request;
 use super::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
-use crate::access::User;
 use crate::kind::Checked;
-use crate::resources::certificates::request as signing_request;
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
+use crate::node_access::node_name;
+use crate::resources::certificates::request::{self as signing_request, pem};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use types::json::{entries, items, text};
-use x509_parser::prelude::{FromDer, X509CertificationRequest, parse_x509_pem};
 
 const LEASE_NAMESPACE: &str = "kube-node-lease";
 const KUBELET_SIGNERS: [&str; 2] = [
@@ -38,7 +35,7 @@ pub(super) struct NodeRestriction;
 impl Plugin for NodeRestriction {
     fn handles(&self, request: &Attributes) -> bool {
         let requester = request.requester;
-        requester.is_some_and(|requester| node_of(requester.user()).is_some())
+        requester.is_some_and(|requester| node_name(requester.user()).is_some())
     }
 
     /// Checked in this phase, which sees the object as the node sent it.
@@ -60,7 +57,7 @@ impl Plugin for NodeRestriction {
     }
 
     fn validate_unstored(&self, request: &Request, cluster: &Overlay) -> Checked<()> {
-        match node_of(request.requester.user()) {
+        match node_name(request.requester.user()) {
             Some(node) if request.subresource == "eviction" => {
                 pods::check_eviction(node, request, cluster)
             }
@@ -69,13 +66,8 @@ impl Plugin for NodeRestriction {
     }
 }
 
-fn node_of(user: &User) -> Option<&str> {
-    let name = user.name.strip_prefix("system:node:")?;
-    user.is_in("system:nodes").then_some(name)
-}
-
 fn check(request: &Attributes, object: &Value, cluster: &Overlay) -> Checked<()> {
-    let Some(node) = request.requester.and_then(|by| node_of(by.user())) else {
+    let Some(node) = request.requester.and_then(|by| node_name(by.user())) else {
         return Ok(());
     };
     let is_own = request.key.name == node;
@@ -179,10 +171,8 @@ fn signing_refusal(node: &str, spec: &Value) -> Option<String> {
 }
 
 fn common_names(request: &Value) -> Result<Vec<Vec<u8>>, String> {
-    let data = BASE64_STANDARD.decode(text(request)).unwrap_or_default();
-    let (_, block) = parse_x509_pem(&data).map_err(|error| error.to_string())?;
-    let request = X509CertificationRequest::from_der(&block.contents);
-    let (_, request) = request.map_err(|error| error.to_string())?;
+    let der = pem::request_der(request)?;
+    let request = pem::parse(&der)?;
     let subject = &request.certification_request_info.subject;
     let names = subject.iter_common_name();
     Ok(names.map(|name| name.as_slice().to_vec()).collect())

@@ -1,6 +1,7 @@
 //! PodSecurityConfiguration: the standards of a namespace without labels, and the pods that no standard applies to.
 
 use super::policy::Policy;
+use crate::access::user_of;
 use crate::admission::Attributes;
 use crate::error::FieldError;
 use serde::Deserialize;
@@ -70,7 +71,10 @@ impl PodSecurityConfig {
 
     /// Why the pod or template is exempt, in the words of the audit annotation.
     pub(super) fn exemption(&self, request: &Attributes, pod: &Value) -> Option<&'static str> {
-        let is_user = |name: &String| request.requester.is_some_and(|by| by.user().name == *name);
+        let is_user = |name: &String| match request.requester {
+            Some(requester) => requester.user().name == *name,
+            None => user_of(request.actor).name == *name,
+        };
         if self.exempts_namespace(&request.key.namespace) {
             Some("namespace")
         } else if self.exemptions.usernames.iter().any(is_user) {

@@ -1,5 +1,6 @@
 //! Authentication, authorization, admission, audit and encryption on whole servers.
 
 mod authn;
+mod policies;
 mod rbac;
 mod webhooks;
