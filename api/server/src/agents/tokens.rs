@@ -2,10 +2,13 @@
 
 use super::AgentIdentity;
 use agent_protocol::proto::{Token, TokenKeys, TokenRequest};
+use apiserver::registry::{Registry, Unstored, WEBHOOKS_TIMEOUT};
 use apiserver::service_accounts::{BoundObject, ServiceAccounts, TokenSpec, keys};
-use eventstore::Key;
+use eventstore::{Actor, Key};
 use kinds::error::StatusError;
-use serde_json::Value;
+use kinds::kind::Subresource;
+use kinds::write::Origin;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
@@ -26,14 +29,69 @@ pub(super) async fn issue(
     let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
     let key = Key::new("pods", request.namespace.as_str(), request.pod.as_str());
     let pod = view.get(&key).map_or(Value::Null, |pod| pod.to_value());
-    let spec = token_spec(node, &pod, request).map_err(Status::permission_denied)?;
-    let issued = accounts.issue(&view, &spec, deadline).await;
+    let mut spec = token_spec(node, &pod, request).map_err(Status::permission_denied)?;
+    admit(accounts.registry(), node, &mut spec)
+        .await
+        .map_err(status)?;
+    let issued = accounts.issue(&view, &spec, Instant::now() + TIMEOUT).await;
     let issued = issued.map_err(status)?;
     Ok(Token {
         token: issued.token,
         key_id: issued.key_id,
         expiration_seconds: issued.expiration_s,
     })
+}
+
+/// Shows policies and webhooks the TokenRequest that a kubelet would send. They may change its audiences and its lifetime.
+async fn admit(registry: &Registry, node: &str, spec: &mut TokenSpec) -> Result<(), StatusError> {
+    let actor = Actor::Agent {
+        node: node.into(),
+        epoch: 0,
+    };
+    if !registry
+        .environment(Origin::Agent, &actor)
+        .dynamic
+        .is_active()
+    {
+        return Ok(());
+    }
+    let catalog = registry.catalogs().base();
+    let kind = catalog
+        .by_resource("serviceaccounts")
+        .ok_or_else(StatusError::no_such_path)?;
+    let pod = spec.bound_to.as_ref().map(|pod| json!({"kind": pod.kind, "apiVersion": pod.api_version, "name": pod.name, "uid": pod.uid}));
+    let mut asked = json!({
+        "kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1", "metadata": {"namespace": spec.namespace},
+        "spec": {"audiences": spec.audiences, "expirationSeconds": spec.expiration_s, "boundObjectRef": pod},
+    });
+    let key = Key::new(
+        "serviceaccounts",
+        spec.namespace.as_str(),
+        spec.account.as_str(),
+    );
+    let request = Unstored {
+        kind,
+        key: &key,
+        subresource: Subresource::Token,
+        options: Default::default(),
+        actor: &actor,
+        requester: None,
+        dry_run: false,
+        deadline: Instant::now() + WEBHOOKS_TIMEOUT,
+    };
+    registry.admit_unstored(request, &mut asked).await?;
+    let admitted = &asked["spec"];
+    let expiration_s = admitted["expirationSeconds"].as_i64().unwrap_or(DEFAULT_S);
+    if admitted["boundObjectRef"] != json!(pod) || !(600..=1 << 32).contains(&expiration_s) {
+        let why = "admission may not change the boundObjectRef of a pod's token, or give it an invalid lifetime";
+        return Err(StatusError::internal(why));
+    }
+    let audiences = items(&admitted["audiences"]).iter();
+    spec.audiences = audiences
+        .map(|audience| text(audience).to_owned())
+        .collect();
+    spec.expiration_s = expiration_s;
+    Ok(())
 }
 
 pub(super) fn list_keys(
@@ -91,7 +149,6 @@ fn token_spec(node: &str, pod: &Value, request: &TokenRequest) -> Result<TokenSp
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn a_node_gets_only_what_its_pods_project() {
