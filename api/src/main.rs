@@ -12,6 +12,7 @@ mod kubeconfig;
 mod output;
 mod owner;
 mod pki;
+mod secret_keys;
 mod up;
 
 use std::process::ExitCode;

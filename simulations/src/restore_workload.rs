@@ -139,7 +139,9 @@ impl Done {
 impl Restore {
     fn check(&self, store: &Store) -> Result<(), Violation> {
         let desired = |revision| -> Result<_, Violation> {
-            let mut desired = restored::desired_in(store, Some(NAMESPACE), revision)?;
+            // This namespace has no Secrets.
+            let secrets = &apiserver::secrets::Secrets::default();
+            let mut desired = restored::desired_in(store, secrets, Some(NAMESPACE), revision)?;
             if let Some(name) = &self.name {
                 desired.retain(|key, _| key.name.as_str() == name);
             }

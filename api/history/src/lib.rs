@@ -10,6 +10,7 @@ pub mod offline;
 pub mod replay;
 pub mod restore;
 mod routes;
+pub mod secret_keys;
 mod status;
 #[cfg(test)]
 mod test_entry;

@@ -1,8 +1,9 @@
-//! `GET /reckon/v1/status`: this server's state, with warnings about its archive.
+//! `GET /reckon/v1/status`: this server's state, with warnings about its archive and the keys of its Secrets.
 
 use crate::archive;
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
+use apiserver::secrets::records::State;
 use kinds::error::StatusError;
 use serde_json::json;
 
@@ -26,6 +27,16 @@ pub(crate) fn serve(
         .collect();
     status["level"] = json!(view.level);
     status["cluster"] = json!(view.cluster);
+    let encryption = State::of(&view);
+    status["secrets"] = json!({"state": encryption.name()});
+    if let State::On(active) = encryption {
+        status["secrets"]["provider"] = json!(active.provider);
+        status["secrets"]["key"] = json!(active.wrapped.key_id);
+    }
+    let fault = call.registry().secrets().fault(&view);
+    if let (Some(fault), Some(warnings)) = (fault, status["warnings"].as_array_mut()) {
+        warnings.push(json!(format!("{} is not ready: {fault}", replica.name())));
+    }
     if let Some(archive) = archive::status(replica, archiving) {
         let why = match &archive.error {
             Some(error) => Some(error.as_str()),

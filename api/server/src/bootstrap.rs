@@ -8,6 +8,7 @@ mod roles;
 mod storage_class;
 
 use crate::config::Config;
+use crate::encryption;
 use apiserver::ReadinessCheck;
 use apiserver::registry::{Plan, Planner, Registry, WriteError, Writer};
 use eventstore::{Actor, Cause, Command, Intent, Key, Rejection, View};
@@ -105,6 +106,9 @@ async fn bootstrap(
             Err(error) => return Err(error.into()),
         }
     }
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    let marked = encryption::mark_new_cluster(replica, &config.security.encryption, deadline);
+    marked.await.map_err(WriteError::Refused)?;
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
     warn_if_refused(default_objects::ensure(registry, config).await)?;
     reconcile_roles(registry, Scope::Cluster, unreconciled).await?;

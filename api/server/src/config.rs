@@ -3,12 +3,14 @@
 pub mod audit;
 mod authentication;
 mod authorization;
+mod encryption;
 mod security;
 mod signing;
 
 pub use apiserver::service_accounts::TokenSettings;
 pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
 pub use authorization::AuthorizationConfig;
+pub use encryption::EncryptionConfig;
 pub use security::SecurityConfig;
 pub use signing::SigningConfig;
 

@@ -12,6 +12,7 @@ pub mod checkpoint;
 pub mod config;
 pub mod controller_loop;
 mod credentials;
+mod encryption;
 mod https;
 pub mod kms;
 pub mod listener;
@@ -28,6 +29,7 @@ mod tls;
 mod webhook_client;
 
 pub use config::Config;
+pub use encryption::wrappers as key_wrappers;
 pub use server::{STACK_BYTES, run};
 
 /// Of every process that a server runs in, simulated ones too.

@@ -5,6 +5,8 @@ use crate::authority::{self, Authority, CurrentTrust, Trust};
 use crate::checkpoint::CheckpointRoutes;
 use crate::controller_loop::{self, BrokenDecisions, LeaderError};
 use crate::credentials::Credentials;
+use crate::encryption;
+use crate::kms::{KmsClient, KmsHealth};
 use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
 use crate::members::{self, MemberRoutes};
@@ -308,12 +310,15 @@ impl Parts {
             trust: trust.clone(),
             connections: connections.clone(),
             flags: config.flags(),
+            secrets_key_file: config.security.encryption.key_file.clone(),
         });
         let history = HistoryRoutes {
             archiving: archiving.clone(),
         };
         let collector = ServerCollector::of(replica.clone(), archiving.clone(), broken.clone());
         let mut background = Vec::new();
+        let encryption = encryption::start(&config.security.encryption, &registry, &mut background);
+        let encryption = encryption.await.map_err(RunError::Place)?;
         let security =
             crate::security::start(config, &registry, &mut background).map_err(RunError::Place)?;
         let accounts = security.service_accounts.clone();
@@ -323,11 +328,17 @@ impl Parts {
             routes: vec![
                 Box::new(members),
                 Box::new(history),
+                encryption,
                 Box::new(CheckpointRoutes(config.clone())),
             ],
             readiness: vec![bootstrap::readiness()],
             collectors: vec![Box::new(collector)],
         };
+        if let Some(endpoint) = &config.security.encryption.kms_endpoint {
+            let client = KmsClient::new(endpoint, KmsClient::TIMEOUT).map_err(RunError::Place)?;
+            let health = KmsHealth::start(client, &mut background);
+            extensions.readiness.push(health.readiness());
+        }
         if let Some(accounts) = accounts {
             hub.set_service_accounts(accounts.clone());
             extensions.routes.push(Box::new(DiscoveryRoutes(accounts)));

@@ -39,6 +39,8 @@ pub struct JoinRequest<'a> {
     /// `https://host:port` of servers that are there.
     pub servers: &'a [String],
     pub credential: JoinCredential<'a>,
+    /// False if the flags name a key file or a KMS, so that no key is left in the data directory.
+    pub stores_secrets_key: bool,
 }
 
 pub enum JoinCredential<'a> {
@@ -180,6 +182,7 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
         data_dir,
         servers,
         credential: JoinCredential::Key,
+        stores_secrets_key: false,
     };
     loop {
         match ask_all(&join_request).await {
@@ -269,6 +272,11 @@ async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership,
         return Ok(membership);
     }
     store_certificates(&own, server, &answer, &authority)?;
+    if let Some(keys) = answer["secretsKey"].as_str()
+        && join_request.stores_secrets_key
+    {
+        crate::secret_keys::install(keys, &join_request.data_dir.join("pki"))?;
+    }
     if let Some(key) = answer["authorityKey"].as_str() {
         write(&own.ca.with_extension("key"), key.as_bytes(), 0o600)?;
         membership.has_authority_key = true;

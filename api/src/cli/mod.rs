@@ -29,7 +29,9 @@ mod resource;
 mod restore;
 mod revocation;
 mod search;
+mod secrets;
 mod server;
+mod shred;
 mod simulate;
 mod status;
 mod token;
@@ -118,6 +120,10 @@ enum Command {
     Restore(restore::Args),
     /// Create, list and verify backups in a directory or an object store
     Backup(backup::Args),
+    /// Show how Secrets are encrypted, enable that, and rotate the key
+    Secrets(secrets::Args),
+    /// Make the past versions of a Secret unreadable for good
+    Shred(shred::Args),
     /// Create, list and release holds, which protect history from pruning
     Hold(hold::Args),
     /// Print the revision and digest of the history, signed by a server
@@ -162,6 +168,8 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Blame(args) => block_on(blame::run(args)),
         Command::Restore(args) => block_on(restore::run(args)),
         Command::Backup(args) => block_on(backup::run(args)),
+        Command::Secrets(args) => block_on(secrets::run(args)),
+        Command::Shred(args) => block_on(shred::run(args)),
         Command::Hold(args) => block_on(hold::run(args)),
         Command::Checkpoint(args) => block_on(checkpoint::run(args)),
         Command::Verify(args) => block_on(verify::run(args)),
@@ -191,6 +199,12 @@ impl Connection {
     fn client(&self) -> Result<Client> {
         let kubeconfig = crate::kubeconfig::read(&self.paths())?;
         Client::new(&kubeconfig, self.context.as_deref())
+    }
+
+    /// The `pki/` directories beside the kubeconfigs, which a server's machine has.
+    fn pki_directories(&self) -> Vec<PathBuf> {
+        let paths = self.paths().into_iter();
+        paths.map(|path| path.with_file_name("pki")).collect()
     }
 
     fn paths(&self) -> Vec<PathBuf> {

@@ -18,6 +18,8 @@ mod upload;
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
+#[command(mut_arg("secrets_key_file", |file| file.requires("from")))]
+#[command(mut_arg("kms_endpoint", |endpoint| endpoint.requires("from")))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run
@@ -86,7 +88,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let is_scoped = args.object.is_some() || args.namespace.is_some();
     if let Some(url) = args.backup.from.as_ref().filter(|_| !is_scoped) {
         let (at, format) = (args.moment(None).await?, args.connection.output);
-        return from_backup::run(url, &args.backup, at, args.dry_run, format).await;
+        let pki = args.connection.pki_directories();
+        return from_backup::run(url, &args.backup, at, args.dry_run, format, pki).await;
     }
     let client = args.connection.client()?;
     let clock = args.backup.from.is_none().then_some(&client);
@@ -101,9 +104,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     }
     if let Some(url) = &args.backup.from {
         // The loaded history contains Secrets, so an interruption must remove it too.
-        let stop = shutdown_signal()?;
+        let (stop, pki) = (shutdown_signal()?, args.connection.pki_directories());
         tokio::select! {
-            added = upload::add_objects(&mut asked, url, args.backup.cluster) => added?,
+            added = upload::add_objects(&mut asked, url, &args.backup, &client, &pki) => added?,
             () = stop => {
                 output::eprint_line("Interrupted: nothing was changed.");
                 return Ok(ExitCode::from(INTERRUPTED));

@@ -10,19 +10,20 @@ mod tunables;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{ArgGroup, Args as _, FromArgMatches};
-use history::offline::RecoveryOptions;
+use history::offline::{OfflineError, RecoveryOptions};
+use history::secret_keys::SecretKeys;
 
 use super::join::TokenArgs;
 use super::{REVISION_GAP, offline, operator, parent};
-use crate::address;
 use crate::exit_code::REMOVED;
 use crate::output::{Format, eprint_line};
+use crate::{address, secret_keys};
 
 pub use tunables::TunableArgs;
 
@@ -131,6 +132,9 @@ pub struct Args {
     /// With --recover-from-disk: recover even if this server is fenced because its state diverged from the majority
     #[arg(long, requires = "recover_from_disk")]
     even_if_fenced: bool,
+    /// With --recover-from-disk: if the key of the Secrets is lost, delete them for good and recover everything else
+    #[arg(long, requires = "recover_from_disk")]
+    without_secrets: bool,
     /// With --inspect or --recover-from-disk: print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
@@ -150,6 +154,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
             gap: args.revision_gap,
             even_if_fenced: args.even_if_fenced,
             user: operator(),
+            secrets: super::block_on(secret_keys_on_disk(&args))?,
         };
         return offline::recover(&args.data_dir, &asked, args.output);
     }
@@ -188,6 +193,30 @@ pub fn run(args: Args) -> Result<ExitCode> {
     });
     runtime.shutdown_timeout(THREADS_END);
     ended
+}
+
+/// Opens the keyring of a stopped server.
+async fn secret_keys_on_disk(args: &Args) -> Result<SecretKeys> {
+    let keyring = match history::offline::keyring(&args.data_dir) {
+        Err(OfflineError::Disk(_)) if args.without_secrets => None,
+        read => {
+            read.with_context(|| format!("failed to recover from {}", args.data_dir.display()))?
+        }
+    };
+    let mut directories = secret_keys::pki_of(&args.data_dir);
+    directories.extend(
+        args.ca
+            .as_deref()
+            .and_then(Path::parent)
+            .map(Path::to_owned),
+    );
+    let flags = &args.tunables.security.encryption;
+    let unlocking = flags.unlock(keyring.as_slice(), &directories, args.without_secrets);
+    let keys = unlocking.await?.keys;
+    if keys.keyring.is_none() && args.without_secrets {
+        eprint_line("warning: without their key, all encrypted Secrets are deleted");
+    }
+    Ok(keys)
 }
 
 /// The configuration that these flags of `reckon server` stand for.

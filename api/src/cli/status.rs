@@ -140,6 +140,11 @@ fn text(status: &Value) -> String {
     if let Some(reach) = reach(status) {
         text.push_str(&format!("\n{reach}\n"));
     }
+    let members = status["members"].as_array().into_iter().flatten();
+    let furthest = members.max_by_key(|member| member["revision"].as_u64());
+    if let Some(secrets) = furthest.and_then(|member| member.get("secrets")) {
+        text.push_str(&format!("\n{}\n", super::secrets::summary(secrets)));
+    }
     for member in status["members"].as_array().into_iter().flatten() {
         if let Some(error) = member["error"].as_str() {
             text.push_str(&format!("\n{error}\n"));

@@ -62,6 +62,7 @@ pub fn run(mut args: Args) -> Result<ExitCode> {
         tls_sans: args.tls_san,
         external_cloud: args.cloud_provider.is_some(),
         no_restart: args.no_restart,
+        has_secrets_key: args.tunables.security.encryption.is_given(),
         tunables: Tunables(args.tunables.flags()),
     })
 }

@@ -62,6 +62,8 @@ pub struct Request {
     pub tls_sans: Vec<String>,
     pub external_cloud: bool,
     pub no_restart: bool,
+    /// The flags name a key file or a KMS.
+    pub has_secrets_key: bool,
     pub tunables: Tunables,
 }
 
@@ -125,6 +127,13 @@ async fn start_cluster(
     progress: &Progress,
 ) -> Result<()> {
     let pki = open_pki(directory)?;
+    let has_started = |number| restored::has_started(&directory.path(&specs::server_name(number)));
+    if !request.has_secrets_key
+        && !recorded.members().any(has_started)
+        && let Some(advice) = crate::secret_keys::create(&directory.path("pki"))?
+    {
+        progress.done(&advice);
+    }
     // Whichever context its user has chosen: by this one every server has its own name.
     let written = write_kubeconfig(directory, recorded, &pki)?;
     let client = Client::new(&written, Some(ALIAS))?;

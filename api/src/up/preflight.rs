@@ -144,6 +144,7 @@ mod tests {
                 tls_sans: Vec::new(),
                 external_cloud: false,
                 no_restart: false,
+                has_secrets_key: false,
                 tunables: Tunables(Vec::new()),
             };
             let recorded = ClusterLayout {

@@ -6,11 +6,13 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use apiserver::secrets::KeyFile;
 use history::restore::new_cluster::{Stage, relocate, stage};
 
 use super::directory::{ClusterLayout, Directory};
 use super::specs::server_name;
 use crate::pki::saved;
+use crate::secret_keys;
 
 /// How many entries of the data directory are searched for restored data.
 const MAX_ENTRIES: usize = 1_000;
@@ -58,7 +60,7 @@ pub fn check(root: &Path, layout: &ClusterLayout) -> Result<()> {
     Ok(())
 }
 
-fn has_started(server: &Path) -> bool {
+pub fn has_started(server: &Path) -> bool {
     server.join("node").exists()
 }
 
@@ -94,6 +96,13 @@ pub fn take_up(directory: &Directory) -> Result<()> {
     // A restore puts the backup's CA beside the data.
     if first.join("pki/ca.key").exists() {
         saved::install(&saved::read(&first.join("pki"))?, &directory.path("pki"))?;
+    }
+    let key_file = first.join("pki").join(KeyFile::NAME);
+    if key_file.exists() {
+        secret_keys::copy(&key_file, &directory.path("pki"))?;
+        // The servers share the copy, and a rotation would leave this one behind.
+        std::fs::remove_file(&key_file)
+            .with_context(|| format!("failed to remove {}", key_file.display()))?;
     }
     // The restore made the directory private to the user who ran it, and the servers run as the owner.
     directory.owner().map_or(Ok(()), |owner| owner.chown(root))

@@ -126,7 +126,11 @@ fn a_cluster_as_of_a_moment() {
 
     cluster.stop();
     let directory = cluster.path("server-1");
+    // Only the key of the Secrets was kept. A restore finds it in pki/ beside the data directory.
+    let key = fs::read(cluster.path("pki/secrets.key")).unwrap();
     fs::remove_dir_all(cluster.path("")).unwrap();
+    fs::create_dir_all(cluster.path("pki")).unwrap();
+    fs::write(cluster.path("pki/secrets.key"), key).unwrap();
     let directory = directory.to_string_lossy().into_owned();
     let at = moment.to_string();
     let restore = |more: &[&str]| {

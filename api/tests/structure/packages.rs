@@ -42,7 +42,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("benchmarks", ""),
     (
         "reckon",
-        "agent eventstore eventstore-disk history raft-storage replica seams server simulations types",
+        "agent apiserver eventstore eventstore-disk history raft-storage replica seams server simulations types",
     ),
 ];
 

@@ -6,10 +6,12 @@
 use super::Violation;
 use crate::fakes::{SimClock, SimDisks, SimRng};
 use crate::objects::AUTOSCALED;
+use apiserver::secrets::Secrets;
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
 use history::archive::{Archive, StoreSource, merge, write};
 use history::restore::new_cluster::{RestoreOptions, RestoreSeams, Restored, restore_in};
+use history::secret_keys::SecretKeys;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -70,6 +72,7 @@ pub async fn archive(archive: &Archive, store: &Store) -> Result<(), Violation> 
 pub async fn through_the_archive(
     archive: &Archive,
     store: &Store,
+    secrets: &Secrets,
     at: u64,
     rng: SimRng,
 ) -> Result<(), Violation> {
@@ -87,6 +90,10 @@ pub async fn through_the_archive(
         user: "operator".to_owned(),
         keep_workloads: false,
         full_history: false,
+        secrets: SecretKeys {
+            keyring: secrets.keyring().as_deref().cloned(),
+            may_leave_out: false,
+        },
     };
     let made = restore_in(&outside, archive, &asked).await;
     let made: Restored = made.map_err(violated)?;
@@ -103,8 +110,8 @@ pub async fn through_the_archive(
     let verified = restored.verify(1..=made.revision, |_| ());
     verified.map_err(violated)?;
     same(
-        &desired_at(store, at)?,
-        &desired_at(&restored, made.revision)?,
+        &desired_at(store, secrets, at)?,
+        &desired_at(&restored, secrets, made.revision)?,
     )?;
     nothing_observed(store, at, &restored)
 }
@@ -141,13 +148,14 @@ fn nothing_observed(store: &Store, at: u64, restored: &Store) -> Result<(), Viol
 }
 
 /// What is to be restored of every object as of a revision.
-pub fn desired_at(store: &Store, revision: u64) -> Result<Desired, Violation> {
-    desired_in(store, None, revision)
+pub fn desired_at(store: &Store, secrets: &Secrets, revision: u64) -> Result<Desired, Violation> {
+    desired_in(store, secrets, None, revision)
 }
 
 /// The same of what is in one namespace; None: of all.
 pub fn desired_in(
     store: &Store,
+    secrets: &Secrets,
     namespace: Option<&str>,
     revision: u64,
 ) -> Result<Desired, Violation> {
@@ -163,6 +171,7 @@ pub fn desired_in(
     for resource in resources {
         let page = store.list_at(resource, namespace, revision, .., usize::MAX);
         for object in page.map_err(violated)?.objects {
+            let object = secrets.open(&object).map_err(violated)?;
             if let Some(desired) = desired(&object) {
                 all.insert(object.key.clone(), desired);
             }
@@ -419,7 +428,9 @@ mod tests {
                 // What is observed is none of what is compared.
                 None => store(2, "events", &then),
             };
-            let desired = |store: &Store| desired_at(store, store.view().revision).unwrap();
+            let desired = |store: &Store| {
+                desired_at(store, &Secrets::default(), store.view().revision).unwrap()
+            };
             let held = same(&desired(&before), &desired(&after));
             assert_eq!(held.is_ok(), right, "{then} {now:?}: {held:?}");
         }

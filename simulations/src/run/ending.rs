@@ -107,6 +107,7 @@ pub(super) async fn restore(
         return Err(converged::violation("no server is running".to_owned()));
     };
     let (name, store) = (server.name.clone(), parts.replica.store().clone());
+    let secrets = &parts.api.registry().secrets().clone();
     let failed = |what: String| Violation::new("restore matches history", what);
     let end = store.view().revision;
     // Where history is pruned, far enough from the horizon that it stays behind.
@@ -120,18 +121,21 @@ pub(super) async fn restore(
     };
     restored::archive(archive, &store).await?;
     for at in [moment()?, end] {
-        restored::through_the_archive(archive, &store, at, rng.clone()).await?;
+        restored::through_the_archive(archive, &store, secrets, at, rng.clone()).await?;
     }
     // Each restore makes as much history as it finds changed, and the second undoes the first.
     let at = moment()?;
     let hold = json!({"name": "undo", "at": at.to_string()});
     operate(cluster, &name, "/reckon/v1/holds", &hold).await?;
     for at in [at, end] {
-        let then = restored::desired_at(&store, at)?;
+        let then = restored::desired_at(&store, secrets, at)?;
         let asked = json!({"at": at.to_string()});
         operate(cluster, &name, "/reckon/v1/restore", &asked).await?;
         let view = converge(cluster, faults, watcher).await?;
-        restored::same(&then, &restored::desired_at(&store, view.revision)?)?;
+        restored::same(
+            &then,
+            &restored::desired_at(&store, secrets, view.revision)?,
+        )?;
     }
     Ok(())
 }

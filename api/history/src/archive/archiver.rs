@@ -2,7 +2,7 @@
 
 use super::opener::Opener;
 use super::write::{Next, Source, Written, find_end, write};
-use super::{Archive, ArchiveError, integrity, merge, new_base};
+use super::{Archive, ArchiveError, integrity, keyring, merge, new_base};
 use apiserver::registry::outbound;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -287,6 +287,16 @@ impl Source for ReplicaSource {
             }
         }
         self.of.segment_after(after).await
+    }
+
+    /// A keyring that lags does not hold up the events. It is archived once it has caught up.
+    async fn keyring_after(&self, after: u64) -> Result<Option<Bytes>, ArchiveError> {
+        Ok(
+            keyring::of_server(&self.replica, after).unwrap_or_else(|error| {
+                tracing::warn!(error, "failed to archive the keyring; retrying");
+                None
+            }),
+        )
     }
 }
 

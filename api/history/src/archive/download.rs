@@ -1,6 +1,6 @@
-//! `GET /reckon/v1/backup/base` and `/backup/events`: the files that `reckon backup create` downloads and writes to an archive.
+//! `GET /reckon/v1/backup/base`, `/backup/events` and `/backup/keys`: the files that `reckon backup create` downloads and writes to an archive.
 
-use super::SEGMENT_BYTES;
+use super::{SEGMENT_BYTES, keyring};
 use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
 use apiserver::request::RequestContext;
@@ -9,8 +9,13 @@ use eventstore_disk::backup::Continue;
 use kinds::error::StatusError;
 use replica::pins;
 use serde_json::json;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 const FILE: &str = "application/octet-stream";
+/// How long a request waits for the keyring to follow a shred or a rotation.
+const KEYRING_WAIT: Duration = Duration::from_secs(3);
+const KEYRING_POLL: Duration = Duration::from_millis(100);
 
 /// JSON says that there is nothing: no base is needed, no event is there yet.
 pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, StatusError> {
@@ -42,18 +47,33 @@ pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, St
             )
         }
         "events" => {
-            let after = match call.query.text("after") {
-                "" => 0,
-                after => after.parse().map_err(|_| {
-                    StatusError::bad_request(format!("after must be a revision, not {after:?}"))
-                })?,
-            };
+            let after = after(call)?;
             let segment = pins::segment_after(call.replica(), after, SEGMENT_BYTES);
             Ok(match segment.await.map_err(past_error)? {
                 None => Reply::json(200, &json!({"after": after, "events": 0})),
                 Some((_, file)) => Reply::new(200, FILE, file),
             })
         }
+        "keys" => {
+            let (after, until) = (after(call)?, Instant::now() + KEYRING_WAIT);
+            loop {
+                match keyring::of_server(call.replica(), after) {
+                    Ok(Some(file)) => return Ok(Reply::new(200, FILE, file)),
+                    Ok(None) => return Ok(Reply::json(200, &json!({"needed": false}))),
+                    Err(_) if Instant::now() < until => sleep(KEYRING_POLL).await,
+                    Err(why) => return Err(StatusError::service_unavailable(why)),
+                }
+            }
+        }
         _ => Err(StatusError::no_such_path()),
+    }
+}
+
+fn after(call: &RequestContext) -> Result<u64, StatusError> {
+    match call.query.text("after") {
+        "" => Ok(0),
+        after => after.parse().map_err(|_| {
+            StatusError::bad_request(format!("after must be a revision, not {after:?}"))
+        }),
     }
 }

@@ -17,6 +17,7 @@ pub(crate) mod download;
 mod error;
 pub mod holes;
 pub mod integrity;
+pub mod keyring;
 mod latest_base;
 mod load;
 mod locate;

@@ -57,6 +57,10 @@ pub async fn verify(
         needless: chains.needless.iter().map(ToString::to_string).collect(),
         ..Report::default()
     };
+    if let Some(chain) = chains.all.first() {
+        let damaged = super::keyring::damaged(archive, chain.cluster).await?;
+        report.wrong.extend(damaged);
+    }
     for (chain, number) in chains.all.iter().zip(1..) {
         let folder = place.join(format!("stretch-{number}"));
         let verified = verify_chain(archive, chain, &chains.spare, &folder, &on_progress).await;

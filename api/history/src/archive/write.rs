@@ -7,6 +7,7 @@
 use super::chain::{read_page, read_segment};
 use super::chains::{Heads, MAX_SCANS};
 use super::contents::Merged;
+use super::keyring::Saved;
 use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, file_error};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -32,6 +33,11 @@ pub trait Source: Send + Sync {
 
     /// The next segment; None: there is nothing after that revision yet.
     async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError>;
+
+    /// The keyring of the Secrets, if one is needed and it has changed after this revision.
+    async fn keyring_after(&self, _after: u64) -> Result<Option<Bytes>, ArchiveError> {
+        Ok(None)
+    }
 }
 
 pub enum Next {
@@ -55,6 +61,7 @@ pub struct Written {
     last: Option<Path>,
     /// Where files begin that lie behind a hole: once it is filled up to there, they are of use again.
     disconnected: Option<u64>,
+    keyring: Saved,
 }
 
 /// Writes all that is not there yet. `on_progress` is called with how far it reaches, first as it was found and then after each file. `known`: what
@@ -82,8 +89,27 @@ pub async fn write(
     }
     on_progress(&writer.written);
     loop {
-        match source.segment_after(writer.written.revision).await? {
-            Next::Nothing => return Ok(writer.written),
+        let next = source.segment_after(writer.written.revision).await?;
+        // Fetched after the events and written before them, so that it has all their keys.
+        if let Some(file) = source
+            .keyring_after(writer.written.keyring.revision)
+            .await?
+        {
+            writer.written.keyring = Saved::add(archive, cluster, file).await?;
+        }
+        match next {
+            Next::Nothing => {
+                let mut written = writer.written;
+                let before = written.keyring;
+                let retiring = written
+                    .keyring
+                    .retire_older(archive, cluster, written.revision);
+                retiring.await?;
+                if written.keyring != before {
+                    on_progress(&written);
+                }
+                return Ok(written);
+            }
             Next::Pruned => writer.base().await?,
             Next::Segment(file) => match writer.last_file_exists().await? {
                 true => writer.segment(file).await?,

@@ -4,6 +4,9 @@
 
 mod recovery_entries;
 
+use crate::secret_keys::SecretKeys;
+use apiserver::secrets::Keyring;
+use bytes::Bytes;
 use eventstore::{Position, State, UnsupportedVersion};
 use eventstore_disk::{Store, StoreConfig, StoreError};
 use raft::{Applied, Member, Offline};
@@ -154,6 +157,12 @@ pub struct RecoveryOptions {
     pub even_if_fenced: bool,
     /// Who asks.
     pub user: String,
+    pub secrets: SecretKeys,
+}
+
+/// The file of a stopped server's keyring, if it has one.
+pub fn keyring(data_dir: &Path) -> Result<Option<Bytes>, OfflineError> {
+    Ok(open(data_dir)?.read_file(Keyring::FILE)?.map(Bytes::from))
 }
 
 /// Reads a server's directory. Nothing of what the server keeps is changed: an earlier release that has written it can go on with it.

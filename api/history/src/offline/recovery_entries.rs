@@ -6,13 +6,19 @@
 
 use super::{OfflineError, RecoveryOptions};
 use crate::local_proposal::{new_id, operator_actor, random};
+use crate::secret_keys::SecretKeys;
+use apiserver::secrets::{SECRETS, records};
 use bytes::Bytes;
 use eventstore::{
-    Cause, Command, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
-    encode,
+    Cause, Change, Command, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt,
+    State, Time, View, encode,
 };
+use replica::membership::stored;
 use seams::{Clock, Entropy};
 use uuid::Uuid;
+
+/// Changes in one event.
+const MAX_CHANGES: usize = 900;
 
 /// What follows the entry that says who the members are.
 pub(super) struct RecoveryEntries {
@@ -69,11 +75,27 @@ pub(super) fn recovery_entries(
             writer.take(Intent::Session, Command::OpenSession { node, server })?;
         }
     }
+    writer.cause = begins;
+    for changes in without_lost_secrets(&before, &asked.secrets)?.chunks(MAX_CHANGES) {
+        writer.take(Intent::Restore { at }, Command::Objects(changes.to_vec()))?;
+    }
     Ok(Some(RecoveryEntries {
         entries: writer.entries,
         revision: begins,
         gap: begins - ends,
     }))
+}
+
+/// Removes the Secrets that cannot be decrypted. Without a keyring, the cluster starts over with new keys.
+fn without_lost_secrets(view: &View, keys: &SecretKeys) -> Result<Vec<Change>, OfflineError> {
+    let lost = keys.unreadable(&keys.secrets(view), view.list(SECRETS, None));
+    let removals = lost.map_err(OfflineError::Refused)?.into_iter();
+    let state = records::State::of(view);
+    let is_usable = matches!((state, &keys.keyring), (records::State::On(active), Some(keyring)) if keyring.has(active.generation));
+    let restart = SecretKeys::default()
+        .state_change(view)
+        .filter(|_| !is_usable);
+    Ok(removals.map(stored::remove).chain(restart).collect())
 }
 
 /// An id of its own, in which agents know the cluster that they belong to ([`agent_protocol::has_nodes_of`]).
@@ -180,6 +202,7 @@ mod tests {
             gap: 1_000,
             even_if_fenced: false,
             user: "operator".to_owned(),
+            secrets: SecretKeys::default(),
         };
         let at = Position { term: 2, index: 5 };
         let make = |state, asked| recovery_entries(state, at, asked, &SystemClock, &SystemEntropy);
@@ -224,6 +247,7 @@ mod tests {
             gap: 1_000,
             even_if_fenced: false,
             user: "operator".to_owned(),
+            secrets: SecretKeys::default(),
         };
         for level in [1, 2] {
             let (state, at) = (founded(level), Position { term: 2, index: 5 });

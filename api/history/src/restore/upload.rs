@@ -12,6 +12,7 @@ use eventstore::{Beginning, Body, Key, Object, Salt, Stamps, State, Time, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
 use kinds::schema::{SchemaSet, decode, json};
+use kinds::write::{SEALED, SECRETS};
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -119,7 +120,14 @@ fn object(entry: &Entry, revision: u64, catalog: &Catalog) -> Result<Object, Str
         Some(kind) if value["apiVersion"] != kind.api_version() => {
             return Err(format!("{resource} are stored as {}", kind.api_version()));
         }
-        Some(kind) => value = decode::convert(kind.schema(), value)?.value,
+        Some(kind) => {
+            // It is never stored as it comes: the planner opens it, which authenticates it, and the write path seals the result.
+            let sealed = value.get(SEALED).filter(|_| resource == SECRETS).cloned();
+            value = decode::convert(kind.schema(), value)?.value;
+            if let Some(sealed) = sealed {
+                value[SEALED] = sealed;
+            }
+        }
         None => {
             let schema = SchemaSet::builtin().get(OBJECT_META);
             let schema = schema.ok_or("the schema of metadata is missing")?;

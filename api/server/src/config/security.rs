@@ -9,4 +9,5 @@ pub struct SecurityConfig {
     pub authentication: super::AuthenticationConfig,
     pub authorization: super::AuthorizationConfig,
     pub service_accounts: super::TokenSettings,
+    pub encryption: super::EncryptionConfig,
 }

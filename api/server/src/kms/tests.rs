@@ -3,8 +3,10 @@
 use super::mock::{MockPlugin, State};
 use super::proto::{DecryptRequest, EncryptResponse, StatusResponse};
 use super::{KmsClient, KmsHealth};
-use apiserver::secrets::KeyWrapper;
+use crate::config::EncryptionConfig;
+use apiserver::secrets::{KeyFile, KeyWrapper, Keyring};
 use prost::Message;
+use seams::SystemEntropy;
 use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -108,4 +110,36 @@ fn the_field_numbers_are_those_of_kubernetes() {
     };
     let expected = b"\x0a\x01c\x12\x01u\x1a\x01k\x22\x06\x0a\x01a\x12\x01b";
     assert_eq!(request.encode_to_vec(), expected);
+}
+
+#[tokio::test]
+async fn a_keyring_moves_from_a_key_file_to_the_kms() {
+    let ((_folder, socket, _), plugin) = (client(PATIENCE), MockPlugin::default());
+    plugin.serve(&socket);
+    let key_file = Some(KeyFile::Text(KeyFile::new_line(&SystemEntropy)));
+    let kms_endpoint = Some(format!("unix://{}", socket.display()));
+    let wrappers = |key_file: &Option<KeyFile>, kms_endpoint: &Option<String>| {
+        let config = EncryptionConfig {
+            key_file: key_file.clone(),
+            kms_endpoint: kms_endpoint.clone(),
+        };
+        crate::key_wrappers(&config).unwrap()
+    };
+    let (before, both) = (
+        wrappers(&key_file, &None),
+        wrappers(&key_file, &kms_endpoint),
+    );
+    let mut keyring = Keyring::generate(1, &before, &SystemEntropy).await.unwrap();
+    let next = Keyring::generate(2, &both, &SystemEntropy).await.unwrap();
+    keyring.merge(&next);
+    keyring
+        .activate(&next.header().active, &both)
+        .await
+        .unwrap();
+
+    let file = keyring.to_file(&SystemEntropy);
+    let read = Keyring::read(&file, &wrappers(&None, &kms_endpoint)).await;
+    assert_eq!(read.unwrap().generations(), keyring.generations());
+    let error = Keyring::read(&file, &before).await.err().unwrap();
+    assert_eq!(error, "no KMS is configured (--kms-endpoint)");
 }

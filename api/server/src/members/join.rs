@@ -118,10 +118,11 @@ pub(super) async fn serve(
     })
     .await?;
     wait_until_member(call, found.id).await?;
-    Ok(Reply::json(
-        200,
-        &join_response(call, settings, &found, signed),
-    ))
+    let mut answer = join_response(call, settings, &found, signed);
+    if matches!(credential, Credential::Token { .. }) {
+        answer["secretsKey"] = json!(settings.secrets_key());
+    }
+    Ok(Reply::json(200, &answer))
 }
 
 /// What a server is told that is in.

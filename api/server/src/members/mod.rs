@@ -8,7 +8,7 @@ mod join;
 mod revocations;
 mod settings;
 mod tokens;
-mod write;
+pub(crate) mod write;
 
 use crate::authority;
 use apiserver::Routes;

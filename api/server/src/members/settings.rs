@@ -2,15 +2,22 @@
 
 use crate::authority::CurrentTrust;
 use crate::revocation::Connections;
+use apiserver::secrets::KeyFile;
 
 pub(crate) struct Settings {
     pub trust: CurrentTrust,
     pub connections: Connections,
     /// The flags with which a joining server behaves like this one.
     pub flags: Vec<String>,
+    pub secrets_key_file: Option<KeyFile>,
 }
 
 impl Settings {
+    /// The contents of the key file, for a server that joins with a token.
+    pub fn secrets_key(&self) -> Option<String> {
+        Some(self.secrets_key_file.as_ref()?.text().ok()?.to_string())
+    }
+
     /// The cluster's CA bundle.
     pub fn ca_pem(&self) -> String {
         self.trust.borrow().ca_pem.clone()

@@ -9,7 +9,7 @@ use replica::{Draft, Replica, Request};
 use tokio::time::Instant;
 
 /// Proposes what `plan` makes of a linearizable view, and plans again after a conflict. `None` writes nothing.
-pub(super) async fn objects(
+pub(crate) async fn objects(
     replica: &Replica,
     request: &mut Request,
     deadline: Instant,

@@ -32,7 +32,8 @@ The revision that it prints can always be restored. Small files are merged into 
 Once the events since the last base outweigh it, a new base is written, from which later restores start. For continuous backups, use 'reckon server --archive URL'.
 
 With --include-ca the backup also holds the cluster's CA, so that kubeconfigs and agents' certificates work after a restore. The API \
-does not serve the CA's key, so run this on a server. Only the CA is encrypted: the history, with every Secret, is not.
+does not serve the CA's key, so run this on a server. Encrypted Secrets stay encrypted, and their key file is never included: keep \
+pki/secrets.key elsewhere.
 
 {URLS}"))]
 pub struct Args {

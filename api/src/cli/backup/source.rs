@@ -59,6 +59,16 @@ impl Source for ApiSource<'_> {
             Err(failure) => Err(failed(failure)),
         }
     }
+
+    async fn keyring_after(&self, after: u64) -> Result<Option<Bytes>, ArchiveError> {
+        let path = format!("/reckon/v1/backup/keys?after={after}");
+        match self.client.bytes(&path).await {
+            Ok(answer) => Ok(file(answer)),
+            // A server of a release without encryption.
+            Err(RequestError::Rejected { code, .. }) if code == StatusCode::NOT_FOUND => Ok(None),
+            Err(failure) => Err(failed(failure)),
+        }
+    }
 }
 
 /// A JSON response says that there is no file.

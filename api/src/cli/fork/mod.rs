@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use history::archive::{Archive, Moment};
+use history::archive::{Archive, Moment, Source, keyring, select_cluster};
 use history::restore::new_cluster::fork::{self, Forked};
 use uuid::Uuid;
 
@@ -21,6 +21,7 @@ use super::{Connection, operator};
 use crate::exit_code::INTERRUPTED;
 use crate::input;
 use crate::output::eprint_line;
+use crate::secret_keys::{self, KeyArgs, Unlocked};
 use crate::up::Interrupts;
 use directory::Directory;
 
@@ -57,6 +58,11 @@ pub struct Args {
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     api_port: Option<u16>,
     #[command(flatten)]
+    keys: KeyArgs,
+    /// If the key of the Secrets is not at hand, fork everything else
+    #[arg(long)]
+    without_secrets: bool,
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -87,9 +93,12 @@ async fn start(args: &Args, directory: &mut Directory) -> Result<ExitCode> {
     let forked = match kept {
         Some(record) => record.forked,
         None => {
-            let data_dir = directory.create_server_data()?;
+            let (data_dir, pki) = (
+                directory.create_server_data()?,
+                directory.root().join("pki"),
+            );
             tokio::select! {
-                forked = create(args, &data_dir) => forked?,
+                forked = create(args, &data_dir, &pki) => forked?,
                 () = interrupts.next() => {
                     eprint_line("Interrupted: no fork was created.");
                     return Ok(ExitCode::from(INTERRUPTED));
@@ -98,24 +107,53 @@ async fn start(args: &Args, directory: &mut Directory) -> Result<ExitCode> {
         }
     };
     directory.keep(&forked, socket.local_addr()?.port())?;
-    let format = args.connection.output;
-    serve::run(socket, directory, &forked, format, interrupts.next()).await?;
+    if !forked.missing_secrets.is_empty() {
+        let names = forked.missing_secrets.join(", ");
+        eprint_line(&format!(
+            "warning: the fork lacks the Secrets that cannot be decrypted: {names}"
+        ));
+    }
+    let (format, kms) = (args.connection.output, args.keys.kms_endpoint.as_deref());
+    serve::run(socket, directory, &forked, format, kms, interrupts.next()).await?;
     eprint_line(&directory.farewell());
     Ok(ExitCode::SUCCESS)
 }
 
-async fn create(args: &Args, data_dir: &Path) -> Result<Forked> {
-    let user = operator();
+/// `pki`: the fork's own, which gets a copy of the key file.
+async fn create(args: &Args, data_dir: &Path, pki: &Path) -> Result<Forked> {
+    let (forked, key_file) = load(args, data_dir).await?;
+    if let Some(key_file) = key_file {
+        secret_keys::copy(&key_file, pki)?;
+    }
+    Ok(forked)
+}
+
+/// Also returns the key file that opens the source's Secrets.
+async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<PathBuf>)> {
+    let (user, pki) = (operator(), args.connection.pki_directories());
     if let Some(url) = &args.from {
         let at = match &args.at {
             Some(at) => Some(input::time::for_reading(at, None).await?),
             None => None,
         };
         let (archive, moment) = (Archive::open(url)?, Moment::parse(at.as_deref())?);
+        let copies = keyring::load(&archive, select_cluster(&archive, args.cluster).await?).await?;
+        let Unlocked { keys, key_file } = args
+            .keys
+            .unlock(&copies, &pki, args.without_secrets)
+            .await?;
         let progress = Progress::start("Scanning the backup");
         let on_progress = |step| progress.of_archive(step);
-        let forking = fork::of_backup(&archive, args.cluster, moment, data_dir, &user, on_progress);
-        return Ok(forking.await?);
+        let forking = fork::of_backup(
+            &archive,
+            args.cluster,
+            moment,
+            data_dir,
+            &user,
+            &keys,
+            on_progress,
+        );
+        return Ok((forking.await?, key_file));
     }
     let client = &args.connection.client()?;
     let at = input::time::for_reading(args.at.as_deref().unwrap_or("now"), Some(client)).await?;
@@ -128,5 +166,11 @@ async fn create(args: &Args, data_dir: &Path) -> Result<Forked> {
     let revision = revision.with_context(|| format!("the cluster has no state at {at}"))?;
     let progress = &Progress::start("Copying the objects");
     let source = ApiSource { client, progress };
-    Ok(fork::of_cluster(&source, revision, data_dir, &user).await?)
+    let copy = source.keyring_after(0).await?;
+    let unlocking = args
+        .keys
+        .unlock(copy.as_slice(), &pki, args.without_secrets);
+    let Unlocked { keys, key_file } = unlocking.await?;
+    let forking = fork::of_cluster(&source, revision, data_dir, &user, &keys);
+    Ok((forking.await?, key_file))
 }

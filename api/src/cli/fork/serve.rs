@@ -45,12 +45,14 @@ pub async fn run(
     directory: &Directory,
     forked: &Forked,
     format: Option<Format>,
+    kms_endpoint: Option<&str>,
     stop: impl Future<Output = ()>,
 ) -> Result<()> {
     let address = socket.local_addr()?;
     log_to_file(directory)?;
     let pki = Pki::open(directory.root(), None, SystemTime::now().into())?;
-    let flags = server_flags(directory, forked, &pki, address)?;
+    let mut flags = server_flags(directory, forked, &pki, address)?;
+    flags.extend(kms_endpoint.map(|endpoint| format!("--kms-endpoint={endpoint}").into()));
     let config = crate::cli::server::config_of(flags).await?;
     let (stop_server, stopped) = oneshot::channel::<()>();
     let stopped = async move { drop(stopped.await) };

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use history::archive::authority::{self, Authority};
-use history::archive::{Archive, select_cluster};
+use history::archive::{Archive, keyring, select_cluster};
 use history::restore::new_cluster::{self, RestoreOptions, Restored};
 use serde_json::json;
 use uuid::Uuid;
@@ -16,6 +16,7 @@ use crate::cli::{REVISION_GAP, operator, shutdown_signal};
 use crate::exit_code::INTERRUPTED;
 use crate::output::{self, Format, shell_quote};
 use crate::pki::saved;
+use crate::secret_keys::{self, KeyArgs, Unlocked};
 
 /// The arguments that make it a restore into a running cluster.
 const LIVE: [&str; 2] = ["object", "namespace"];
@@ -49,6 +50,26 @@ pub struct Flags {
     /// With --from: the file that holds the passphrase of the CA in the backup [default: $RECKON_BACKUP_PASSPHRASE]
     #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = LIVE)]
     passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub keys: KeyArgs,
+    /// With --from: if the key of the backup's Secrets is lost, restore everything else
+    #[arg(long, requires = "from")]
+    pub without_secrets: bool,
+}
+
+impl Flags {
+    /// Finds the key of the backup's Secrets: by the flags, in the data directory, beside the passphrase, or in one of `pki`.
+    async fn unlock(&self, url: &str, pki: Vec<PathBuf>) -> Result<Unlocked> {
+        let archive = Archive::open(url)?;
+        let copies = keyring::load(&archive, select_cluster(&archive, self.cluster).await?).await?;
+        let own = self.data_dir.iter().flat_map(|it| secret_keys::pki_of(it));
+        let beside = self.passphrase_file.as_deref().and_then(Path::parent);
+        let directories = Vec::from_iter(own.chain(beside.map(Path::to_owned)).chain(pki));
+        let unlocking = self
+            .keys
+            .unlock(&copies, &directories, self.without_secrets);
+        unlocking.await
+    }
 }
 
 /// What the backup has of the old cluster's CA.
@@ -104,22 +125,25 @@ pub async fn run(
     at: Option<String>,
     dry_run: bool,
     format: Option<Format>,
+    pki: Vec<PathBuf>,
 ) -> Result<ExitCode> {
-    let options = RestoreOptions {
-        cluster: flags.cluster,
-        at,
-        gap: flags.revision_gap,
-        user: operator(),
-        keep_workloads: flags.keep_workloads,
-        full_history: flags.full_history,
-    };
     let data_dir = flags.data_dir.as_deref();
     let work = async {
+        let Unlocked { keys, key_file } = flags.unlock(url, pki).await?;
+        let options = RestoreOptions {
+            cluster: flags.cluster,
+            at,
+            gap: flags.revision_gap,
+            user: operator(),
+            keep_workloads: flags.keep_workloads,
+            full_history: flags.full_history,
+            secrets: keys,
+        };
         if dry_run {
             return try_out(url, flags, &options, format).await;
         }
         let data_dir = data_dir.context("--from needs --data-dir DIR, or --dry-run")?;
-        create(url, flags, data_dir, &options, format).await
+        create(url, flags, data_dir, &options, key_file, format).await
     };
     let stop = shutdown_signal()?;
     tokio::select! {
@@ -137,6 +161,7 @@ async fn create(
     flags: &Flags,
     data_dir: &Path,
     options: &RestoreOptions,
+    key_file: Option<PathBuf>,
     format: Option<Format>,
 ) -> Result<()> {
     let archive = Archive::open(url)?;
@@ -147,6 +172,12 @@ async fn create(
         saved::install(authority, &data_dir.join("pki"))
             .context("the history was restored, but the CA was not")?;
         answer["includesCa"] = json!(true);
+    }
+    let mut secrets = secrets(&restored);
+    if let Some(key_file) = key_file {
+        let copy = secret_keys::copy(&key_file, &data_dir.join("pki"))
+            .context("the history was restored, but the key file was not copied")?;
+        secrets += &format!("\nThe key of the Secrets is in {}.", copy.display());
     }
     let directory = shell_quote(&data_dir.to_string_lossy());
     output::print(format, &answer, || {
@@ -163,7 +194,7 @@ async fn create(
                     " after the base at revision {base} (--full-history loads what precedes it)"
                 )
             }),
-            workloads(options).to_owned() + &volumes(&restored),
+            workloads(options).to_owned() + &volumes(&restored) + &secrets,
             ca.describe(),
             shell_quote(&up_directory(data_dir).to_string_lossy()),
         )
@@ -190,8 +221,14 @@ async fn try_out(
         "archiveRevision": restored.archive_revision, "at": restored.at, "atTime": restored.at_time, "gap": restored.gap,
         "objects": restored.objects, "resources": restored.resources, "includesCa": matches!(ca, Ca::Decrypted(_)),
     });
-    if !restored.retained_volumes.is_empty() {
-        answer["retainedVolumes"] = json!(restored.retained_volumes);
+    for (field, names) in [
+        ("retainedVolumes", &restored.retained_volumes),
+        ("newerSecrets", &restored.newer_secrets),
+        ("missingSecrets", &restored.missing_secrets),
+    ] {
+        if !names.is_empty() {
+            answer[field] = json!(names);
+        }
     }
     output::print(format, &answer, || {
         let counts = restored.resources.iter();
@@ -202,7 +239,7 @@ async fn try_out(
             "Would restore {}:\n{}\n{}\n{}\nNothing was written (dry run).\n",
             summary(&restored),
             counts.join("\n"),
-            workloads(options).to_owned() + &volumes(&restored),
+            workloads(options).to_owned() + &volumes(&restored) + &secrets(&restored),
             ca.describe(),
         )
     })
@@ -248,6 +285,17 @@ fn volumes(restored: &Restored) -> String {
             "\nThese PersistentVolumes have no claim in the new cluster, and keep their data under the reclaim policy Retain: {names}."
         ),
     }
+}
+
+fn secrets(restored: &Restored) -> String {
+    let line = |what: &str, names: &[String]| match names {
+        [] => String::new(),
+        names => format!("\nThese Secrets {what}: {}.", names.join(", ")),
+    };
+    let newer =
+        "are as the backup's end has them, because the versions of that moment were shredded";
+    let missing = "are left out, because they cannot be decrypted";
+    line(newer, &restored.newer_secrets) + &line(missing, &restored.missing_secrets)
 }
 
 /// `reckon up` keeps its first server's data in `DIR/server-1`.

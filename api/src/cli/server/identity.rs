@@ -40,6 +40,11 @@ pub fn bootstrap(args: &Args) -> Result<Membership> {
     }
     let (name, address) = (name(args)?, advertised(args)?);
     let pki = Pki::open(directory, None, SystemTime::now().into())?;
+    if !args.tunables.security.encryption.is_given()
+        && let Some(advice) = crate::secret_keys::create(&directory.join("pki"))?
+    {
+        tracing::warn!("{advice}");
+    }
     let membership = Membership {
         id: FIRST_ID,
         name,
@@ -65,6 +70,7 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Membership> {
             data_dir: &args.data_dir,
             servers: &args.join,
             credential,
+            stores_secrets_key: !args.tunables.security.encryption.is_given(),
         };
         join::join_cluster(&join_request)
             .await

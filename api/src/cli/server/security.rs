@@ -23,12 +23,16 @@ pub struct SecurityArgs {
     service_accounts: service_accounts::ServiceAccountArgs,
     #[command(flatten)]
     signing: signing::SigningArgs,
+    #[command(flatten)]
+    pub encryption: crate::secret_keys::KeyArgs,
 }
 
 impl SecurityArgs {
     pub fn config(&self) -> SecurityConfig {
         SecurityConfig {
             admission_control_file: self.admission.admission_control_config_file.clone(),
+            // It depends on where the certificates are, which `setup` finds out.
+            encryption: Default::default(),
             audit: self.audit.config(),
             authentication: self.authentication.config(),
             authorization: self.authorization.config(),
@@ -46,6 +50,7 @@ impl SecurityArgs {
             self.service_accounts.flags(),
             self.signing.flags(),
             self.audit.flags(),
+            self.encryption.flags(),
         ]
         .concat()
     }

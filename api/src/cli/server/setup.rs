@@ -70,6 +70,8 @@ pub async fn config(args: Args) -> Result<Config> {
         Some(range) => range.to_string(),
         None => inherited_cidr.unwrap_or(Config::CLUSTER_CIDR).to_owned(),
     };
+    let mut security = tunables.security.config();
+    security.encryption = tunables.security.encryption.config(&files.ca)?;
     let config = Config {
         name,
         data_dir: args.data_dir,
@@ -103,7 +105,7 @@ pub async fn config(args: Args) -> Result<Config> {
         max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),
         election_timeout_ms: tunables.election_timeout,
         max_outcomes: Config::MAX_OUTCOMES,
-        security: tunables.security.config(),
+        security,
     };
     if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {
         tracing::warn!(

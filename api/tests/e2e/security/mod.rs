@@ -2,5 +2,6 @@
 
 mod certificates;
 mod history;
+mod secrets;
 mod tokens;
 mod webhooks;

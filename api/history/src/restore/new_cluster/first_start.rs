@@ -1,5 +1,6 @@
 //! The first start of a server on a restored data directory, and the marker file that tells a finished restore from an interrupted one.
 
+use apiserver::secrets::Keyring;
 use eventstore_disk::{Store, StoreConfig};
 use raft::DiskIdentity;
 use raft_storage::FileDirectory;
@@ -42,7 +43,7 @@ pub fn relocate(from: &Path, to: &Path) -> Result<(), FirstStartError> {
     }
     let _locked = FileDirectory::open(to)?;
     let database = replica::current_database(&source)?;
-    for name in [database.as_str(), MARKER] {
+    for name in [database.as_str(), Keyring::FILE, MARKER] {
         if from.join(name).exists() {
             fs::rename(from.join(name), to.join(name))?;
         }

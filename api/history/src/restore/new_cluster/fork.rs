@@ -10,7 +10,9 @@ use crate::archive::{
     Archive, ArchiveError, Chains, Moment, Progress, Source, Until, select_cluster,
 };
 use crate::local_proposal::new_id;
+use crate::secret_keys::{self, SecretKeys};
 use apiserver::registry::outbound;
+use apiserver::secrets::{SECRETS, records};
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 use eventstore_disk::backup::{Base, Continue, Loader};
 use eventstore_disk::{Store, StoreConfig};
@@ -40,6 +42,9 @@ pub struct Forked {
     /// The source's settings, as far as its log records them.
     pub cluster_cidr: Option<String>,
     pub load_balancer: bool,
+    /// The Secrets that cannot be decrypted, and which the fork therefore lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_secrets: Vec<String>,
 }
 
 fn key() -> Key {
@@ -58,6 +63,7 @@ pub async fn of_backup(
     moment: Moment,
     data_dir: &Path,
     user: &str,
+    keys: &SecretKeys,
     on_progress: impl Fn(Progress),
 ) -> Result<Forked, ArchiveError> {
     let cluster = select_cluster(archive, cluster).await?;
@@ -66,7 +72,7 @@ pub async fn of_backup(
     let extent = (moment, Until::Moment);
     let loading = chains.load(archive, extent, &*directory, &database, on_progress);
     loading.await?;
-    detach(directory, &database, user)
+    detach(directory, &database, user, keys)
 }
 
 /// Reads only the objects as of `revision`, the end of an event, so the fork has no earlier history.
@@ -75,6 +81,7 @@ pub async fn of_cluster(
     revision: u64,
     data_dir: &Path,
     user: &str,
+    keys: &SecretKeys,
 ) -> Result<Forked, ArchiveError> {
     let (directory, database) = open(data_dir)?;
     let config = StoreConfig::default();
@@ -88,7 +95,7 @@ pub async fn of_cluster(
         loader.base(page).map_err(failed)?;
     }
     loader.finish().map_err(failed)?;
-    detach(directory, &database, user)
+    detach(directory, &database, user, keys)
 }
 
 fn open(data_dir: &Path) -> Result<(Arc<dyn Directory>, String), ArchiveError> {
@@ -104,9 +111,12 @@ fn detach(
     directory: Arc<dyn Directory>,
     database: &str,
     user: &str,
+    keys: &SecretKeys,
 ) -> Result<Forked, ArchiveError> {
     let store = Store::open(directory.clone(), database, StoreConfig::default()).map_err(failed)?;
     let source = store.view();
+    let missing = keys.unreadable(&keys.secrets(&source), source.list(SECRETS, None));
+    let missing = missing.map_err(refused)?;
     let outside = RestoreSeams {
         directory,
         clock: &SystemClock,
@@ -132,16 +142,21 @@ fn detach(
         at_time: source.clock.milli(),
         cluster_cidr: config.cluster_cidr.map(|range| range.to_string()),
         load_balancer: config.load_balancer,
+        missing_secrets: secret_keys::names(&missing),
     };
     let catalog = Catalog::builtin();
     let changes = source.objects();
-    let changes: Vec<Change> = changes.filter_map(|it| change(&catalog, it)).collect();
+    let mut changes: Vec<Change> = changes.filter_map(|it| change(&catalog, it)).collect();
+    changes.extend(missing.into_iter().map(stored::remove));
+    changes.extend(keys.state_change(&source));
     for changes in changes.chunks(MAX_CHANGES) {
         writer.objects(changes.to_vec())?;
     }
     let record = stored::put(key(), "Fork", &forked);
     writer.objects(vec![outbound::disable(), record])?;
     store.flush().map_err(failed)?;
+    let installed = keys.install(&store.view(), &*outside.directory, outside.entropy);
+    installed.map_err(refused)?;
     let marker = serde_json::to_vec_pretty(&forked).map_err(failed)?;
     outside
         .directory
@@ -156,6 +171,7 @@ fn change(catalog: &Catalog, object: &Object) -> Option<Change> {
     if key.hidden() {
         let is_state =
             is_claim(key) || &*key.resource == keys::KEY_VALUES || World::reads(&key.resource);
+        let is_state = is_state || records::is_record(key);
         return (!is_state).then(|| stored::remove(key.clone()));
     }
     let hooks = catalog.by_resource(&key.resource)?.strategy.restore();

@@ -19,7 +19,8 @@ use crate::archive::{
     Archive, ArchiveError, Chain, Chains, Moment, Progress, Until, select_cluster,
 };
 use crate::local_proposal::new_id;
-use eventstore::{Command, Intent, MAX_GAP, Proposal, Time, encode};
+use crate::secret_keys::{self, SecretKeys};
+use eventstore::{Command, Intent, Key, MAX_GAP, Proposal, Time, View, encode};
 use eventstore_disk::{Store, StoreConfig};
 use first_start::{IDENTITY, MARKER, UNFINISHED};
 use kinds::kind::Context;
@@ -56,6 +57,7 @@ pub struct RestoreOptions {
     pub keep_workloads: bool,
     /// Also load the history before the newest base.
     pub full_history: bool,
+    pub secrets: SecretKeys,
 }
 
 /// What was made.
@@ -86,6 +88,12 @@ pub struct Restored {
     /// The PersistentVolumes whose claims the new cluster lacks. Their reclaim policy is Retain.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub retained_volumes: Vec<String>,
+    /// The Secrets whose version of that moment is shredded, and which are as the backup's end has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub newer_secrets: Vec<String>,
+    /// The Secrets that cannot be decrypted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_secrets: Vec<String>,
     /// The number of objects of each resource.
     #[serde(skip)]
     pub resources: BTreeMap<String, usize>,
@@ -161,11 +169,12 @@ async fn restore_from_chains(
     let store = Store::open(directory.clone(), &database, StoreConfig::default())
         .map_err(|error| refused(error.to_string()))?;
     let at = revision_of(moment, chain, &store)?;
-    let then = match base_at(chain, &loaded, at) {
+    let mut then = match base_at(chain, &loaded, at) {
         Some(then) => then,
         None => as_of(&store, at)?,
     };
     let before = store.view();
+    let (newer, missing) = replace_unreadable_secrets(&mut then, &before, &asked.secrets)?;
     let mut writer = Writer {
         store: &store,
         outside,
@@ -178,9 +187,13 @@ async fn restore_from_chains(
     let (cluster, passed_over) = start_new_cluster(&mut writer, gap)?;
     apply_plans(&mut writer, &then, asked.keep_workloads)?;
     sessions::reopen(&mut writer, &before)?;
-    writer.objects(vec![lineage::record(&before, store.view().clock)])?;
+    let mut records = vec![lineage::record(&before, store.view().clock)];
+    records.extend(asked.secrets.state_change(&before));
+    writer.objects(records)?;
     store.flush().map_err(|error| refused(error.to_string()))?;
     let now = store.view();
+    let installed = asked.secrets.install(&now, &**directory, outside.entropy);
+    installed.map_err(refused)?;
     let time = match store.recorded_at(at) {
         Ok(Some(event)) => Some(event.envelope.time),
         // Of the base's own event nothing can be read.
@@ -209,6 +222,8 @@ async fn restore_from_chains(
         base: base.filter(|_| chains.omits_earlier_files),
         objects: resources.values().sum(),
         retained_volumes: volume_data::unclaimed(&now),
+        newer_secrets: secret_keys::names(&newer),
+        missing_secrets: secret_keys::names(&missing),
         resources,
     };
     let marker = serde_json::to_vec_pretty(&restored).unwrap_or_default();
@@ -216,6 +231,29 @@ async fn restore_from_chains(
         .write_file(MARKER, &marker)
         .map_err(|error| refused(error.to_string()))?;
     Ok(restored)
+}
+
+/// Takes the last version of each Secret whose past one cannot be decrypted, or else drops it. Returns the replaced and the dropped.
+fn replace_unreadable_secrets(
+    then: &mut PastObjects,
+    end: &View,
+    keys: &SecretKeys,
+) -> Result<(Vec<Key>, Vec<Key>), ArchiveError> {
+    let (secrets, mut newer, mut missing) = (keys.secrets(end), Vec::new(), Vec::new());
+    for key in keys.unreadable(&secrets, then.values()).map_err(refused)? {
+        let last = end.get(&key).filter(|last| !last.is_terminating());
+        match last.filter(|last| secrets.open(last).is_ok()) {
+            Some(last) => {
+                then.insert(key.clone(), last.clone());
+                newer.push(key);
+            }
+            None => {
+                then.remove(&key);
+                missing.push(key);
+            }
+        }
+    }
+    Ok((newer, missing))
 }
 
 /// Writes the `restored` event, and returns the new cluster's id and the skipped revisions.

@@ -12,6 +12,7 @@ use crate::restore::definitions::kind_for;
 use crate::restore::desired::{recreated, rolled_back};
 use crate::restore::owners::{self, Owner, has_controller, is_owned};
 use crate::restore::volumes::VOLUMES;
+use apiserver::secrets::records;
 use eventstore::{Body, Change, Digest, Key, Mutation, Object, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
@@ -62,8 +63,10 @@ pub(super) fn plan(
         }
         kept.insert(&object.key);
     }
-    // The new cluster has the same CA, so a certificate stays revoked even if that happened after the restored moment.
-    let stays = |key: &Key| kept.contains(key) || &*key.resource == keys::REVOCATIONS;
+    // The new cluster has the same CA, so a certificate stays revoked even if that happened after the restored moment. So does a shred.
+    let stays = |key: &Key| {
+        kept.contains(key) || &*key.resource == keys::REVOCATIONS || records::is_record(key)
+    };
     for object in view.objects().filter(|object| !stays(&object.key)) {
         match volume_data::newer(view, object) {
             Some(volume) => steps.extend(planner.changes(&object.key, body_of(&volume)?, None)),

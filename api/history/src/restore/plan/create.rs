@@ -28,7 +28,9 @@ impl Planner<'_> {
         past: &Object,
     ) -> Result<Option<ClaimConflict>, StatusError> {
         let key = &past.key;
-        let was = kind.from_storage(past.to_value())?;
+        let Some(was) = self.open_or_skip(kind, past)? else {
+            return Ok(None);
+        };
         if kind.strategy.restore().is_derived(&was) {
             self.skip_if_named(key, CONTROLLED);
             return Ok(None);

@@ -9,7 +9,7 @@ mod create;
 mod doomed;
 mod managed;
 mod progress;
-mod set_claims;
+mod secrets;
 mod update;
 mod volume_data;
 
@@ -216,7 +216,7 @@ impl Planner<'_> {
         if written.effect == Effect::Unchanged {
             return Ok(None);
         }
-        let old = written.previous.map_or(Value::Null, |old| old.to_value());
+        let old = written.previous.map_or(Value::Null, |old| self.shown(&old));
         let prepared = transaction.finish();
         let step = Step {
             key: written.key,

@@ -9,7 +9,7 @@ use crate::restore::terminating::MAX_WAIT_S;
 use eventstore::Object;
 use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::write::{Refusal, Stage, Write};
+use kinds::write::{Refusal, SECRETS, Stage, Write};
 use serde_json::Value;
 use types::deletion::DeleteOptions;
 use types::json::take_from;
@@ -27,8 +27,16 @@ impl Planner<'_> {
         current: &Object,
     ) -> Result<Option<ClaimUpdate>, StatusError> {
         let key = &current.key;
-        let was = kind.from_storage(past.to_value())?;
-        let old = kind.from_storage(current.to_value())?;
+        // An unchanged Secret needs no key.
+        if key.resource == SECRETS && past.body() == current.body() && !current.is_terminating() {
+            return Ok(None);
+        }
+        let Some(was) = self.open_or_skip(kind, past)? else {
+            return Ok(None);
+        };
+        let Some(old) = self.open_or_skip(kind, current)? else {
+            return Ok(None);
+        };
         if kind.strategy.restore().is_derived(&was) {
             self.skip_if_named(key, CONTROLLED);
             return Ok(None);

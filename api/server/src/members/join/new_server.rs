@@ -1,6 +1,7 @@
 //! Admits a server that shows a server token: one step invites it, signs its key and marks it to become a voter.
 //!
-//! The answer includes the authority's private key, so that the new server can admit others after the first one is lost.
+//! The answer includes the authority's private key, so that the new server can admit others after the first one is lost, and the key
+//! file of the Secrets.
 
 use super::super::tokens::{self, Role};
 use super::super::{certificates, ensure_available, next_id, validate_address, validate_name};
@@ -81,6 +82,7 @@ pub(super) async fn admit(
     wait_until_member(call, record.id).await?;
     let mut answer = join_response(call, settings, &record, Some(signed));
     answer["authorityKey"] = json!(signer.key_pem());
+    answer["secretsKey"] = json!(settings.secrets_key());
     answer["flags"] = json!(settings.flags);
     Ok(Reply::json(200, &answer))
 }

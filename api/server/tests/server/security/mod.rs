@@ -3,4 +3,5 @@
 mod authn;
 mod policies;
 mod rbac;
+mod secrets;
 mod webhooks;

@@ -49,8 +49,21 @@ async fn a_fork_has_the_objects_of_its_moment_and_nothing_that_admits_an_agent()
     for (row, (moment, was, horizon)) in rows.into_iter().enumerate() {
         let folder = scene.folder.path().join(row.to_string());
         let forked = match moment {
-            Some(at) => fork::of_backup(&scene.archive, None, at, &folder, "me", |_| {}).await,
-            None => fork::of_cluster(&source, was.revision, &folder, "me").await,
+            Some(at) => {
+                fork::of_backup(
+                    &scene.archive,
+                    None,
+                    at,
+                    &folder,
+                    "me",
+                    &Default::default(),
+                    |_| {},
+                )
+                .await
+            }
+            None => {
+                fork::of_cluster(&source, was.revision, &folder, "me", &Default::default()).await
+            }
         };
         let (forked, store) = (forked.unwrap(), open(&folder));
         let view = store.view();

@@ -164,6 +164,7 @@ async fn restored(
         user: "tester".to_owned(),
         keep_workloads: false,
         full_history: false,
+        secrets: Default::default(),
     };
     let made = restore(archive, folder, &asked, |_, _| {}).await;
     let made = made.map_err(|error| error.to_string())?;
