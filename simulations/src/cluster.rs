@@ -8,13 +8,14 @@ use crate::invariants::Violation;
 use crate::invariants::durable::Told;
 use crate::invariants::freed::Lives;
 use apiserver::Api;
+use apiserver::secrets::KeyFile;
 use http::Method;
 use replica::Tamper;
 use replica::config::{DiskReserve, HistoryRetention};
 use seams::{Seams, TaskGroup};
 use server::Config;
 use server::agents::Hub;
-use server::config::{Joined, Member, Snapshots};
+use server::config::{Joined, Member, SecurityConfig, Snapshots};
 use server::server::{Parts, RunError};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+/// The key file of every server.
+const SECRETS_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 /// Small, so that servers that were away for a while are rebuilt from snapshots.
 const SNAPSHOTS: Snapshots = Snapshots {
     log_bytes: 128 << 10,
@@ -413,6 +416,8 @@ impl SimCluster {
 
     fn config(&self, server: &SimServer) -> Config {
         let SimServer { name, joined, .. } = server;
+        let mut security = SecurityConfig::default();
+        security.encryption.key_file = Some(KeyFile::Text(SECRETS_KEY.to_owned()));
         Config {
             name: name.clone(),
             data_dir: name.into(),
@@ -442,7 +447,7 @@ impl SimCluster {
             max_supported_version: server.max_supported_version,
             election_timeout_ms: self.election_timeout_ms,
             max_outcomes: MAX_OUTCOMES,
-            security: Default::default(),
+            security,
         }
     }
 }
