@@ -49,6 +49,7 @@ impl Admission {
             false => self.plugins.clone(),
         };
         let env = Environment {
+            sealer: None,
             requester: None,
             origin: match actor {
                 Actor::User { .. } => Origin::Client,
