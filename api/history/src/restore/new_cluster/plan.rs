@@ -13,6 +13,7 @@ use crate::restore::desired::{recreated, rolled_back};
 use crate::restore::owners::{self, Owner, has_controller, is_owned};
 use crate::restore::volumes::VOLUMES;
 use apiserver::secrets::records;
+use apiserver::service_accounts::keys as token_keys;
 use eventstore::{Body, Change, Digest, Key, Mutation, Object, View};
 use kinds::catalog::Catalog;
 use kinds::error::StatusError;
@@ -64,8 +65,11 @@ pub(super) fn plan(
         kept.insert(&object.key);
     }
     // The new cluster has the same CA, so a certificate stays revoked even if that happened after the restored moment. So does a shred.
+    // The public keys of tokens stay as the backup last had them, so that tokens go on working and a retired key stays retired.
     let stays = |key: &Key| {
-        kept.contains(key) || &*key.resource == keys::REVOCATIONS || records::is_record(key)
+        kept.contains(key)
+            || [keys::REVOCATIONS, token_keys::RESOURCE].contains(&&*key.resource)
+            || records::is_record(key)
     };
     for object in view.objects().filter(|object| !stays(&object.key)) {
         match volume_data::newer(view, object) {

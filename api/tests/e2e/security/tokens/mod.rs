@@ -33,7 +33,7 @@ subjects: [{kind: ServiceAccount, name: robot, namespace: default}]
 ";
 
 #[test]
-fn a_pod_uses_its_token_until_it_is_deleted() {
+fn full_a_pod_uses_its_token_until_it_is_deleted() {
     let issuer = format!("--service-account-issuer={ISSUER}");
     let longest = "--service-account-max-token-expiration=2h";
     let mut cluster = Cluster::prepare(Options {
