@@ -6,7 +6,7 @@
 
 use super::decision::{Admitted, AdmittedDraft, Answered, Decision, Source};
 use apiserver::registry::{Answers, Registry, WEBHOOKS_TIMEOUT, Webhooks};
-use eventstore::{Actor, Key, Time};
+use eventstore::{Actor, Expectation, Expected, Key, Time};
 use futures::FutureExt;
 use kinds::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction};
 use reconcilers::{Draft, Reconcilers, Refusal, Verb, World};
@@ -206,7 +206,13 @@ impl Batch {
                 }))
             };
             match result.unwrap_or_else(panicked) {
-                Ok(draft) => admitted.drafts.extend(draft),
+                Ok(None) => {}
+                Ok(Some(mut draft)) => {
+                    if let (Mode::Resume { .. }, Some(previous)) = (mode, admitted.drafts.last()) {
+                        draft.expectations.extend(self.created_by(previous));
+                    }
+                    admitted.drafts.push(draft);
+                }
                 Err(Failure::Deferred) if mode != Mode::Round => {
                     admitted.has_conflict = true;
                     break;
@@ -222,6 +228,17 @@ impl Batch {
             }
         }
         Some(admitted)
+    }
+
+    /// An expectation that holds only if the log accepts a draft that creates an object. The next draft of a resumed decision carries
+    /// it. Otherwise a ReplicaSet's status would be written although its pods lost a race, and their answers would be outdated by that.
+    fn created_by(&self, draft: &AdmittedDraft) -> Option<Expectation> {
+        let key = &draft.changes.first()?.key;
+        let is_new = self.overlay.base().get(key).is_none() && self.overlay.get(key).is_some();
+        is_new.then(|| Expectation {
+            key: key.clone(),
+            is: Expected::NotTerminating,
+        })
     }
 
     /// None if the draft changes nothing.
