@@ -65,6 +65,11 @@ async fn run(keeper: Arc<Keeper>) {
     let mut sealed_in = None;
     loop {
         let (view, status) = (replica.view(), replica.node().status());
+        // A joining server has its snapshot before it knows the members that it could ask for the keyring.
+        if status.members.is_empty() {
+            sleep(STARTUP_INTERVAL).await;
+            continue;
+        }
         let state = State::of(&view);
         let mut result = keeper.follow().await;
         let deadline = Instant::now() + STEP_TIMEOUT;
