@@ -95,7 +95,8 @@ async fn without_a_majority_a_server_lives_and_is_not_healthy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_queue_tells_callers_to_come_again() {
     let bytes = QueueLimits {
-        bytes: 64 << 10,
+        // The event with the default roles must fit.
+        bytes: 192 << 10,
         ..QueueLimits::default()
     };
     let proposals = QueueLimits {

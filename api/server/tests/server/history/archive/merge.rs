@@ -206,6 +206,15 @@ async fn names(archive: &Archive, cluster: Uuid) -> Vec<String> {
     contents.segments.keys().map(ToString::to_string).collect()
 }
 
+/// How many files begin after the default roles. Their event is too large to be merged with a test's few writes, and so keeps the files
+/// before it apart as well.
+fn after_roles(scene: &Scene, names: &[String]) -> usize {
+    let view = scene.server.replica().view();
+    let roles = view.last_change(kinds::rbac::CLUSTER_ROLE_BINDINGS);
+    let is_later = |name: &&String| name[..20].parse::<u64>().unwrap() > roles;
+    names.iter().filter(is_later).count()
+}
+
 /// One stretch of which nothing is wrong, and that ends there.
 pub async fn is_whole(scene: &Scene, archive: &Archive) {
     let cluster = scene.server.replica().view().cluster;
@@ -251,7 +260,7 @@ async fn many_small_files_become_few() {
     );
     merge(&archive, cluster, &mut from, || true).await.unwrap();
     let after = names(&archive, cluster).await;
-    assert!(after.len() <= 8, "{after:?}");
+    assert!(after_roles(&scene, &after) <= 8, "{after:?}");
     assert_eq!(after.last(), before.last(), "the newest is as it was");
     is_whole(&scene, &archive).await;
     for was in [&moments[0], &moments[7], &moments[29]] {
@@ -267,7 +276,7 @@ async fn many_small_files_become_few() {
         is_whole(&scene, &archive).await;
     }
     let after = names(&archive, cluster).await;
-    assert!(after.len() <= 12, "{after:?}");
+    assert!(after_roles(&scene, &after) <= 12, "{after:?}");
 }
 
 /// As a server does that archives.
@@ -283,7 +292,7 @@ async fn whoever_leads_makes_them_few() {
         merge::run_every(often, &replica, opener).await;
     });
     let few = async {
-        while names(&scene.archive, cluster).await.len() > 8 {
+        while after_roles(&scene, &names(&scene.archive, cluster).await) > 8 {
             sleep(Duration::from_millis(20)).await;
         }
     };

@@ -97,7 +97,8 @@ async fn a_base_is_due_when_the_events_outweigh_the_last() {
     let first = base(&mut scene, When::Due(1)).await.unwrap();
     scene.write("one").await;
     assert_eq!(base(&mut scene, When::Due(1)).await, None);
-    for number in 0..300 {
+    // Enough to outweigh a base that has the default roles.
+    for number in 0..900 {
         scene.write(&number.to_string()).await;
     }
     assert!(base(&mut scene, When::Due(1)).await > Some(first));
