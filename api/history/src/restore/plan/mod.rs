@@ -10,6 +10,7 @@ mod doomed;
 mod managed;
 mod progress;
 mod secrets;
+mod set_claims;
 mod update;
 mod volume_data;
 
