@@ -9,7 +9,7 @@ use agent_protocol::proto::{
     server_message,
 };
 use agent_protocol::{has_nodes_of, replaces};
-use eventstore::{Actor, Cause, Command, Intent, View};
+use eventstore::{Actor, Cause, Command, Intent, Rejection, View};
 use futures::{Stream, StreamExt};
 use history::restore::new_cluster::{fork, lineage};
 use replica::{Draft, ProposeError};
@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+const OPEN_ATTEMPTS: u32 = 8;
 const HEARTBEAT_MS: u32 = 2_000;
 /// Silence after which a session is given up, by both sides.
 pub(super) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -133,29 +134,42 @@ impl Hub {
             .map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
         check_cluster(&view, hello).map_err(SessionEnd::Fenced)?;
         // The certificate of simulated nodes is good for any name that is not a real node's. A fork has no real nodes.
-        let mut expectations = Vec::new();
-        if !identity.may_be(&hello.node_name, false) && !fork::is_fork(&view) {
-            let checked = report::check_simulated(&view, &hello.node_name);
-            expectations.push(checked.map_err(SessionEnd::Fenced)?);
+        let must_be_simulated = !identity.may_be(&hello.node_name, false) && !fork::is_fork(&view);
+        let mut attempts = 1;
+        loop {
+            let mut expectations = Vec::new();
+            if must_be_simulated {
+                let checked = report::check_simulated(&replica.view(), &hello.node_name);
+                expectations.push(checked.map_err(SessionEnd::Fenced)?);
+            }
+            let actor = Actor::Server {
+                name: replica.name().into(),
+            };
+            let act = Command::OpenSession {
+                node: hello.node_name.as_str().into(),
+                server: replica.name().into(),
+            };
+            let draft = Draft {
+                intent: Intent::Session,
+                expectations,
+                act,
+            };
+            let mut request = replica.request(actor, Cause::default());
+            match replica.propose(&mut request, draft, deadline).await {
+                Ok(opened) => return Ok(opened.revision()),
+                // A controller changed the Node after the check.
+                Err(ProposeError::Rejected(Rejection::Expectation { current, .. }))
+                    if attempts < OPEN_ATTEMPTS =>
+                {
+                    attempts += 1;
+                    replica
+                        .not_older_than(current.unwrap_or(0), deadline)
+                        .await
+                        .map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
+                }
+                Err(error) => return Err(SessionEnd::Unavailable(error.to_string())),
+            }
         }
-        let actor = Actor::Server {
-            name: replica.name().into(),
-        };
-        let act = Command::OpenSession {
-            node: hello.node_name.as_str().into(),
-            server: replica.name().into(),
-        };
-        let draft = Draft {
-            intent: Intent::Session,
-            expectations,
-            act,
-        };
-        let mut request = replica.request(actor, Cause::default());
-        let opened = replica
-            .propose(&mut request, draft, deadline)
-            .await
-            .map_err(|error| SessionEnd::Unavailable(error.to_string()))?;
-        Ok(opened.revision())
     }
 
     async fn converse(
