@@ -95,7 +95,7 @@ async fn without_a_majority_a_server_lives_and_is_not_healthy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_queue_tells_callers_to_come_again() {
     let bytes = QueueLimits {
-        // The event with the default roles must fit.
+        // The event with the default roles must fit, and two writes of `check_full` must not.
         bytes: 192 << 10,
         ..QueueLimits::default()
     };
@@ -128,7 +128,7 @@ async fn check_full(server: &Server, which: &str) {
     const WRITERS: usize = 128;
     let create = |number: usize| async move {
         let name = format!("map-{number}");
-        let body = map(&name, &"x".repeat(26 << 10)).to_string();
+        let body = map(&name, &"x".repeat(100 << 10)).to_string();
         let answer = server.exchange("POST", MAPS, "application/json", body.into());
         (name, answer.await)
     };
