@@ -3,5 +3,6 @@
 mod certificates;
 mod history;
 mod secrets;
+mod token_cost;
 mod tokens;
 mod webhooks;
