@@ -110,10 +110,10 @@ async fn bootstrap(
     let marked = encryption::mark_new_cluster(replica, &config.security.encryption, deadline);
     marked.await.map_err(WriteError::Refused)?;
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
-    warn_if_refused(default_objects::ensure(registry, config).await)?;
+    warn_if_refused(default_objects::ensure(registry, config)).await?;
     reconcile_roles(registry, Scope::Cluster, unreconciled).await?;
     if config.default_storage_class {
-        warn_if_refused(storage_class::ensure(registry).await)?;
+        warn_if_refused(storage_class::ensure(registry)).await?;
     }
     for name in SYSTEM_NAMESPACES {
         let namespace =
@@ -139,14 +139,18 @@ async fn reconcile_roles(
     if !unreconciled.contains(&scope) {
         return Ok(());
     }
-    let result = roles::reconcile(registry, scope).await;
-    if result.is_ok() {
+    warn_if_refused(async {
+        roles::reconcile(registry, scope).await?;
         unreconciled.retain(|other| *other != scope);
-    }
-    warn_if_refused(result)
+        Ok(())
+    })
+    .await
 }
 
-fn warn_if_refused(result: Result<(), WriteError>) -> Result<(), WriteError> {
+async fn warn_if_refused(
+    write: impl Future<Output = Result<(), WriteError>>,
+) -> Result<(), WriteError> {
+    let result = write.await;
     let Err(WriteError::Refused(error)) = result else {
         return result;
     };

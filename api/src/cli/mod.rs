@@ -81,9 +81,9 @@ pub struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Start a complete cluster on this machine: servers, agents, certificates and a kubeconfig
-    Up(up::Args),
+    Up(Box<up::Args>),
     /// Run a server (control plane member)
-    Server(server::Args),
+    Server(Box<server::Args>),
     /// Run a node agent, or simulated nodes
     Agent(agent::Args),
     /// Show the role, term, revision and digest of each server
@@ -148,8 +148,8 @@ pub fn parse() -> Result<Cli> {
 
 pub fn run(cli: Cli) -> Result<ExitCode> {
     match cli.command {
-        Command::Up(args) => up::run(args),
-        Command::Server(args) => server::run(args),
+        Command::Up(args) => up::run(*args),
+        Command::Server(args) => server::run(*args),
         Command::Agent(args) => agent::run(args),
         Command::Status(args) => block_on(status::run(args)),
         Command::Member(args) => block_on(member::run(args)),

@@ -96,7 +96,8 @@ fn refusal(
 fn changed_drivers<'a>(old: &'a Value, new: &'a Value) -> BTreeSet<&'a str> {
     let (before, after) = (items(&old["devices"]), items(&new["devices"]));
     let changed = before.iter().chain(after).filter(|device| {
-        !new["allocation"].is_null() && !(before.contains(device) && after.contains(device))
+        let unchanged = before.contains(device) && after.contains(device);
+        !new["allocation"].is_null() && !unchanged
     });
     changed.map(|device| text(&device["driver"])).collect()
 }

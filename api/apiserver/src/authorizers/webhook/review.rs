@@ -84,9 +84,8 @@ pub(super) fn answer(body: &[u8], version: &str) -> Result<Answer, String> {
     let is = |field: &str, expected: &str| ["", expected].contains(&text(&review[field]));
     let status = &review["status"];
     let is_flag = |field: &str| status[field].is_null() || status[field].is_boolean();
-    if !(review.is_object() && is("kind", KIND) && is("apiVersion", &format!("{GROUP}/{version}")))
-        || !(is_flag("allowed") && is_flag("denied"))
-    {
+    let has_type = is("kind", KIND) && is("apiVersion", &format!("{GROUP}/{version}"));
+    if !(review.is_object() && has_type && is_flag("allowed") && is_flag("denied")) {
         return Err(format!("the answer is not a {KIND} of {GROUP}/{version}"));
     }
     let (allowed, denied) = (status["allowed"] == true, status["denied"] == true);
