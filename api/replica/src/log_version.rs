@@ -79,15 +79,26 @@ pub async fn reads(replica: &Replica, member: &Peer) -> Result<(), String> {
     let level = replica.view().level;
     match knows(replica, member).await {
         Some(knows) if knows >= level => Ok(()),
-        Some(knows) => Err(format!(
-            "the log format version is {level}, but {} supports versions up to {knows}: upgrade that server first",
-            member.name
-        )),
+        Some(knows) => Err(upgrade_first(member, level, knows)),
         None => Err(format!(
             "failed to get the supported log format version of {}: check that it is running and reachable at {}, and try again",
             member.name, member.address
         )),
     }
+}
+
+/// The advice to upgrade a member, if it reports that it cannot read the log.
+pub async fn outdated(replica: &Replica, member: &Peer) -> Option<String> {
+    let level = replica.view().level;
+    let knows = knows(replica, member).await?;
+    (knows < level).then(|| upgrade_first(member, level, knows))
+}
+
+fn upgrade_first(member: &Peer, level: u32, knows: u32) -> String {
+    format!(
+        "the log format version is {level}, but {} supports versions up to {knows}: upgrade that server first",
+        member.name
+    )
 }
 
 /// None: it does not say.

@@ -346,8 +346,12 @@ async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError
         id, name, address, ..
     } = find_member(call, text).await?.record;
     let may = replication_status(call).await?.may_promote(id);
-    may.map_err(conflict)?;
     let peer = Peer { id, name, address };
+    if let Err(why) = may {
+        // A server that cannot read the log has stopped following it, so it also seems silent or slow.
+        let outdated = log_version::outdated(replica, &peer).await;
+        return Err(conflict(outdated.unwrap_or(why)));
+    }
     log_version::reads(replica, &peer).await.map_err(conflict)?;
     act(
         call,
