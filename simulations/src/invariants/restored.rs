@@ -226,6 +226,10 @@ fn desired(object: &Object) -> Option<Wish> {
             .iter()
             .for_each(|field| drop(spec.shift_remove(*field)));
     }
+    // A controller derives them from other roles.
+    if value.get("aggregationRule").is_some() {
+        value.as_object_mut()?.shift_remove("rules");
+    }
     if matches!(&*object.key.resource, "pods" | "batch/jobs") {
         forget_drawn(&mut value, &object.uid().to_string());
     }
@@ -258,6 +262,11 @@ fn is_retained_volume(object: &Object, value: &Value) -> bool {
         && value["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
 }
 
+/// The servers write the default roles and bindings after a cluster's first events, and a restore never deletes them.
+fn is_default_role(object: &Value) -> bool {
+    object["metadata"]["labels"]["kubernetes.io/bootstrapping"] == "rbac-defaults"
+}
+
 fn has_controller(object: &Value) -> bool {
     let owners = object["metadata"]["ownerReferences"].as_array();
     owners.is_some_and(|owners| owners.iter().any(|owner| owner["controller"] == true))
@@ -272,7 +281,7 @@ pub fn same(then: &Desired, now: &Desired) -> Result<(), Violation> {
         })
     };
     let differs = |key: &&Key| match (then.get(*key), now.get(*key)) {
-        (None, now) => now.is_some() && !made_again(key),
+        (None, now) => now.is_some_and(|now| !made_again(key) && !is_default_role(&now.object)),
         (Some(then), None) => !then.ended,
         (Some(then), Some(now)) => then.object != now.object,
     };

@@ -27,6 +27,8 @@ fn draft(intent: Intent, act: Command) -> Draft {
 fn check(rejected_before: bool) {
     play(async {
         let stage = Stage::set(0, None).await;
+        // Behind the writes of a new cluster, the proposal would still be queued when its caller leaves, and be dropped.
+        sleep(Duration::from_secs(5)).await;
         let leader = stage.leader().unwrap();
         let replica = stage.replica(leader);
         let name = "test".into();
