@@ -197,13 +197,16 @@ fn certificates_have_the_extra_names_and_users_get_kubeconfigs() {
     let bob = site.run(&format!("kubeconfig --user bob {}", admin_of(1)));
     assert!(said_by(&bob).contains("kubectl create rolebinding"));
     fs::write(site.path("bob"), stdout(bob)).unwrap();
-    for command in [
-        "token create agent",
-        "kubeconfig --user eve --group system:masters",
+    for (command, resource) in [
+        ("token create agent", "tokens"),
+        (
+            "kubeconfig --user eve --group system:masters",
+            "certificates",
+        ),
     ] {
         site.refused(
             &format!("{command} --kubeconfig bob"),
-            "User \"bob\" cannot post",
+            &format!("User \"bob\" cannot create resource \"{resource}\""),
         );
     }
 }

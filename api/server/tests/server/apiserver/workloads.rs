@@ -52,8 +52,9 @@ async fn running_pod(server: &Server, name: &str) {
 async fn a_job_selects_by_its_own_uid_also_after_a_restore() {
     let server = server().await;
     let jobs = "/apis/batch/v1/namespaces/default/jobs";
-    let job =
-        json!({"metadata": {"name": "j", "uid": "mine"}, "spec": {"template": template("Never")}});
+    // Suspended, because the restore would also delete a pod that was created after `at`.
+    let spec = json!({"suspend": true, "template": template("Never")});
+    let job = json!({"metadata": {"name": "j", "uid": "mine"}, "spec": spec});
     let uid = |job: &Value| {
         let selected =
             &job["spec"]["selector"]["matchLabels"]["batch.kubernetes.io/controller-uid"];
