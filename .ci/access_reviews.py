@@ -195,6 +195,17 @@ def compare_errors(servers: list[Server]) -> Iterator[str]:
             yield f"answer {resource} {spec}: {own} / {peer}"
 
 
+def wait_for_aggregation(server: Server) -> None:
+    """A controller copies the rules of `view` to `edit`, and from there to `admin`."""
+    for _ in range(120):
+        roles = server.objects(ROLE_LISTS)
+        rules = roles["admin"].get("rules") or []
+        if all(rule in rules for part in ("view", "edit", "admin") for rule in roles[f"system:aggregate-to-{part}"]["rules"]):
+            return
+        time.sleep(0.5)
+    sys.exit("the role admin was not aggregated within a minute")
+
+
 def expected() -> set[str]:
     lines = Path(__file__).with_suffix(".txt").read_text().splitlines()
     rows = [[word.split(",") for word in line.split()] for line in lines if line and not line.startswith("#")]
@@ -204,6 +215,8 @@ def expected() -> set[str]:
 def main() -> None:
     started = time.monotonic()
     servers = [Server("reckon", os.environ["KUBECONFIG"], sys.argv[2]), Server("kubernetes", sys.argv[1], sys.argv[2])]
+    for server in servers:
+        wait_for_aggregation(server)
     resources = servers[0].resources() & servers[1].resources()
     own, peer = (server.objects(ROLE_LISTS) for server in servers)
     roles = own.keys() & peer.keys()
@@ -215,7 +228,8 @@ def main() -> None:
             found.add(f"binding {name}")
     for server in servers:
         place_pod(server)
-        for role in sorted(roles):
+        # This role is bound to the group of its name already. With two bindings, kube-apiserver's reason names either at random.
+        for role in sorted(roles - {"system:monitoring"}):
             bind(server, role)
     # kube-apiserver authorizes from caches, which take a moment.
     time.sleep(1)
