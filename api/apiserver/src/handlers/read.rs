@@ -93,7 +93,10 @@ pub(crate) async fn list(
         )]));
     }
     let now_ms = now_ms(call, &accept, moment.as_ref())?;
-    let (moment, token) = starting_point(call, moment, limit).await?;
+    let (moment, token) = match starting_point(call, moment, limit).await {
+        Err(error) if error.code == 410 => return expired_token(call, accept, error),
+        other => other?,
+    };
     let start = token.as_ref().map(|token| &token.start);
     let after = start.map(|(namespace, name)| (namespace.as_str().into(), name.as_str().into()));
     let mut page = page(
@@ -164,7 +167,8 @@ async fn starting_point(
                 ));
             }
             Some(named) => named,
-            None => exactly(call, token.rv).await.map_err(expired_token)?,
+            None if token.rv == ContinueToken::LATEST => Moment::now(view(call, None).await?),
+            None => exactly(call, token.rv).await?,
         };
         return Ok((moment, Some(token)));
     }
@@ -222,15 +226,27 @@ async fn exactly(call: &RequestContext, revision: u64) -> Result<Moment, StatusE
     Moment::at(call.replica().store(), revision)
 }
 
-/// In Kubernetes' words, and behind them how far back it could have been.
-fn expired_token(mut error: StatusError) -> StatusError {
-    if error.code == 410 {
-        error.message = format!(
-            "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter. {}",
-            error.message
-        );
-    }
-    error
+/// Answers a list whose revision is no longer kept. A paged one gets a token that continues at the same key in the present.
+fn expired_token(
+    call: &RequestContext,
+    accept: Accept,
+    mut error: StatusError,
+) -> Result<Reply, StatusError> {
+    let Ok(expired) = ContinueToken::read(call.query.text("continue")) else {
+        return Err(error);
+    };
+    error.message = format!(
+        "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter, or get the remaining items as they are now with the continue token of this response. {}",
+        error.message
+    );
+    let token = ContinueToken {
+        rv: ContinueToken::LATEST,
+        remaining: None,
+        ..expired
+    };
+    let mut status = error.to_value();
+    status["metadata"]["continue"] = json!(token.print());
+    Ok(Reply::encoded(accept.encoding, error.code, &status))
 }
 
 fn check_match(version: &str, matching: &str, token: &str) -> Result<(), StatusError> {

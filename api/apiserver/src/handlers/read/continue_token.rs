@@ -21,6 +21,8 @@ pub(super) struct ContinueToken {
 
 impl ContinueToken {
     pub const VERSION: &str = "reckon/1";
+    /// As `rv`: the present. No list is read at revision 0.
+    pub const LATEST: u64 = 0;
 
     pub fn print(&self) -> String {
         let json = json!(self).to_string();

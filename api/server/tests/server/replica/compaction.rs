@@ -216,6 +216,39 @@ async fn what_is_before_the_horizon_is_refused_by_its_number() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_expired_list_continues_in_the_present() {
+    let server = server_with(Setup::default()).await;
+    let create = async |name: &str| {
+        let map = json!({"metadata": {"name": name, "labels": {"paged": "yes"}}});
+        assert_eq!(server.json("POST", MAPS, map).await.0, 201);
+    };
+    let after = async |page: &serde_json::Value| {
+        let token = page["metadata"]["continue"].as_str().unwrap_or_default();
+        let path = format!("{MAPS}?labelSelector=paged&limit=1&continue={token}");
+        server.get(&path).await
+    };
+    create("a").await;
+    create("c").await;
+    let (_, first) = after(&json!({})).await;
+    assert_eq!(first["items"][0]["metadata"]["name"], "a", "{first}");
+    create("b").await;
+    let horizons = Horizons {
+        all: server.replica().view().revision,
+        resources: Vec::new(),
+    };
+    propose(server.replica(), horizons).await;
+
+    let (code, expired) = after(&first).await;
+    assert_eq!((code, &expired["reason"]), (410, &json!("Expired")));
+    let (_, second) = after(&expired).await;
+    assert_eq!(second["items"][0]["metadata"]["name"], "b", "{second}");
+    let (_, third) = after(&second).await;
+    assert_eq!(third["items"][0]["metadata"]["name"], "c", "{third}");
+    let revision = |page: &serde_json::Value| page["metadata"]["resourceVersion"].clone();
+    assert_eq!(revision(&third), revision(&second));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_hold_names_what_it_came_too_late_for() {
     let server = server_with(Setup::default()).await;
     let newest = server.replica().view().revision;
