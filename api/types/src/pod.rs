@@ -92,9 +92,7 @@ impl Pod {
 
     pub fn container(&self, name: &str) -> Option<&Container> {
         self.spec
-            .containers
-            .iter()
-            .chain(&self.spec.init_containers)
+            .all_containers()
             .find(|container| container.name == name)
     }
 
@@ -122,6 +120,7 @@ pub struct Meta {
 pub struct PodSpec {
     pub containers: Vec<Container>,
     pub init_containers: Vec<Container>,
+    pub ephemeral_containers: Vec<Container>,
     pub volumes: Vec<Volume>,
     pub restart_policy: RestartPolicy,
     pub termination_grace_period_seconds: Option<i64>,
@@ -162,6 +161,14 @@ pub struct PodSpec {
     pub affinity: Affinity,
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
     pub tolerations: Vec<Toleration>,
+}
+
+impl PodSpec {
+    /// The init, regular and ephemeral containers, in this order.
+    pub fn all_containers(&self) -> impl Iterator<Item = &Container> {
+        let regular = self.init_containers.iter().chain(&self.containers);
+        regular.chain(&self.ephemeral_containers)
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]

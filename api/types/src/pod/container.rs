@@ -1,7 +1,6 @@
 //! A container's spec: image, environment, ports, resources, probes and hooks.
 
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::{ResourceRequirements, RestartPolicy, SecurityContext, VolumeMount};
 use crate::quantity::Quantity;
@@ -27,8 +26,12 @@ pub struct Container {
     pub termination_message_policy: String,
     pub image_pull_policy: Option<String>,
     pub security_context: SecurityContext,
-    /// Only of init containers: `Always` makes it a sidecar (KEP-753).
+    /// Overrides the pod's. `Always` makes an init container a sidecar (KEP-753).
     pub restart_policy: Option<String>,
+    pub restart_policy_rules: Vec<RestartRule>,
+    pub resize_policy: Vec<ResizePolicy>,
+    /// Only of ephemeral containers: the container whose PID namespace it joins.
+    pub target_container_name: String,
     pub tty: bool,
     pub stdin: bool,
     pub stdin_once: bool,
@@ -50,6 +53,20 @@ impl Container {
         self.own_restart_policy() == Some(RestartPolicy::Always)
     }
 
+    /// The action of the first restart rule that matches the exit code (KEP-5307).
+    pub fn restart_action(&self, exit_code: i32) -> Option<&str> {
+        let mut rules = self.restart_policy_rules.iter();
+        let rule = rules.find(|rule| {
+            let listed = rule.exit_codes.values.contains(&exit_code);
+            match rule.exit_codes.operator.as_str() {
+                "In" => listed,
+                "NotIn" => !listed,
+                _ => false,
+            }
+        });
+        rule.map(|rule| rule.action.as_str())
+    }
+
     /// `IfNotPresent`, unless the tag is `latest` or missing.
     pub fn pull_policy(&self) -> &str {
         match self.image_pull_policy.as_deref() {
@@ -67,6 +84,30 @@ impl Container {
             },
         }
     }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RestartRule {
+    /// `Restart` or `RestartAllContainers`.
+    pub action: String,
+    pub exit_codes: ExitCodes,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub struct ExitCodes {
+    /// `In` or `NotIn`.
+    pub operator: String,
+    pub values: Vec<i32>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ResizePolicy {
+    pub resource_name: String,
+    /// `NotRequired` or `RestartContainer`.
+    pub restart_policy: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -139,8 +180,7 @@ pub struct ContainerPort {
 pub struct Probe {
     pub http_get: Option<HttpGet>,
     pub tcp_socket: Option<TcpSocket>,
-    /// Untyped, because the agent only reports it as unsupported.
-    pub grpc: Option<Value>,
+    pub grpc: Option<Grpc>,
     pub exec: Option<Exec>,
     pub initial_delay_seconds: Option<u32>,
     pub timeout_seconds: Option<u32>,
@@ -163,6 +203,13 @@ pub struct Hook {
     pub exec: Option<Exec>,
     pub http_get: Option<HttpGet>,
     pub sleep: Option<Sleep>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub struct Grpc {
+    pub port: i32,
+    pub service: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]

@@ -82,6 +82,7 @@ impl Fields {
             ("volumes", VOLUME),
             ("containers", CONTAINER),
             ("initContainers", CONTAINER),
+            ("ephemeralContainers", CONTAINER),
             ("imagePullSecrets", NAME),
         ]);
         Self(&[("spec", SPEC)])

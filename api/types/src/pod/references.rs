@@ -26,7 +26,7 @@ impl PodSpec {
                 secrets.extend(secret.iter().map(|source| &source.secret_name));
             }
         }
-        for container in self.init_containers.iter().chain(&self.containers) {
+        for container in self.all_containers() {
             for from in &container.env_from {
                 config_maps.extend(from.config_map_ref.iter().map(|source| &source.name));
                 secrets.extend(from.secret_ref.iter().map(|source| &source.name));
@@ -75,9 +75,10 @@ mod tests {
                 {"valueFrom": {"configMapKeyRef": {"name": "4", "key": "k"}}},
                 {"valueFrom": {"secretKeyRef": {"name": "4", "key": "k"}}},
             ]}],
+            "ephemeralContainers": [{"envFrom": [{"configMapRef": {"name": "5"}}]}],
             "imagePullSecrets": [{"name": "5"}, {}],
         }});
-        let config_maps = ["1", "2", "3", "4"].map(Reference::ConfigMap);
+        let config_maps = ["1", "2", "3", "4", "5"].map(Reference::ConfigMap);
         let secrets = ["1", "2", "3", "4", "5"].map(Reference::Secret);
         let expected: BTreeSet<_> = config_maps.into_iter().chain(secrets).collect();
         let part = Pod::decode(object.to_string().as_bytes(), Fields::REFERENCES);
