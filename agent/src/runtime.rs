@@ -116,6 +116,14 @@ pub struct ContainerStats {
     /// CPU time since the container's start.
     pub cpu_ns: u64,
     pub working_set_bytes: u64,
+    /// With the page cache.
+    pub memory_usage_bytes: u64,
+    pub rss_bytes: u64,
+    pub page_faults: u64,
+    pub major_page_faults: u64,
+    /// Of the writable layer; 0 until the runtime has measured it.
+    pub rootfs_bytes: u64,
+    pub rootfs_inodes: u64,
 }
 
 #[async_trait]

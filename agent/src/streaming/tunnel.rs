@@ -115,7 +115,7 @@ async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backen
             let none = || StreamError::new(503, format!("pod {pod:?} has no IP address"));
             return connect_to_pod(address.ok_or_else(none)?, port).await;
         }
-        None => {
+        Some(Target::NodeApi(_) | Target::NodePort(_)) | None => {
             let message = "the agent does not support this kind of stream; upgrade it";
             return Err(StreamError::new(501, message.to_owned()));
         }

@@ -17,6 +17,8 @@ const REQUIRED_CONDITIONS: [(&str, &str); 2] = [
 /// None for a container that has exited, and so has no cgroup, or that belongs to no pod.
 pub(super) fn container_stats(stats: cri::ContainerStats) -> Option<ContainerStats> {
     let (mut attributes, cpu) = (stats.attributes?, stats.cpu?);
+    let (memory, layer) = (stats.memory?, stats.writable_layer.unwrap_or_default());
+    let count = |value: Option<cri::UInt64Value>| value.map_or(0, |count| count.value);
     Some(ContainerStats {
         name: attributes.labels.remove(LABEL_CONTAINER_NAME)?,
         pod_namespace: attributes.labels.remove(LABEL_POD_NAMESPACE)?,
@@ -25,7 +27,13 @@ pub(super) fn container_stats(stats: cri::ContainerStats) -> Option<ContainerSta
         id: attributes.id,
         time_ns: cpu.timestamp,
         cpu_ns: cpu.usage_core_nano_seconds?.value,
-        working_set_bytes: stats.memory?.working_set_bytes?.value,
+        working_set_bytes: memory.working_set_bytes?.value,
+        memory_usage_bytes: count(memory.usage_bytes),
+        rss_bytes: count(memory.rss_bytes),
+        page_faults: count(memory.page_faults),
+        major_page_faults: count(memory.major_page_faults),
+        rootfs_bytes: count(layer.used_bytes),
+        rootfs_inodes: count(layer.inodes_used),
     })
 }
 

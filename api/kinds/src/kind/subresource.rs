@@ -29,7 +29,7 @@ pub enum Subresource {
     Attach,
     /// Pod: connect to its TCP ports, over an upgraded connection.
     PortForward,
-    /// Pod and Service: pass an HTTP request on to a pod.
+    /// Pod, Service and Node: pass an HTTP request on to a pod or a node.
     Proxy,
 }
 
@@ -79,6 +79,7 @@ impl Subresource {
             Self::Attach => Some(("", "v1", "PodAttachOptions")),
             Self::PortForward => Some(("", "v1", "PodPortForwardOptions")),
             Self::Proxy if of == "Service" => Some(("", "v1", "ServiceProxyOptions")),
+            Self::Proxy if of == "Node" => Some(("", "v1", "NodeProxyOptions")),
             Self::Proxy => Some(("", "v1", "PodProxyOptions")),
         }
     }

@@ -19,7 +19,7 @@ pub static KIND: KindRow = KindRow {
     short_names: &["no"],
     namespaced: false,
     nature: Nature::Observed,
-    subresources: &[Subresource::Status],
+    subresources: &[Subresource::Proxy, Subresource::Status],
     schema: "io.k8s.api.core.v1.Node",
     columns: COLUMNS,
     selectable: &["spec.unschedulable"],
