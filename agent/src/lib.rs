@@ -10,6 +10,7 @@ pub mod network;
 pub mod node;
 pub mod objects;
 pub mod pods;
+pub mod resources;
 mod run;
 pub mod runtime;
 pub mod session;

@@ -236,8 +236,11 @@ impl Agent {
             objects: Objects::default(),
             tokens: Default::default(),
             facts: NodeFacts {
-                cgroup_parent: names.cgroup_parent(),
-                memory_bytes: machine.memory_bytes,
+                resources: crate::resources::NodeResources {
+                    cgroup_root: names.cgroup_parent(),
+                    memory_bytes: machine.memory_bytes,
+                    cgroup_v2: features.cgroup_v2,
+                },
                 features,
                 network: network.for_pods(),
             },

@@ -5,39 +5,19 @@ mod security;
 use std::collections::HashMap;
 
 use k8s_cri::v1 as cri;
-use types::pod::{Container, Pod, ResourceRequirements};
-use types::quantity::Quantity;
+use types::pod::{Container, Pod};
 
 use super::features::NodeFeatures;
 use super::*;
 use crate::runtime::observed::spec_hash;
 use crate::volumes;
 
-pub const CPU_PERIOD_US: i64 = 100_000;
-
 /// What of the node goes into a pod's configuration.
 #[derive(Debug, Clone)]
 pub struct NodeFacts {
-    /// `/reckon-1a2b3c4d`.
-    pub cgroup_parent: String,
-    pub memory_bytes: i64,
+    pub resources: crate::resources::NodeResources,
     pub features: NodeFeatures,
     pub network: crate::network::pod_network::PodNetwork,
-}
-
-/// The parent of the cgroups of the pod's sandbox and containers.
-pub fn pod_cgroup(pod: &Pod, node: &NodeFacts) -> String {
-    format!("{}/pod{}", node.cgroup_parent, pod.metadata.uid)
-}
-
-/// The CPU limit as microseconds of each period, no less than the kernel's minimum.
-pub fn cpu_quota_us(resources: &ResourceRequirements) -> Option<i64> {
-    let milli = resources
-        .limits
-        .get("cpu")
-        .map(Quantity::milli_value)
-        .filter(|milli| *milli > 0)?;
-    Some(milli.saturating_mul(CPU_PERIOD_US / 1000).max(1_000))
 }
 
 /// `log_directory` is the pod's own.
@@ -70,7 +50,7 @@ pub fn sandbox(
         labels: labels(pod),
         annotations: pod.metadata.annotations.clone().into_iter().collect(),
         linux: Some(cri::LinuxPodSandboxConfig {
-            cgroup_parent: pod_cgroup(pod, node),
+            cgroup_parent: node.resources.cgroup_parent(pod),
             security_context: Some(security::sandbox(pod, &node.features)),
             sysctls: spec
                 .security_context
@@ -150,7 +130,7 @@ pub fn container(
         stdin_once: spec.stdin_once,
         tty: spec.tty,
         linux: Some(cri::LinuxContainerConfig {
-            resources: Some(resources(pod, &spec.resources, node)),
+            resources: Some(node.resources.for_container(pod, spec)),
             security_context: Some(security::container(
                 pod,
                 spec,
@@ -217,43 +197,6 @@ fn port_mappings(pod: &Pod) -> Vec<cri::PortMapping> {
         .collect()
 }
 
-/// Kubernetes: a request is a share, a limit a quota of each 100 ms.
-fn resources(
-    pod: &Pod,
-    asked: &ResourceRequirements,
-    node: &NodeFacts,
-) -> cri::LinuxContainerResources {
-    let cpu_request = asked.request("cpu").map_or(0, Quantity::milli_value);
-    let memory_request = asked.request("memory").map_or(0, Quantity::value);
-    let quota = cpu_quota_us(asked).unwrap_or(0);
-    cri::LinuxContainerResources {
-        cpu_period: if quota > 0 { CPU_PERIOD_US } else { 0 },
-        cpu_quota: quota,
-        cpu_shares: (cpu_request * 1024 / 1000).clamp(2, 262_144),
-        memory_limit_in_bytes: asked.limits.get("memory").map_or(0, Quantity::value),
-        oom_score_adj: oom_score_adj(pod, memory_request, node.memory_bytes),
-        // The OOM killer ends all processes of a container, so that none is left half working.
-        unified: if node.features.cgroup_v2 {
-            HashMap::from([("memory.oom.group".to_owned(), "1".to_owned())])
-        } else {
-            HashMap::new()
-        },
-        ..Default::default()
-    }
-}
-
-/// Kubernetes: Node out of memory behavior. Guaranteed −997, BestEffort 1000, else by its request's part of the memory.
-fn oom_score_adj(pod: &Pod, memory_request: i64, memory_bytes: i64) -> i64 {
-    match pod.status.qos_class.as_str() {
-        _ if pod.spec.priority_class_name == "system-node-critical" => -997,
-        "Guaranteed" => -997,
-        "BestEffort" => 1000,
-        _ if memory_bytes <= 0 => 999,
-        _ => (1000 - 1000 * i128::from(memory_request) / i128::from(memory_bytes)).clamp(3, 999)
-            as i64,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -261,70 +204,9 @@ mod tests {
 
     fn node() -> NodeFacts {
         NodeFacts {
-            cgroup_parent: "/reckon-x".into(),
-            memory_bytes: 1000 << 20,
+            resources: Default::default(),
             features: NodeFeatures::default(),
             network: Default::default(),
-        }
-    }
-
-    fn check(
-        requests: serde_json::Value,
-        limits: serde_json::Value,
-        qos: &str,
-        expected: (i64, i64, i64, i64),
-    ) {
-        let pod = Pod::parse(&json!({
-            "metadata": {"name": "p", "uid": "u"}, "status": {"qosClass": qos},
-            "spec": {"containers": [{"name": "c", "resources": {"requests": requests, "limits": limits}}]},
-        }))
-        .unwrap();
-        let found = resources(&pod, &pod.spec.containers[0].resources, &node());
-        assert_eq!(
-            (
-                found.cpu_shares,
-                found.cpu_quota,
-                found.memory_limit_in_bytes,
-                found.oom_score_adj
-            ),
-            expected,
-            "{pod:?}"
-        );
-    }
-
-    #[test]
-    fn resources_become_cgroup_numbers() {
-        check(json!({}), json!({}), "BestEffort", (2, 0, 0, 1000));
-        check(
-            json!({"cpu": "500m", "memory": "100Mi"}),
-            json!({}),
-            "Burstable",
-            (512, 0, 0, 900),
-        );
-        check(
-            json!({}),
-            json!({"cpu": "2", "memory": "64Mi"}),
-            "Guaranteed",
-            (2048, 200_000, 64 << 20, -997),
-        );
-        check(
-            json!({"cpu": "1m"}),
-            json!({"cpu": "1m"}),
-            "Burstable",
-            (2, 1_000, 0, 999),
-        );
-    }
-
-    #[test]
-    fn oom_kills_take_the_whole_container_under_cgroup_v2() {
-        for (cgroup_v2, expected) in [(false, None), (true, Some("1"))] {
-            let mut node = node();
-            node.features.cgroup_v2 = cgroup_v2;
-            let found = resources(&Pod::default(), &ResourceRequirements::default(), &node);
-            assert_eq!(
-                found.unified.get("memory.oom.group").map(String::as_str),
-                expected
-            );
         }
     }
 
@@ -345,7 +227,7 @@ mod tests {
         assert_eq!(config.port_mappings.len(), 1);
         assert_eq!(config.labels["io.kubernetes.pod.uid"], "u");
         let linux = config.linux.unwrap();
-        assert_eq!(linux.cgroup_parent, "/reckon-x/podu");
+        assert!(linux.cgroup_parent.ends_with("/podu"));
         let context = linux.security_context.unwrap();
         assert_eq!(context.supplemental_groups, [7]);
         assert_eq!(

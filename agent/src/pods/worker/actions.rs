@@ -212,6 +212,8 @@ impl ActionRunner {
         let marker = self.dirs.limits_marker();
         std::fs::write(&marker, "")
             .map_err(|error| RuntimeError::Failed(format!("{}: {error}", marker.display())))?;
+        let cgroup = pod_cgroup::create(&self.context, &self.pod).await;
+        cgroup.map_err(RuntimeError::Failed)?;
         self.context.runtime.run_sandbox(config).await?;
         let observed = self.context.runtime.observe(&self.pod.metadata.uid).await?;
         let newest = observed
@@ -312,11 +314,11 @@ impl ActionRunner {
 
     async fn clean_up(&mut self) -> Outcome {
         let (dirs, logs) = (self.dirs.clone(), self.log_dir());
-        let cgroup = configs::pod_cgroup(&self.pod, &self.context.facts);
+        let (context, pod) = (self.context.clone(), self.pod.clone());
         let cleaned = tokio::task::spawn_blocking(move || {
             volumes::clean_up(&dirs)?;
             remove_logs(&logs);
-            pod_cgroup::remove(&cgroup);
+            pod_cgroup::remove(&context, &pod);
             Ok::<_, volumes::VolumeError>(())
         })
         .await;

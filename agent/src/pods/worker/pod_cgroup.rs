@@ -1,30 +1,48 @@
-//! Applies `spec.resources.limits` to the pod's cgroup, which CRI leaves to its caller. The runtime creates the cgroup with the sandbox.
+//! Applies `spec.resources.limits` to the pod's cgroup, which CRI leaves to its caller.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::runtime::configs::{CPU_PERIOD_US, NodeFacts, cpu_quota_us, pod_cgroup};
+use super::NodeContext;
+use crate::resources::{CPU_PERIOD_US, cpu_quota_us};
 use types::pod::Pod;
 use types::quantity::Quantity;
 
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
-/// The error names the field.
-pub(super) fn apply_limits(pod: &Pod, node: &NodeFacts) -> Result<(), String> {
-    for (resource, file, value) in limit_files(pod, &pod_cgroup(pod, node), node.features.cgroup_v2)
-    {
-        fs::write(&file, value).map_err(|error| {
-            format!(
-                "spec.resources.limits[{resource}]: failed to write {}: {error}",
-                file.display()
-            )
-        })?;
+/// The order of an in-place resize: the pod's limits rise before those of its containers, and fall after them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ResizeStep {
+    BeforeContainers,
+    AfterContainers,
+}
+
+/// Creates the pod's cgroup with its limits. Idempotent.
+pub(super) async fn create(context: &NodeContext, pod: &Pod) -> Result<(), String> {
+    let node = &context.facts.resources;
+    for (resource, file, value) in limit_files(pod, &node.cgroup_parent(pod), node.cgroup_v2) {
+        fs::create_dir_all(file.parent().unwrap_or(&file))
+            .and_then(|()| fs::write(&file, value))
+            .map_err(|error| format!("spec.resources.limits[{resource}]: {error}"))?;
     }
     Ok(())
 }
 
+/// Gives the pod's cgroup the resources in `pod`. Idempotent.
+pub(super) async fn resize(
+    context: &NodeContext,
+    pod: &Pod,
+    step: ResizeStep,
+) -> Result<(), String> {
+    match step {
+        ResizeStep::BeforeContainers => Ok(()),
+        ResizeStep::AfterContainers => create(context, pod).await,
+    }
+}
+
 /// Removes the pod's cgroup, which must be empty, from the unified hierarchy or from each controller's.
-pub(super) fn remove(cgroup: &str) {
+pub(super) fn remove(context: &NodeContext, pod: &Pod) {
+    let cgroup = context.facts.resources.cgroup_parent(pod);
     let controllers = fs::read_dir(CGROUP_ROOT).into_iter().flatten().flatten();
     for hierarchy in controllers
         .map(|entry| entry.path())

@@ -6,7 +6,6 @@ use std::time::Duration;
 use super::{ActionRunner, Outcome};
 use crate::env::{self, Downward};
 use crate::pods::probes;
-use crate::pods::worker::pod_cgroup;
 use crate::runtime::{Image, configs};
 use crate::volumes;
 use types::pod::Container;
@@ -75,9 +74,6 @@ impl ActionRunner {
             )
         };
         self.check_user(spec, &image).map_err(config)?;
-        if self.dirs.limits_marker().exists() {
-            pod_cgroup::apply_limits(&self.pod, &self.context.facts).map_err(config)?;
-        }
         let downward = Downward {
             pod: &self.pod,
             pod_ips: &self.ips,
