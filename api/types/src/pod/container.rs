@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::{ResourceRequirements, RestartPolicy, SecurityContext, VolumeMount};
+use super::{ResourceRequirements, RestartPolicy, SecurityContext, VolumeDevice, VolumeMount};
 use crate::quantity::Quantity;
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -18,6 +18,7 @@ pub struct Container {
     pub ports: Vec<ContainerPort>,
     pub resources: ResourceRequirements,
     pub volume_mounts: Vec<VolumeMount>,
+    pub volume_devices: Vec<VolumeDevice>,
     pub liveness_probe: Option<Probe>,
     pub readiness_probe: Option<Probe>,
     pub startup_probe: Option<Probe>,
@@ -125,6 +126,17 @@ pub struct EnvSource {
     pub resource_field_ref: Option<ResourceFieldRef>,
     pub config_map_key_ref: Option<KeyRef>,
     pub secret_key_ref: Option<KeyRef>,
+    pub file_key_ref: Option<FileKeyRef>,
+}
+
+/// A variable in a file of an emptyDir volume (KEP-3721).
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FileKeyRef {
+    pub volume_name: String,
+    pub path: String,
+    pub key: String,
+    pub optional: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]

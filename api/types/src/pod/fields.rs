@@ -57,7 +57,7 @@ impl Fields {
         Self(&[("metadata", NAME), ("spec", SPEC), ("status", ALL)])
     };
 
-    /// `spec.nodeName`, and the input of `PodSpec::references` and `Volume::claim_name`.
+    /// `spec.nodeName`, `spec.runtimeClassName`, and the input of `PodSpec::references` and `Volume::claim_name`.
     pub const REFERENCES: Self = {
         const NAME: Fields = Fields(&[("name", ALL), ("secretName", ALL)]);
         const SOURCE: Fields = Fields(&[("configMap", NAME), ("secret", NAME)]);
@@ -84,6 +84,7 @@ impl Fields {
             ("initContainers", CONTAINER),
             ("ephemeralContainers", CONTAINER),
             ("imagePullSecrets", NAME),
+            ("runtimeClassName", ALL),
         ]);
         Self(&[("spec", SPEC)])
     };

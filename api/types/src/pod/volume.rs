@@ -18,6 +18,14 @@ pub struct VolumeMount {
     pub recursive_read_only: String,
 }
 
+/// A claim with `volumeMode: Block`, as a device of a container.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct VolumeDevice {
+    pub name: String,
+    pub device_path: String,
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Volume {
@@ -31,6 +39,8 @@ pub struct Volume {
     pub downward_api: Option<DownwardVolume>,
     pub persistent_volume_claim: Option<ClaimVolume>,
     pub ephemeral: Option<EphemeralVolume>,
+    pub image: Option<Box<ImageVolume>>,
+    pub nfs: Option<Box<NfsVolume>>,
     pub gce_persistent_disk: Option<Box<Disk>>,
     pub aws_elastic_block_store: Option<Box<Disk>>,
     pub iscsi: Option<Box<Disk>>,
@@ -58,6 +68,22 @@ pub struct ClaimVolume {
 /// A generic ephemeral volume (KEP-1698). Its claim is created from the template in the pod's JSON, and must be owned by the pod.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 pub struct EphemeralVolume {}
+
+/// The files of an OCI image, read-only (KEP-4639).
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ImageVolume {
+    pub reference: String,
+    pub pull_policy: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct NfsVolume {
+    pub server: String,
+    pub path: String,
+    pub read_only: bool,
+}
 
 /// The identity of a network disk that a pod names directly.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
