@@ -3,6 +3,7 @@
 //! `session` talks to a server, `pods` plans and runs each pod with `runtime`, `volumes` and `network`, and `run` wires them together.
 //! `simulated` speaks the same protocol without running anything. This package knows nothing of the log or the reconcilers.
 
+pub mod admission;
 mod cloud;
 pub mod env;
 pub mod images;

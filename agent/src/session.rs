@@ -209,6 +209,7 @@ impl Session {
             last_epoch: self.seen.epoch,
             cluster_id: self.seen.cluster_id.clone(),
             serves_tunnels: true,
+            wants_own_node: !simulated,
             lineage: Some(self.seen.lineage()),
         }
     }

@@ -161,6 +161,7 @@ pub struct PodSpec {
     pub affinity: Affinity,
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
     pub tolerations: Vec<Toleration>,
+    pub os: Option<PodOs>,
 }
 
 impl PodSpec {

@@ -227,7 +227,7 @@ fn resources_of(name: &str) -> Vec<String> {
 }
 
 /// Whether a container's resource is provided by a device: `example.com/gpu`, or the implicit name of a DeviceClass.
-fn is_extended(name: &str) -> bool {
+pub fn is_extended(name: &str) -> bool {
     name.starts_with(devices::IMPLICIT_PREFIX)
         || (name.contains('/') && !name.contains("kubernetes.io/"))
 }

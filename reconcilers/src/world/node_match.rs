@@ -1,7 +1,6 @@
 //! Whether a pod's node selector, required node affinity and tolerations accept a node. The scheduler and controllers share these rules.
 
 use super::{CachedObject, Node, NodeTerm, PodTemplate, Taint, Toleration};
-use types::selector::Labels;
 
 impl PodTemplate {
     /// Whether the node matches `nodeSelector` and the required node affinity.
@@ -33,14 +32,5 @@ impl PodTemplate {
 
 /// Whether all requirements of a term hold. An empty term matches no node.
 pub fn term_holds(term: &NodeTerm, node: &CachedObject) -> bool {
-    if term.match_expressions.is_empty() && term.match_fields.is_empty() {
-        return false;
-    }
-    term.match_expressions
-        .iter()
-        .all(|requirement| requirement.matches(node.meta.labels.label(&requirement.key)))
-        && term.match_fields.iter().all(|requirement| {
-            let field = (&*requirement.key == "metadata.name").then_some(&node.object.key.name);
-            requirement.matches(field.map(|name| name.as_str()))
-        })
+    term.matches(&node.object.key.name, &node.meta.labels)
 }

@@ -19,7 +19,7 @@ pub mod node_restriction;
 mod overlay;
 mod param_access;
 mod plugin;
-mod pod_references;
+pub mod pod_references;
 mod pod_resize;
 mod pod_security;
 mod pod_topology_labels;

@@ -38,7 +38,7 @@ fn names(pod: &Value, is_wanted: fn(&Reference) -> bool) -> bool {
 }
 
 /// The first resource that the pod names, in Kubernetes' words.
-pub(super) fn named_resource(pod: &Value) -> Option<&'static str> {
+pub fn named_resource(pod: &Value) -> Option<&'static str> {
     let spec = &pod["spec"];
     if !text(&spec["serviceAccountName"]).is_empty() {
         Some("serviceaccounts")

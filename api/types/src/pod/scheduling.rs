@@ -3,7 +3,13 @@
 use serde::Deserialize;
 
 use crate::Text;
-use crate::selector::{LabelSelector, Requirement};
+use crate::selector::{LabelSelector, Labels, Requirement};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct PodOs {
+    pub name: String,
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
@@ -42,6 +48,17 @@ pub struct NodeTerm {
     pub match_expressions: Vec<Requirement>,
     /// The only supported field is `metadata.name`.
     pub match_fields: Vec<Requirement>,
+}
+
+impl NodeTerm {
+    pub fn matches<'a>(&self, node_name: &str, labels: impl Labels<'a>) -> bool {
+        let label_holds = |one: &Requirement| one.matches(labels.label(&one.key));
+        let field_holds =
+            |one: &Requirement| one.matches((one.key == "metadata.name").then_some(node_name));
+        !(self.match_expressions.is_empty() && self.match_fields.is_empty())
+            && self.match_expressions.iter().all(label_holds)
+            && self.match_fields.iter().all(field_holds)
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]

@@ -1,0 +1,126 @@
+//! Admission on the node, as the kubelet does it: whether a new pod, or a resize, fits beside the pods that are already admitted.
+//!
+//! The scheduler checks the same, but it can be bypassed (`nodeName`, static pods) or lose a race.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use types::pod::Pod;
+use types::resources::Resources;
+
+/// The priority of `system-cluster-critical`.
+pub const CRITICAL_PRIORITY: i64 = 2_000_000_000;
+
+/// Why a pod may not run on this node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rejection {
+    pub reason: String,
+    pub message: String,
+}
+
+impl Rejection {
+    pub fn new(reason: impl Into<String>, message: impl Into<String>) -> Self {
+        Self {
+            reason: reason.into(),
+            message: message.into(),
+        }
+    }
+}
+
+/// Runs in the node loop for each new pod, so it must not block or call [`Admission`].
+pub type Check = Box<dyn Fn(&Pod) -> Result<(), Rejection> + Send + Sync>;
+
+/// The answer to a resize, with the message of the condition `PodResizePending`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fit {
+    Fits,
+    /// It fits once other pods have gone.
+    Deferred(String),
+    /// It does not fit on the empty node either.
+    Infeasible(String),
+}
+
+#[derive(Default)]
+pub struct Admission(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    checks: Vec<Check>,
+    /// As the agent reports it.
+    allocatable: Resources,
+    /// The pods that hold resources, by uid, with the requests that they were granted.
+    admitted: BTreeMap<String, Arc<Pod>>,
+}
+
+impl Admission {
+    pub fn add_check(&self, check: Check) {
+        self.lock().checks.push(check);
+    }
+
+    /// The admitted pods that have not ended.
+    pub fn active(&self) -> Vec<Arc<Pod>> {
+        self.lock().admitted.values().cloned().collect()
+    }
+
+    /// Grants an admitted pod the requests that `pod` has, if they fit. A request that does not grow always fits.
+    pub fn resize(&self, pod: &Pod) -> Fit {
+        let mut state = self.lock();
+        let uid = &pod.metadata.uid;
+        let Some(granted) = state.admitted.get(uid).map(|held| held.spec.requests()) else {
+            return Fit::Fits;
+        };
+        let (wanted, used) = (pod.spec.requests(), state.used_without(uid));
+        let mut deferred = None;
+        for name in ["cpu", "memory"] {
+            let (requested, used) = (wanted.get(name), used.get(name));
+            let capacity = state.allocatable.get(name);
+            if requested <= granted.get(name) {
+                continue;
+            }
+            if requested > capacity {
+                return Fit::Infeasible(format!(
+                    "Node didn't have enough capacity: {name}, requested: {requested}, capacity: {capacity}"
+                ));
+            }
+            if requested > capacity.saturating_sub(used) {
+                deferred.get_or_insert(format!(
+                    "Node didn't have enough resource: {name}, requested: {requested}, used: {used}, capacity: {capacity}"
+                ));
+            }
+        }
+        if let Some(message) = deferred {
+            return Fit::Deferred(message);
+        }
+        state.admitted.insert(uid.clone(), Arc::new(pod.clone()));
+        Fit::Fits
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn used_without(&self, uid: &str) -> Resources {
+        let mut used = Resources::default();
+        for (_, pod) in self.admitted.iter().filter(|(other, _)| *other != uid) {
+            used.add(&pod.spec.requests());
+        }
+        used
+    }
+}
+
+/// Whether the pod comes from a manifest on this node.
+pub fn is_static(pod: &Pod) -> bool {
+    is_static_uid(&pod.metadata.uid)
+}
+
+/// A static pod's uid is 32 hexadecimal digits, whereas the API's have dashes. Unlike an annotation, no API client can choose it.
+pub fn is_static_uid(uid: &str) -> bool {
+    uid.len() == 32 && uid.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// A critical pod may preempt others, and is not evicted under pressure.
+pub fn is_critical(pod: &Pod) -> bool {
+    is_static(pod) || pod.spec.priority >= CRITICAL_PRIORITY
+}
