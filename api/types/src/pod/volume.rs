@@ -1,5 +1,7 @@
 //! A pod's volumes and its containers' mounts of them.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -41,6 +43,7 @@ pub struct Volume {
     pub ephemeral: Option<EphemeralVolume>,
     pub image: Option<Box<ImageVolume>>,
     pub nfs: Option<Box<NfsVolume>>,
+    pub csi: Option<Box<CsiVolume>>,
     pub gce_persistent_disk: Option<Box<Disk>>,
     pub aws_elastic_block_store: Option<Box<Disk>>,
     pub iscsi: Option<Box<Disk>>,
@@ -68,6 +71,16 @@ pub struct ClaimVolume {
 /// A generic ephemeral volume (KEP-1698). Its claim is created from the template in the pod's JSON, and must be owned by the pod.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 pub struct EphemeralVolume {}
+
+/// An inline CSI volume, which lives as long as its pod. The server resolves its Secret.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct CsiVolume {
+    pub driver: String,
+    pub read_only: bool,
+    pub fs_type: String,
+    pub volume_attributes: BTreeMap<String, String>,
+}
 
 /// The files of an OCI image, read-only (KEP-4639).
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
