@@ -231,6 +231,7 @@ impl Agent {
             NodeFeatures::detect(&runtime.status().await?, containerd.snapshotter(), &data);
         let context = Arc::new(NodeContext {
             runtime,
+            runtime_name: "containerd".to_owned(),
             archives: tokio::sync::Mutex::new(importer),
             outbox: Outbox::default(),
             objects: Objects::default(),

@@ -11,7 +11,7 @@ use types::pod::{self, Pod, RestartPolicy};
 
 use crate::Timestamp;
 use crate::runtime::observed::{Container, Observed, Sandbox, State, spec_hash};
-pub use memory::{Memory, Problem, TargetState, Verdict};
+pub use memory::{Failure, Memory, Problem, TargetState, Verdict};
 
 /// The wait before a container's second restart; doubles with each.
 pub const BACKOFF_FIRST_S: u32 = 10;
@@ -89,11 +89,11 @@ pub fn plan(input: &Input<'_>) -> Plan {
                 .clamp(0, i64::from(u32::MAX)) as u32;
             input.tear_down(grace_s.saturating_sub(elapsed), true)
         }
-        TargetState::Run if input.memory.eviction.is_some() => input.evict(),
-        TargetState::Run if input.memory.ended || input.memory.deadline_exceeded => {
-            input.tear_down(input.pod.grace_s(), false)
-        }
-        TargetState::Run => input.run(),
+        TargetState::Run => match &input.memory.failure {
+            Some(failure) => input.fail(failure),
+            None if input.memory.ended => input.tear_down(input.pod.grace_s(), false),
+            None => input.run(),
+        },
     }
 }
 

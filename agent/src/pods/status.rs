@@ -50,9 +50,9 @@ pub fn pod_status(input: &Input<'_>, host_ip: &str, before: &Value) -> Value {
         .collect();
     let phase = phase(input, &inits, &mains, before);
     status.insert("phase".into(), json!(phase));
-    if let Some((reason, message)) = input.memory.failure() {
-        status.insert("reason".into(), json!(reason));
-        status.insert("message".into(), json!(message));
+    if let Some(failure) = &input.memory.failure {
+        status.insert("reason".into(), json!(failure.reason));
+        status.insert("message".into(), json!(failure.message));
     }
     if let Some(generation) = input.pod.metadata.generation {
         status.insert("observedGeneration".into(), json!(generation));
@@ -93,7 +93,7 @@ fn phase(input: &Input<'_>, inits: &[Value], mains: &[Value], before: &Value) ->
         Some("Failed") => return "Failed",
         _ => {}
     }
-    if input.memory.failure().is_some() {
+    if input.memory.failure.is_some() {
         return "Failed";
     }
     for (spec, status) in input.pod.spec.init_containers.iter().zip(inits) {
@@ -293,7 +293,7 @@ fn container_status(input: &Input<'_>, spec: &pod::Container, init: bool) -> Val
     let ready = match latest {
         // An init container is ready once it has ended well.
         Some(latest) if once => latest.state == State::Exited && latest.exit_code == 0,
-        Some(latest) => input.is_ready(spec, latest) && input.memory.failure().is_none(),
+        Some(latest) => input.is_ready(spec, latest) && input.memory.failure.is_none(),
         None => false,
     };
     let mut status = json!({

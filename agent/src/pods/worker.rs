@@ -3,6 +3,7 @@
 //! A deletion interrupts slow steps: an image pull, a hook, a grace period. All decisions are the planner's.
 
 mod actions;
+mod context;
 mod events;
 mod eviction;
 mod handle;
@@ -12,8 +13,7 @@ mod probing;
 mod token_refresh;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -23,19 +23,15 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::env::Downward;
-use crate::images::Importer;
-use crate::objects::Objects;
-use crate::pods::plan::{self, Input, Memory, TargetState};
+use crate::pods::plan::{self, Failure, Input, Memory, TargetState};
 use crate::pods::probes::{self, ProbeResult};
 use crate::pods::status;
-use crate::runtime::ContainerRuntime;
-use crate::runtime::configs::NodeFacts;
 use crate::runtime::logs;
 use crate::runtime::observed::{Observed, State};
-use crate::session::outbox::Outbox;
-use crate::tokens::{PodTokens, TokenClient};
+use crate::tokens::PodTokens;
 use crate::volumes::{self, PodDirs};
-use crate::{Timestamp, WallClock, proto};
+use crate::{Timestamp, proto};
+pub use context::{NodeContext, View};
 use handle::Desired;
 pub use handle::Handle;
 use types::pod::Pod;
@@ -45,47 +41,29 @@ const RUNTIME_RETRY: Duration = Duration::from_secs(1);
 /// How often a pod that waits for the node's network checks it again.
 const NETWORK_RETRY: Duration = Duration::from_millis(250);
 
-/// What all workers of a node share.
-pub struct NodeContext {
-    pub runtime: Arc<dyn ContainerRuntime>,
-    /// Where images come from without a registry.
-    pub archives: tokio::sync::Mutex<Importer>,
-    pub outbox: Outbox,
-    pub objects: Objects,
-    pub tokens: TokenClient,
-    pub facts: NodeFacts,
-    pub host_ip: String,
-    pub allocatable_cpu_milli: i64,
-    pub allocatable_memory: i64,
-    pub pods_dir: PathBuf,
-    pub local_volumes: volumes::LocalVolumes,
-    pub logs_dir: PathBuf,
-    pub wall_clock: WallClock,
-    /// What log readers ask: by pod uid.
-    pub views: Mutex<BTreeMap<String, Arc<View>>>,
-}
-
-impl NodeContext {
-    pub fn now(&self) -> Timestamp {
-        (self.wall_clock)()
-    }
-}
-
-/// A pod as it was last observed.
-pub struct View {
-    pub pod: Arc<Pod>,
-    pub observed: Observed,
-    pub status: Value,
-}
-
 /// Starts a pod's worker. The task ends when nothing of the pod is left.
 pub fn spawn(
     context: Arc<NodeContext>,
     pod: Pod,
     revision: u64,
 ) -> (Handle, tokio::task::JoinHandle<()>) {
-    let pod = Arc::new(pod);
-    let handle = Handle::new(pod.clone(), revision);
+    start(context, Handle::new(Arc::new(pod), revision))
+}
+
+/// Starts the worker of a pod that the node has rejected. None of its containers starts.
+pub fn spawn_failed(
+    context: Arc<NodeContext>,
+    pod: Pod,
+    revision: u64,
+    failure: Failure,
+) -> (Handle, tokio::task::JoinHandle<()>) {
+    let handle = Handle::new(Arc::new(pod), revision);
+    handle.fail(failure);
+    start(context, handle)
+}
+
+fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::JoinHandle<()>) {
+    let pod = handle.pod();
     let (findings, found) = mpsc::channel(probes::VERDICT_QUEUE);
     let uid = pod.metadata.uid.clone();
     let now = context.now();
@@ -102,13 +80,7 @@ pub fn spawn(
         memory: Memory {
             start_time: started,
             ended,
-            deadline_exceeded: ended && pod.raw_status["reason"] == "DeadlineExceeded",
-            eviction: (ended && pod.raw_status["reason"] == "Evicted").then(|| {
-                pod.raw_status["message"]
-                    .as_str()
-                    .unwrap_or_default()
-                    .to_owned()
-            }),
+            failure: Failure::reported(&pod.raw_status).filter(|_| ended),
             ..Memory::default()
         },
         reported: pod.raw_status.clone(),
@@ -183,7 +155,14 @@ impl Worker {
             self.watch_storage();
             self.watch_tokens();
             let now = self.context.now();
-            self.memory.deadline_exceeded |= self.deadline_passed(now);
+            if !self.memory.ended {
+                self.memory.failure = self
+                    .memory
+                    .failure
+                    .take()
+                    .or(self.desired.failure.clone())
+                    .or(self.deadline_passed(now).then(Failure::deadline_exceeded));
+            }
             let mut plan = plan::plan(&self.input(now));
             if plan.ended && !self.memory.ended {
                 self.memory.ended = true;
@@ -376,6 +355,7 @@ impl Worker {
         }
         let view = View {
             pod: self.desired.pod.clone(),
+            handle: self.handle.clone(),
             observed: self.observed.clone(),
             status: self.reported.clone(),
         };

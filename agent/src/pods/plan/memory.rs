@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value;
+
 use crate::Timestamp;
 
 /// What probes have found of one running container. Filled in by `probes`, by container id.
@@ -57,23 +59,58 @@ pub struct Memory {
     pub hooked: BTreeSet<String>,
     /// It has ended once, and never starts again.
     pub ended: bool,
-    pub deadline_exceeded: bool,
-    /// The message of the pod's eviction.
-    pub eviction: Option<String>,
+    /// Why the node has ended the pod.
+    pub failure: Option<Failure>,
     /// Names the restricting fields that this node cannot enforce. The pod gets no new sandbox.
     pub unsupported: Option<String>,
 }
 
-impl Memory {
-    /// The reason and message, if the node has failed the pod.
-    pub fn failure(&self) -> Option<(&'static str, &str)> {
-        match &self.eviction {
-            Some(message) => Some(("Evicted", message)),
-            None => self.deadline_exceeded.then_some((
-                "DeadlineExceeded",
-                "Pod was active on the node longer than the specified deadline",
-            )),
+/// Why the node ends a pod: an eviction, a deadline, a rejection or a shutdown.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Failure {
+    /// For `status.reason`.
+    pub reason: String,
+    pub message: String,
+    /// Caps the pod's own grace period.
+    pub max_grace_s: Option<u32>,
+    /// The pod gets the condition `DisruptionTarget`.
+    pub disruption: bool,
+    /// Its containers, logs and volumes are removed once it has stopped.
+    pub free_disk: bool,
+}
+
+impl Failure {
+    /// An eviction for exceeding a storage limit. The grace is short, because the pod must stop filling the disk.
+    pub fn evicted(message: String) -> Self {
+        Failure {
+            reason: "Evicted".to_owned(),
+            message,
+            max_grace_s: Some(1),
+            disruption: false,
+            free_disk: true,
         }
+    }
+
+    pub fn deadline_exceeded() -> Self {
+        Failure {
+            reason: "DeadlineExceeded".to_owned(),
+            message: "Pod was active on the node longer than the specified deadline".to_owned(),
+            ..Failure::default()
+        }
+    }
+
+    /// The failure that an ended pod's status records.
+    pub fn reported(status: &Value) -> Option<Self> {
+        let reason = status["reason"].as_str()?;
+        let message = status["message"].as_str().unwrap_or_default().to_owned();
+        Some(match reason {
+            "Evicted" => Failure::evicted(message),
+            _ => Failure {
+                reason: reason.to_owned(),
+                message,
+                ..Failure::default()
+            },
+        })
     }
 }
 

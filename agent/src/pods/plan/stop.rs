@@ -1,9 +1,6 @@
 //! Plans the end of a pod that is deleted, has ended or is evicted.
 
-use super::{Action, Container, Input, Plan, Sandbox, State, Stop};
-
-/// An evicted pod must stop filling the disk.
-const EVICTION_GRACE_S: u32 = 1;
+use super::{Action, Container, Failure, Input, Plan, Sandbox, State, Stop};
 
 impl Input<'_> {
     fn is_sidecar(&self, name: &str) -> bool {
@@ -39,10 +36,11 @@ impl Input<'_> {
             .collect()
     }
 
-    /// Stops the pod, and then frees its disk space. Its object stays, with the last status.
-    pub(super) fn evict(&self) -> Plan {
-        let mut plan = self.tear_down(EVICTION_GRACE_S, false);
-        if plan.actions.is_empty() && !self.observed.sandboxes.is_empty() {
+    /// Stops the pod, and then frees its disk space if the failure asks for that. Its object stays, with the last status.
+    pub(super) fn fail(&self, failure: &Failure) -> Plan {
+        let grace_s = failure.max_grace_s.unwrap_or(u32::MAX);
+        let mut plan = self.tear_down(grace_s.min(self.pod.grace_s()), false);
+        if failure.free_disk && plan.actions.is_empty() && !self.observed.sandboxes.is_empty() {
             // The files go first: once the sandboxes are gone, nothing shows that work is left.
             plan.actions.push(Action::CleanUp);
             plan.actions.extend(self.tear_down(0, true).actions);

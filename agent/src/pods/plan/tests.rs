@@ -496,7 +496,7 @@ fn a_deadline_is_looked_for() {
     let spec = with(web(), "activeDeadlineSeconds", json!(160));
     check(spec.clone(), "s0+ web/0@s0=run", "again +60");
     let passed = Memory {
-        deadline_exceeded: true,
+        failure: Some(Failure::deadline_exceeded()),
         ..ready_memory()
     };
     check_with(

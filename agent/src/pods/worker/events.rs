@@ -69,7 +69,7 @@ impl Worker {
 
 impl NodeContext {
     /// `container`: its name, or empty for the pod as a whole.
-    pub(super) fn event(
+    pub fn event(
         &self,
         pod: &Pod,
         kind: &str,

@@ -6,6 +6,7 @@ use tokio::sync::Notify;
 use types::pod::Pod;
 
 use super::{NodeContext, spawn};
+use crate::pods::plan::Failure;
 
 /// A pod whose object was removed without having been deleted (by force, or while the agent was away) gets at most this grace.
 const REMOVED_GRACE_S: u32 = 30;
@@ -23,6 +24,12 @@ pub(super) struct Desired {
     pub refresh: bool,
     /// The pod is over a storage limit: the message of its eviction.
     pub eviction: Option<String>,
+    /// Why the node ends the pod.
+    pub failure: Option<Failure>,
+    /// The pod with the resources that the node has allocated. The worker sets it.
+    pub allocated: Arc<Pod>,
+    /// It has ended or is deleted, and no container runs. The worker sets it.
+    pub terminated: bool,
 }
 
 /// How the node tells a pod's worker what is wanted.
@@ -35,6 +42,9 @@ pub struct Handle {
 impl Handle {
     pub(super) fn new(pod: Arc<Pod>, revision: u64) -> Self {
         let desired = Desired {
+            allocated: pod.clone(),
+            terminated: has_ended(&pod),
+            failure: None,
             pod,
             revision,
             removed: None,
@@ -92,6 +102,22 @@ impl Handle {
         self.wake();
     }
 
+    /// Stops the pod and gives it the phase `Failed`. Only the first failure counts, and none for a pod that has ended.
+    pub fn fail(&self, failure: Failure) {
+        self.lock().failure.get_or_insert(failure);
+        self.wake();
+    }
+
+    /// Whether the pod has ended or is deleted, and none of its containers runs.
+    pub fn is_terminated(&self) -> bool {
+        self.lock().terminated
+    }
+
+    /// The pod with the resources that the node has allocated, which differ from its spec's while a resize is pending.
+    pub fn allocated(&self) -> Arc<Pod> {
+        self.lock().allocated.clone()
+    }
+
     /// A ConfigMap or Secret has changed.
     pub fn refresh(&self) {
         self.lock().refresh = true;
@@ -112,4 +138,11 @@ impl Handle {
             .lock()
             .expect("no holder of this lock can panic: it only moves values")
     }
+}
+
+pub(super) fn has_ended(pod: &Pod) -> bool {
+    matches!(
+        pod.raw_status["phase"].as_str(),
+        Some("Succeeded" | "Failed")
+    )
 }

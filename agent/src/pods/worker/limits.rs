@@ -1,7 +1,7 @@
 //! The worker's part in a pod's restrictions: reporting those that the node cannot enforce, and evicting for storage limits.
 
 use super::{Worker, eviction};
-use crate::pods::plan::TargetState;
+use crate::pods::plan::{Failure, TargetState};
 use crate::runtime::unsupported;
 
 impl Worker {
@@ -34,7 +34,7 @@ impl Worker {
             }
         } else if let Some(message) = self.desired.eviction.clone() {
             self.event("Warning", "Evicted", message.as_str(), "");
-            self.memory.eviction = Some(message);
+            self.memory.failure = Some(Failure::evicted(message));
         } else if self.storage_watch.is_none()
             && eviction::has_limits(&self.desired.pod)
             && self.dirs.limits_marker().exists()

@@ -16,36 +16,7 @@ struct Bench {
 fn bench() -> Bench {
     let dir = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::default());
-    let begin = Instant::now();
-    let context = Arc::new(NodeContext {
-        runtime: runtime.clone(),
-        archives: tokio::sync::Mutex::new(Importer::new(
-            dir.path().join("images"),
-            "ctr".into(),
-            dir.path().join("containerd.sock"),
-            "native",
-            dir.path().join("imported.json"),
-        )),
-        outbox: Outbox::default(),
-        objects: Objects::default(),
-        tokens: Default::default(),
-        facts: NodeFacts {
-            cgroup_parent: "/t".into(),
-            memory_bytes: 1 << 30,
-            features: Default::default(),
-            network: Default::default(),
-        },
-        host_ip: "192.0.2.1".into(),
-        allocatable_cpu_milli: 1000,
-        allocatable_memory: 1 << 30,
-        pods_dir: dir.path().join("pods"),
-        local_volumes: volumes::LocalVolumes::new(dir.path()),
-        logs_dir: dir.path().join("logs"),
-        wall_clock: Arc::new(move || {
-            Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()
-        }),
-        views: Mutex::default(),
-    });
+    let context = Arc::new(NodeContext::for_tests(runtime.clone(), dir.path()));
     Bench {
         runtime,
         context,

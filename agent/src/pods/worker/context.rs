@@ -1,0 +1,93 @@
+//! What the pod workers of a node share, and the view of each pod that they publish.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use serde_json::Value;
+use types::pod::Pod;
+
+use super::Handle;
+use crate::images::Importer;
+use crate::objects::Objects;
+use crate::runtime::ContainerRuntime;
+use crate::runtime::configs::NodeFacts;
+use crate::runtime::observed::Observed;
+use crate::session::outbox::Outbox;
+use crate::tokens::TokenClient;
+use crate::volumes::LocalVolumes;
+use crate::{Timestamp, WallClock};
+
+/// What all workers of a node share.
+pub struct NodeContext {
+    pub runtime: Arc<dyn ContainerRuntime>,
+    /// The scheme of container IDs in a status, such as `containerd`.
+    pub runtime_name: String,
+    /// Where images come from without a registry.
+    pub archives: tokio::sync::Mutex<Importer>,
+    pub outbox: Outbox,
+    pub objects: Objects,
+    pub tokens: TokenClient,
+    pub facts: NodeFacts,
+    pub host_ip: String,
+    pub allocatable_cpu_milli: i64,
+    pub allocatable_memory: i64,
+    pub pods_dir: PathBuf,
+    pub local_volumes: LocalVolumes,
+    pub logs_dir: PathBuf,
+    pub wall_clock: WallClock,
+    /// What log readers ask: by pod uid.
+    pub views: Mutex<BTreeMap<String, Arc<View>>>,
+}
+
+impl NodeContext {
+    pub fn now(&self) -> Timestamp {
+        (self.wall_clock)()
+    }
+}
+
+/// A pod as it was last observed.
+pub struct View {
+    /// With the resources that the node has allocated.
+    pub pod: Arc<Pod>,
+    pub handle: Handle,
+    pub observed: Observed,
+    pub status: Value,
+}
+
+#[cfg(test)]
+impl NodeContext {
+    /// A node with its files below `dir`, whose clock starts at the epoch and follows tokio's.
+    pub fn for_tests(runtime: Arc<dyn ContainerRuntime>, dir: &std::path::Path) -> Self {
+        let begin = tokio::time::Instant::now();
+        NodeContext {
+            runtime,
+            runtime_name: "containerd".into(),
+            archives: tokio::sync::Mutex::new(Importer::new(
+                dir.join("images"),
+                "ctr".into(),
+                dir.join("containerd.sock"),
+                "native",
+                dir.join("imported.json"),
+            )),
+            outbox: Outbox::default(),
+            objects: Objects::default(),
+            tokens: Default::default(),
+            facts: NodeFacts {
+                resources: Default::default(),
+                features: Default::default(),
+                network: Default::default(),
+            },
+            host_ip: "192.0.2.1".into(),
+            allocatable_cpu_milli: 1000,
+            allocatable_memory: 1 << 30,
+            pods_dir: dir.join("pods"),
+            local_volumes: LocalVolumes::new(dir),
+            logs_dir: dir.join("logs"),
+            wall_clock: Arc::new(move || {
+                Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()
+            }),
+            views: Mutex::default(),
+        }
+    }
+}
