@@ -77,6 +77,7 @@ impl Watcher {
             node_name: self.node_name.clone(),
             min_revision: *revision,
             cluster_id: session.cluster_id.clone(),
+            network_policies: false,
         };
         let Some(mut updates) = self.dialer.watch_cluster(request).await? else {
             return Ok(Ended::Unsupported);

@@ -12,6 +12,7 @@ pub mod field_error;
 pub mod json;
 pub mod local_volume;
 pub mod names;
+pub mod network_policy;
 pub mod pod;
 pub mod quantity;
 pub mod quota;

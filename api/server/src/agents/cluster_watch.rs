@@ -97,6 +97,7 @@ impl Feed {
             objects,
             revision: self.revision,
             synced: self.synced,
+            ..ClusterUpdate::default()
         })
     }
 }
