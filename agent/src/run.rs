@@ -233,6 +233,7 @@ impl Agent {
             runtime,
             runtime_name: "containerd".to_owned(),
             archives: tokio::sync::Mutex::new(importer),
+            admission: Default::default(),
             outbox: Outbox::default(),
             objects: Objects::default(),
             tokens: Default::default(),

@@ -33,6 +33,9 @@ pub use security::*;
 pub use status::*;
 pub use volume::*;
 
+/// Marks the API's copy of a static pod. Its value is the static pod's uid.
+pub const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
+
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Pod {

@@ -8,6 +8,7 @@ use serde_json::Value;
 use types::pod::Pod;
 
 use super::Handle;
+use crate::admission::Admission;
 use crate::images::Importer;
 use crate::objects::Objects;
 use crate::runtime::ContainerRuntime;
@@ -25,6 +26,7 @@ pub struct NodeContext {
     pub runtime_name: String,
     /// Where images come from without a registry.
     pub archives: tokio::sync::Mutex<Importer>,
+    pub admission: Admission,
     pub outbox: Outbox,
     pub objects: Objects,
     pub tokens: TokenClient,
@@ -70,6 +72,7 @@ impl NodeContext {
                 "native",
                 dir.join("imported.json"),
             )),
+            admission: Admission::default(),
             outbox: Outbox::default(),
             objects: Objects::default(),
             tokens: Default::default(),

@@ -4,7 +4,7 @@ use serde_json::Value;
 use types::json::{entries, items, text};
 use types::pod::{Pod, Reference};
 
-pub(super) const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
+pub(super) use types::pod::MIRROR_ANNOTATION;
 
 /// The volume types that need no API object, unless they name a Secret.
 const SELF_CONTAINED: &str = "awsElasticBlockStore azureDisk cephfs cinder downwardAPI emptyDir fc flexVolume flocker gcePersistentDisk \
