@@ -38,7 +38,7 @@ AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full quick test-release test-release-pgo build build-tests lint exchanges compatibility conformance release release-pgo \
-	package bench-log bench-network clean target packages-build packages-run packages-test packages-release sudo
+	package bench-log bench-network clean target packages-build packages-run packages-test packages-conformance packages-release sudo
 
 help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
@@ -48,7 +48,7 @@ help:
 	@echo "make build             build the program, target/debug/reckon"
 	@echo "make lint              formatting, clippy, and the linters of the scripts"
 	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
-	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test (see docs/compatibility.md)"
+	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/compatibility.md)"
 	@echo "make release           build the program for production, target/release/reckon"
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
 	@echo "make package           build a .deb and a tarball of the release build, in target/packages"
@@ -87,6 +87,7 @@ compatibility: build-tests packages-test sudo
 	@.ci/access-reviews $(RECKON)
 	@.ci/manifests $(RECKON)
 	@.ci/compatibility $(RECKON)
+	@PYTHONDONTWRITEBYTECODE=1 .ci/isolated python3 .ci/conformance_test.py
 
 lint: packages-build packages-test target
 	cargo fmt --all --check
@@ -105,7 +106,7 @@ exchanges: build packages-test
 	@.ci/exchanges $(RECKON)
 
 # Variables on make's command line reach the script through its environment.
-conformance: build packages-test sudo
+conformance: build packages-run packages-test packages-conformance sudo
 	@.ci/conformance $(RECKON)
 
 release: packages-build target
@@ -132,7 +133,7 @@ bench-log: release-pgo
 bench-network: release packages-run packages-test sudo
 	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(RELEASE) cargo test $(PACKAGES) --locked --test kernel --test e2e -- full_bench_ --nocapture --test-threads 1
 
-packages-build packages-run packages-test packages-release: packages-%:
+packages-build packages-run packages-test packages-conformance packages-release: packages-%:
 	@.ci/packages $*
 
 # Asked for once, at the beginning, and not in the middle of a test.

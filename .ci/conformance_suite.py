@@ -1,6 +1,11 @@
-"""Runs Kubernetes' end-to-end tests against $KUBECONFIG, each in a process of its own, and prints the count by SIG."""
+"""Runs Kubernetes' end-to-end tests, each in a process of its own, and prints the count by SIG.
+
+Without --phase it chooses the tests, and calls itself under .ci/with-cluster for each phase that has any. [Serial] tests get a cluster
+of their own, because they wait for all that other tests have left behind.
+"""
 
 import argparse
+import hashlib
 import json
 import os
 import re
@@ -9,23 +14,18 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
+
+import conformance_images
+import conformance_registry
+from conformance_results import CHOICES, Record, Result, one_line, part_of
 
 # After its timeout, a test gets this long for each clean-up step.
 GRACE_S = 15
 # A process that is still there this long after the timeout is killed.
 KILL_AFTER_S = 4 * GRACE_S
 LISTING_S = 300
-
-
-@dataclass(frozen=True)
-class Result:
-    name: str
-    # passed, failed, timedout, panicked, skipped or unknown
-    state: str
-    message: str
-    log: Path
+PHASES = ("parallel", "serial")
 
 
 def verdict(code: int, output: str) -> tuple[str, str]:
@@ -51,106 +51,147 @@ def read_list(path: Path) -> dict[str, float]:
     return tests
 
 
-class Suite:
-    def __init__(self, e2e: str, kubectl: str, logs: Path) -> None:
-        nodes = subprocess.check_output([kubectl, "get", "nodes", "-o", "name"]).splitlines()
-        self.logs = logs
-        # Without the two flags about nodes, the suite does not start on a cluster that has none.
-        self.command = [
-            e2e,
-            f"--kubeconfig={os.environ['KUBECONFIG']}",
-            f"--kubectl-path={kubectl}",
-            "--provider=skeleton",
-            "--allowed-not-ready-nodes=-1",
-            f"--num-nodes={len(nodes)}",
-            "--dump-logs-on-failure=false",
-            "--ginkgo.no-color",
-            "--ginkgo.silence-skips",
-        ]
+def invoke(command: list[str], log: Path, timeout_s: int) -> int:
+    flags = ["--ginkgo.no-color", "--ginkgo.silence-skips", f"--ginkgo.timeout={timeout_s}s", f"--ginkgo.grace-period={GRACE_S}s"]
+    with log.open("wb") as output:
+        return subprocess.call([*command, *flags], stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=timeout_s + KILL_AFTER_S)
 
-    def invoke(self, flags: list[str], log: Path, timeout_s: int) -> int:
-        limits = [f"--ginkgo.timeout={timeout_s}s", f"--ginkgo.grace-period={GRACE_S}s"]
-        with log.open("wb") as output:
-            command = [*self.command, *flags, *limits]
-            return subprocess.call(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=timeout_s + KILL_AFTER_S)
 
-    def conformance_tests(self) -> list[str]:
-        log = self.logs / "listing.log"
-        with tempfile.TemporaryDirectory() as folder:
-            report = Path(folder) / "report.json"
-            flags = ["--ginkgo.dry-run", r"--ginkgo.focus=\[Conformance\]", f"--ginkgo.json-report={report}"]
-            if self.invoke(flags, log, LISTING_S) != 0 or not report.exists():
-                sys.exit(f"conformance: failed to list the tests; see {log}")
-            specs = json.loads(report.read_bytes())[0]["SpecReports"]
-        selected = [spec for spec in specs if spec["LeafNodeType"] == "It" and spec["State"] == "passed"]
-        return sorted(" ".join([*(spec["ContainerHierarchyTexts"] or []), spec["LeafNodeText"]]) for spec in selected)
+def conformance_tests(e2e: str, logs: Path) -> Path:
+    """Lists the suite's tests once for a folder of results, and returns the list."""
+    listing, log = logs / "tests.txt", logs / "listing.log"
+    if listing.exists():
+        return listing
+    with tempfile.TemporaryDirectory() as folder:
+        report = Path(folder) / "report.json"
+        flags = ["--ginkgo.dry-run", r"--ginkgo.focus=\[Conformance\]", f"--ginkgo.json-report={report}"]
+        if invoke([e2e, *flags], log, LISTING_S) != 0 or not report.exists():
+            sys.exit(f"conformance: failed to list the tests; see {log}")
+        specs = json.loads(report.read_bytes())[0]["SpecReports"]
+    selected = [spec for spec in specs if spec["LeafNodeType"] == "It" and spec["State"] == "passed"]
+    names = sorted(" ".join([*(spec["ContainerHierarchyTexts"] or []), spec["LeafNodeText"]]) for spec in selected)
+    listing.write_text("".join(f"{name}\n" for name in names))
+    return listing
 
-    def run(self, number: int, name: str, timeout_s: int) -> Result:
-        log, started = self.logs / f"{number:03}.log", time.monotonic()
+
+def serve_images(args: argparse.Namespace, blobs: Path, nodes: list[str]) -> None:
+    references = subprocess.check_output([args.e2e, "--list-images"], text=True).split()
+    programs = conformance_images.Programs(args.agnhost, args.nginx, args.sample_apiserver, args.etcd)
+    url = conformance_registry.serve(blobs, conformance_images.assemble(references, programs, blobs))
+    # `reckon up` keeps each agent's data beside the kubeconfig.
+    for data in [Path(os.environ["KUBECONFIG"]).parent / node for node in nodes]:
+        if data.is_dir():
+            conformance_registry.configure(data / "registries", url)
+
+
+def run_phase(args: argparse.Namespace, names: list[str], usual_s: dict[str, float], record: Record) -> None:
+    """Runs the tests against $KUBECONFIG."""
+    nodes = subprocess.check_output([args.kubectl, "get", "nodes", "-o", "jsonpath={.items[*].metadata.name}"], text=True).split()
+    with Path(args.reckon).open("rb") as program:
+        build = hashlib.file_digest(program, "sha256").hexdigest()[:10]
+    # Without the two flags about nodes, the suite does not start on a cluster that has none.
+    command = [
+        args.e2e,
+        f"--kubeconfig={os.environ['KUBECONFIG']}",
+        f"--kubectl-path={args.kubectl}",
+        "--provider=skeleton",
+        "--allowed-not-ready-nodes=-1",
+        f"--num-nodes={len(nodes)}",
+        "--dump-logs-on-failure=false",
+    ]
+
+    def run(name: str) -> None:
+        if time.time() > args.until:
+            return
+        log, started = args.logs / record.next_log(name), time.monotonic()
         # Go accepts fewer escapes than re.escape writes.
         pattern = re.sub(r"[][\\.*^$()+?{}|]", r"\\\g<0>", name)
         try:
-            code = self.invoke([f"--ginkgo.focus=^Kubernetes e2e suite {pattern}$"], log, timeout_s)
+            code = invoke([*command, f"--ginkgo.focus=^Kubernetes e2e suite {pattern}$"], log, max(args.timeout, int(2 * usual_s[name])))
             state, message = verdict(code, log.read_text(errors="replace"))
         except subprocess.TimeoutExpired:
             state, message = "timedout", "the process was killed"
-        line = f"{state}\t{time.monotonic() - started:.0f}\t{log.name}\t{name}\n"
-        print(line, end="", flush=True)
-        with (self.logs / "results.tsv").open("a") as results:
-            results.write(line)
-        return Result(name, state, message, log)
+        seconds = f"{time.monotonic() - started:.0f}"
+        print(f"{state}\t{seconds}\t{log.name}\t{name}\n", end="", flush=True)
+        record.add(Result(state, seconds, log.name, name, build, one_line(message)))
+
+    with tempfile.TemporaryDirectory() as blobs, ThreadPoolExecutor(args.jobs if args.phase == "parallel" else 1) as pool:
+        if args.agnhost:
+            serve_images(args, Path(blobs), nodes)
+        # The slow ones mostly wait, so they start first.
+        list(pool.map(run, sorted(names, key=lambda name: ("[Slow]" not in name, -usual_s[name]))))
 
 
-def summary(results: list[Result]) -> str:
-    """A test that skips itself has not passed."""
-    lines = []
-    by_sig: dict[str, list[bool]] = {}
-    for result in sorted(results, key=lambda result: result.name):
-        sig = re.search(r"\[(sig-[^]]+)\]", result.name)
-        by_sig.setdefault(sig[1] if sig else "other", []).append(result.state == "passed")
-        if result.state != "passed":
-            lines += [f"{result.state}: {result.name}", f"    {' '.join(result.message.split())[:300]}", f"    {result.log}"]
-    lines += [f"  {sig}: {sum(passed)} of {len(passed)}" for sig, passed in sorted(by_sig.items())]
-    lines.append(f"conformance: {sum(map(sum, by_sig.values()))} of {len(results)} passed")
-    return "\n".join(lines) + "\n"
+def pattern(text: str) -> re.Pattern[str]:
+    try:
+        return re.compile(text)
+    except re.error as error:
+        raise argparse.ArgumentTypeError(f"not a regular expression: {error}") from error
+
+
+def positive(text: str) -> int:
+    if not text.isdigit() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"expected a number from 1 on, not {text!r}")
+    return int(text)
+
+
+def part(text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"(\d+)/(\d+)", text)
+    if not found or not 1 <= int(found[1]) <= int(found[2]):
+        raise argparse.ArgumentTypeError(f"expected K/N with K from 1 to N, such as 2/6, not {text!r}")
+    return int(found[1]), int(found[2])
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="conformance", description=__doc__)
+    for name in ["--reckon", "--e2e", "--kubectl"]:
+        parser.add_argument(name, required=True)
+    for name in ["--list", "--agnhost", "--nginx", "--sample-apiserver", "--etcd"]:
+        parser.add_argument(name, type=Path)
+    parser.add_argument("--logs", required=True, type=Path)
+    parser.add_argument("--jobs", required=True, type=positive)
+    parser.add_argument("--timeout", required=True, type=positive)
+    parser.add_argument("--minutes", type=positive)
+    parser.add_argument("--focus", type=pattern)
+    parser.add_argument("--skip", type=pattern)
+    parser.add_argument("--part", type=part, default=(1, 1))
+    parser.add_argument("--run", choices=CHOICES, default=CHOICES[0])
+    parser.add_argument("--phase", choices=PHASES)
+    parser.add_argument("--until", type=float, help="with --phase: the Unix time after which no test starts")
+    return parser.parse_args()
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--e2e", required=True)
-    parser.add_argument("--kubectl", required=True)
-    parser.add_argument("--logs", required=True, type=Path)
-    parser.add_argument("--jobs", required=True, type=int)
-    parser.add_argument("--timeout", required=True, type=int)
-    parser.add_argument("--list", type=Path)
-    parser.add_argument("--skip")
-    args = parser.parse_args()
-    if args.jobs < 1 or args.timeout < 1:
-        parser.error("JOBS and TIMEOUT must be at least 1")
-    try:
-        skip = re.compile(args.skip) if args.skip else None
-    except re.error as error:
-        parser.error(f"SKIP is not a regular expression: {error}")
-
-    suite = Suite(args.e2e, args.kubectl, args.logs)
-    usual_s = read_list(args.list) if args.list else dict.fromkeys(suite.conformance_tests(), 0.0)
-    numbers = {name: number for number, name in enumerate(usual_s, 1) if not (skip and skip.search(name))}
-    if not numbers:
+    args = arguments()
+    usual_s = read_list(args.list or conformance_tests(args.e2e, args.logs))
+    selected = [
+        name
+        for name in part_of(list(usual_s), *args.part)
+        if (not args.focus or args.focus.search(name)) and not (args.skip and args.skip.search(name))
+    ]
+    if not selected:
         print("conformance: no test is selected", file=sys.stderr)
         return 2
-    print(f"conformance: running {len(numbers)} tests, and skipping {len(usual_s) - len(numbers)}", flush=True)
-    (args.logs / "results.tsv").write_text("")
+    record = Record(args.logs)
+    chosen = record.choose(selected, args.run)
+    phases = {phase: [name for name in chosen if ("[Serial]" in name) == (phase == "serial")] for phase in PHASES}
+    if args.phase:
+        run_phase(args, phases[args.phase], usual_s, record)
+        return 0
 
-    def run(name: str) -> Result:
-        return suite.run(numbers[name], name, max(args.timeout, int(2 * usual_s[name])))
-
-    with ThreadPoolExecutor(args.jobs) as pool:
-        results = list(pool.map(run, [name for name in numbers if "[Serial]" not in name]))
-    results += [run(name) for name in numbers if "[Serial]" in name]
-    text = summary(results)
+    print(f"conformance: running {len(chosen)} of {len(usual_s)} tests", flush=True)
+    until = time.time() + 60 * args.minutes if args.minutes else float("inf")
+    is_complete = True
+    for phase in PHASES:
+        if phases[phase] and is_complete and time.time() < until:
+            command = [str(Path(__file__).with_name("with-cluster")), args.reckon, sys.executable, *sys.argv, f"--phase={phase}", f"--until={until}"]
+            cluster_logs = args.logs / time.strftime(f"cluster-%Y%m%d-%H%M%S-{phase}")
+            is_complete = subprocess.call(command, env=os.environ | {"RECKON_LOGS": str(cluster_logs)}) == 0
+    record = Record(args.logs)
+    text = record.summary(list(usual_s))
     (args.logs / "summary.txt").write_text(text)
-    print(f"\n{text}conformance: the logs are in {args.logs}")
-    return 0 if all(result.state == "passed" for result in results) else 1
+    print(f"\n{text}conformance: the logs are in {args.logs}; to go on from here, set LOGS to that folder")
+    return 0 if is_complete and not record.choose(selected, "unpassed") else 1
 
 
 if __name__ == "__main__":
