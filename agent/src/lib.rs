@@ -7,6 +7,7 @@ pub mod admission;
 mod cloud;
 pub mod env;
 pub mod images;
+pub mod monitoring;
 pub mod network;
 pub mod node;
 pub mod objects;
@@ -19,7 +20,6 @@ pub mod simulated;
 pub mod streaming;
 pub mod tokens;
 pub mod unverified_tls;
-mod usage;
 pub mod volumes;
 
 use std::sync::Arc;

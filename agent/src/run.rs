@@ -2,6 +2,7 @@
 //! `StopMode` decides what is left running at shutdown.
 
 mod background;
+mod configz;
 mod node_loop;
 mod stop;
 
@@ -20,6 +21,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::images::{self, ImageError, Importer};
+use crate::monitoring::{self, Monitor};
 use crate::network::NodeNetwork;
 use crate::network::cni::Names;
 use crate::network::config::{NetworkConfig, PodNetworkMode};
@@ -309,7 +311,9 @@ impl Agent {
             self.describe(&health, &status),
             self.remember(opened),
         ));
-        tasks.spawn(crate::usage::run(self.context.clone()));
+        let settings = configz::render(&self.config);
+        let monitor = Monitor::new(self.context.clone(), &self.config.node_name, settings);
+        tasks.spawn(monitoring::report_usage(monitor.clone()));
         tasks.spawn(background::import(self.context.clone()));
         tasks.spawn(background::rotate_logs(self.context.clone()));
         let mut node = NodeLoop::new(
@@ -319,6 +323,7 @@ impl Agent {
             health,
             status,
             streams,
+            monitor,
         );
         let (listed, looks) = mpsc::channel(1);
         tasks.spawn(background::list(

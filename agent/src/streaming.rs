@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::monitoring::Monitor;
 use crate::pods::worker::{NodeContext, View};
 use crate::proto::{Logs, StreamData, TunnelRequest};
 use crate::runtime::logs::{self, LogOptions};
@@ -29,6 +30,7 @@ const CHUNK_QUEUE: usize = 4;
 /// The open streams of a session.
 pub struct Streams {
     context: Arc<NodeContext>,
+    monitor: Arc<Monitor>,
     out: mpsc::Sender<StreamData>,
     open: BTreeMap<u64, (JoinHandle<()>, Option<Arc<Semaphore>>)>,
     uplink: Option<Uplink>,
@@ -50,9 +52,14 @@ impl StreamError {
 }
 
 impl Streams {
-    pub fn new(context: Arc<NodeContext>, out: mpsc::Sender<StreamData>) -> Self {
+    pub fn new(
+        context: Arc<NodeContext>,
+        monitor: Arc<Monitor>,
+        out: mpsc::Sender<StreamData>,
+    ) -> Self {
         Streams {
             context,
+            monitor,
             out,
             open: BTreeMap::new(),
             uplink: None,
@@ -94,6 +101,7 @@ impl Streams {
         };
         while self.tunnels.try_join_next().is_some() {}
         let (context, out) = (self.context.clone(), self.out.clone());
+        let monitor = self.monitor.clone();
         let full = self.tunnels.len() >= MAX_TUNNELS;
         self.tunnels.spawn(async move {
             let outcome = if full {
@@ -102,7 +110,7 @@ impl Streams {
                 );
                 Err(StreamError::new(429, message))
             } else {
-                tunnel::serve(&context, &uplink, id, request).await
+                tunnel::serve(&context, monitor, &uplink, id, request).await
             };
             if outcome.is_err() {
                 let _ = out.send(last_message(id, outcome)).await;

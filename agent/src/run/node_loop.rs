@@ -14,6 +14,7 @@ use types::pod::Pod;
 use super::Pods;
 use super::background::RuntimeSnapshot;
 use crate::images;
+use crate::monitoring::Monitor;
 use crate::node::{Health, Machine, without_heartbeat};
 use crate::pods::worker::{self, NodeContext};
 use crate::proto;
@@ -40,6 +41,7 @@ pub(super) struct NodeLoop {
     /// For `status.images`.
     images: Vec<Value>,
     streams: Streams,
+    monitor: Arc<Monitor>,
     pods: Pods,
     volume_orders: Orders,
     /// Pods of which nothing is left, until their object is gone.
@@ -66,8 +68,9 @@ impl NodeLoop {
         health: Arc<Mutex<Health>>,
         status: Arc<Mutex<Value>>,
         streams: mpsc::Sender<proto::StreamData>,
+        monitor: Arc<Monitor>,
     ) -> Self {
-        let streams = Streams::new(context.clone(), streams);
+        let streams = Streams::new(context.clone(), monitor.clone(), streams);
         NodeLoop {
             context,
             machine,
@@ -77,6 +80,7 @@ impl NodeLoop {
             status_sent: None,
             images: Vec::new(),
             streams,
+            monitor,
             pods: Pods::new(),
             volume_orders: Orders::default(),
             gone: BTreeSet::new(),
@@ -173,6 +177,7 @@ impl NodeLoop {
     }
 
     fn assign(&mut self, object: &Value, revision: u64) {
+        self.monitor.record_pod(object);
         let pod = match Pod::parse(object) {
             Ok(pod) => pod,
             Err(error) => {

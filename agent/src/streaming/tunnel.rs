@@ -1,7 +1,9 @@
-//! The agent's end of a tunnel. It connects to the runtime's streaming server (exec, attach, port-forward) or to a port of the pod
-//! (proxy), and then carries the bytes over a `Tunnel` call.
+//! The agent's end of a tunnel. It connects to the runtime's streaming server (exec, attach, port-forward), to a port of the pod or
+//! the node, or to the agent's own endpoints (proxy), and then carries the bytes over a `Tunnel` call.
 
 use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use agent_protocol::tunnel::{BACKEND_LINGER, CHUNK_BYTES, FRAME_QUEUE, pump};
@@ -13,6 +15,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{StreamError, view};
+use crate::monitoring::{self, Monitor};
 use crate::pods::probes::encrypted;
 use crate::pods::worker::NodeContext;
 use crate::proto::tunnel_request::Target;
@@ -28,6 +31,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a tunnel leads to, connected.
 enum Backend {
+    Agent,
     Runtime(Service, http::Uri, TcpStream),
     Pod(TcpStream),
     PodOverTls(Box<tokio_rustls::client::TlsStream<TcpStream>>),
@@ -36,6 +40,7 @@ enum Backend {
 /// Runs until the tunnel closes. An error means that it was never opened.
 pub(super) async fn serve(
     context: &NodeContext,
+    monitor: Arc<Monitor>,
     uplink: &Uplink,
     id: u64,
     request: TunnelRequest,
@@ -45,7 +50,7 @@ pub(super) async fn serve(
         StreamError::new(504, format!("failed to reach {what} within {seconds} s"))
     };
     let backend = timeout(OPEN_TIMEOUT, connect(context, request)).await;
-    let backend = backend.map_err(|_| late("the pod"))??;
+    let backend = backend.map_err(|_| late("the backend"))??;
 
     let (outgoing, frames) = mpsc::channel(FRAME_QUEUE);
     let epoch = uplink.epoch;
@@ -58,6 +63,12 @@ pub(super) async fn serve(
         .map_err(|error| StreamError::new(503, format!("failed to open the tunnel: {error}")))?;
 
     match backend {
+        Backend::Agent => {
+            let (client, pumped) = tokio::io::duplex(CHUNK_BYTES);
+            let serving = tokio::spawn(monitoring::serve(monitor, client));
+            let _serving = AbortOnDropHandle::new(serving);
+            pump(pumped, incoming, outgoing, BACKEND_LINGER).await;
+        }
         Backend::Pod(stream) => pump(stream, incoming, outgoing, BACKEND_LINGER).await,
         Backend::PodOverTls(stream) => pump(stream, incoming, outgoing, BACKEND_LINGER).await,
         Backend::Runtime(service, url, runtime) => {
@@ -72,6 +83,11 @@ pub(super) async fn serve(
 }
 
 async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backend, StreamError> {
+    match request.target {
+        Some(Target::NodeApi(_)) => return Ok(Backend::Agent),
+        Some(Target::NodePort(port)) => return connect_to_node(&context.host_ip, port).await,
+        _ => {}
+    }
     let pod = &request.pod;
     let view = view(context, &request.uid)
         .ok_or_else(|| StreamError::new(404, format!("pod {pod:?} not found on this node")))?;
@@ -113,7 +129,7 @@ async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backen
                 false => sandbox.ips.first(),
             };
             let none = || StreamError::new(503, format!("pod {pod:?} has no IP address"));
-            return connect_to_pod(address.ok_or_else(none)?, port).await;
+            return connect_to("pod", address.ok_or_else(none)?, port).await;
         }
         Some(Target::NodeApi(_) | Target::NodePort(_)) | None => {
             let message = "the agent does not support this kind of stream; upgrade it";
@@ -134,7 +150,23 @@ async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backen
     Ok(Backend::Runtime(service, url, runtime))
 }
 
-async fn connect_to_pod(address: &str, to: PodPort) -> Result<Backend, StreamError> {
+/// Like kube-apiserver, it reaches nothing that listens only for the machine itself or its link.
+async fn connect_to_node(address: &str, to: PodPort) -> Result<Backend, StreamError> {
+    if !address.parse().is_ok_and(is_global_unicast) {
+        return Err(StreamError::new(400, "address not allowed".to_owned()));
+    }
+    connect_to("node", address, to).await
+}
+
+fn is_global_unicast(address: IpAddr) -> bool {
+    let is_link_local = match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    };
+    !(is_link_local || address.is_loopback() || address.is_unspecified() || address.is_multicast())
+}
+
+async fn connect_to(noun: &str, address: &str, to: PodPort) -> Result<Backend, StreamError> {
     let connecting = async {
         let port = u16::try_from(to.port).map_err(std::io::Error::other)?;
         let stream = TcpStream::connect((address, port)).await?;
@@ -146,7 +178,7 @@ async fn connect_to_pod(address: &str, to: PodPort) -> Result<Backend, StreamErr
     };
     connecting.await.map_err(|error| {
         let port = to.port;
-        let message = format!("error trying to reach the pod at {address}:{port}: {error}");
+        let message = format!("error trying to reach the {noun} at {address}:{port}: {error}");
         StreamError::new(503, message)
     })
 }
@@ -172,4 +204,25 @@ fn ready_sandbox<'a>(observed: &'a Observed, pod: &str) -> Result<&'a Sandbox, S
     let ready = observed.sandboxes.iter().filter(|sandbox| sandbox.ready);
     let newest = ready.max_by_key(|sandbox| sandbox.attempt);
     newest.ok_or_else(|| StreamError::new(400, format!("pod {pod:?} is not running")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_routable_node_address_is_proxied() {
+        for (address, expected) in [
+            ("192.0.2.1", true),
+            ("2001:db8::1", true),
+            ("127.0.0.1", false),
+            ("169.254.0.7", false),
+            ("0.0.0.0", false),
+            ("::1", false),
+            ("fe80::1", false),
+        ] {
+            let found = is_global_unicast(address.parse().unwrap());
+            assert_eq!(found, expected, "{address}");
+        }
+    }
 }

@@ -3,21 +3,18 @@
 //! The runtime and the kernel count CPU time, so a rate needs two samples. A pod is reported once each of its running containers has two.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::node::meminfo;
-use crate::pods::worker::NodeContext;
+use super::host::Host;
+use super::{Monitor, lock};
 use crate::proto::{ContainerUsage, PodUsage, Usage};
 use crate::runtime::ContainerStats;
 
 /// The longest wait for the second sample, so that a node has metrics soon after its agent starts.
 const FIRST_WINDOW: Duration = Duration::from_secs(2);
-/// /proc/stat counts in hundredths of a second on every architecture that Linux supports for containers.
-const TICK_NS: u64 = 10_000_000;
 
 struct Sample {
     time_ms: i64,
@@ -27,7 +24,8 @@ struct Sample {
 }
 
 /// Runs until the task is dropped.
-pub(crate) async fn run(context: Arc<NodeContext>) {
+pub(crate) async fn report_usage(monitor: Arc<Monitor>) {
+    let context = &monitor.context;
     let mut previous: Option<Sample> = None;
     loop {
         let period = context.outbox.usage_period().await;
@@ -39,9 +37,7 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
                 tracing::debug!(%error, "failed to read the containers' statistics");
                 Vec::new()
             });
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        let (Some(node_cpu_ns), Some(node_memory_bytes)) = (busy_ns(&stat), working_set_bytes())
-        else {
+        let Some(host) = Host::read() else {
             tracing::warn!(
                 "failed to read /proc/stat or /proc/meminfo; the node reports no metrics"
             );
@@ -49,14 +45,15 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
         };
         let sample = Sample {
             time_ms: context.now().timestamp_millis(),
-            node_cpu_ns,
-            node_memory_bytes,
+            node_cpu_ns: host.cpu_ns,
+            node_memory_bytes: host.memory.working_set_bytes,
             containers,
         };
         let usage = previous.and_then(|previous| between(&previous, &sample));
         previous = Some(sample);
         let wait = match usage {
             Some(usage) => {
+                *lock(&monitor.usage) = Some(usage.clone());
                 context.outbox.usage(usage);
                 period
             }
@@ -114,24 +111,6 @@ fn nanocores(cpu_ns: u64, elapsed_ns: i64) -> Option<u64> {
     u64::try_from(rate).ok()
 }
 
-/// The time that all CPUs spent in user mode, niced, in the kernel, and in hard and soft interrupts.
-fn busy_ns(stat: &str) -> Option<u64> {
-    let ticks = Vec::from_iter(
-        stat.lines()
-            .next()?
-            .strip_prefix("cpu ")?
-            .split_whitespace(),
-    );
-    let busy = [0, 1, 2, 5, 6].map(|column| ticks.get(column)?.parse::<u64>().ok());
-    busy.into_iter().sum::<Option<u64>>()?.checked_mul(TICK_NS)
-}
-
-/// Used memory without the inactive page cache, as for a container. /proc has it alike under cgroup v1 and v2.
-fn working_set_bytes() -> Option<u64> {
-    let reclaimable = meminfo("MemFree:")? + meminfo("Inactive(file):")?;
-    Some(meminfo("MemTotal:")?.saturating_sub(reclaimable))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -185,14 +164,5 @@ mod tests {
             .map(|pod| (pod.uid.as_str(), pod.containers[0].cpu_nanocores));
         assert_eq!(Vec::from_iter(pods), [("a", 250_000_000)]);
         assert_eq!((between(&now, &before), between(&now, &now)), (None, None));
-    }
-
-    #[test]
-    fn idle_waiting_and_stolen_time_is_not_busy() {
-        assert_eq!(
-            busy_ns("cpu  1 2 3 400 500 6 7 800 0 0\ncpu0 1"),
-            Some(19 * TICK_NS)
-        );
-        assert_eq!(busy_ns("cpu  1 2"), None);
     }
 }
