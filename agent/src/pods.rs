@@ -2,5 +2,6 @@
 
 pub mod plan;
 pub mod probes;
+pub mod resize;
 pub mod status;
 pub mod worker;

@@ -72,6 +72,7 @@ pub struct AgentConfig {
     pub stop_grace: Duration,
     /// Registry mirrors and certificate authorities, in containerd's `hosts.toml` layout. `None`: `registries/` in the data directory.
     pub registries_dir: Option<PathBuf>,
+    pub logs: crate::runtime::logs::LogConfig,
     pub network: NetworkConfig,
 }
 
@@ -98,6 +99,7 @@ impl AgentConfig {
             wall_clock,
             stop_grace: Duration::from_secs(10),
             registries_dir: None,
+            logs: Default::default(),
             network: NetworkConfig::default(),
         }
     }
@@ -190,6 +192,10 @@ impl Agent {
         for private in [data.join("pods"), data.join("logs")] {
             crate::volumes::create_private_dir(&private).map_err(io(&private))?;
         }
+        let logs_dir = config.logs.dir.clone().unwrap_or_else(|| data.join("logs"));
+        let logs_dir = std::path::absolute(&logs_dir).map_err(io(&logs_dir))?;
+        crate::runtime::logs::files::prepare(&logs_dir, &data.join("logs"))
+            .map_err(io(&logs_dir))?;
         let pause = data.join("pause.tar");
         if !pause.exists() {
             images::build_pause(&pause)?;
@@ -253,7 +259,7 @@ impl Agent {
             allocatable_memory: machine.memory_bytes,
             pods_dir: data.join("pods"),
             local_volumes: LocalVolumes::new(&data),
-            logs_dir: data.join("logs"),
+            logs_dir,
             wall_clock: config.wall_clock.clone(),
             views: Mutex::default(),
         });
@@ -315,7 +321,10 @@ impl Agent {
         let monitor = Monitor::new(self.context.clone(), &self.config.node_name, settings);
         tasks.spawn(monitoring::report_usage(monitor.clone()));
         tasks.spawn(background::import(self.context.clone()));
-        tasks.spawn(background::rotate_logs(self.context.clone()));
+        tasks.spawn(background::rotate_logs(
+            self.context.clone(),
+            self.config.logs.clone(),
+        ));
         let mut node = NodeLoop::new(
             self.context.clone(),
             self.machine.clone(),

@@ -151,6 +151,11 @@ pub trait ContainerRuntime: Send + Sync {
     /// SIGTERM (or the image's own signal), and SIGKILL after the grace; returns when it has ended.
     async fn stop_container(&self, id: &str, grace_s: u32) -> Result<(), RuntimeError>;
     async fn remove_container(&self, id: &str) -> Result<(), RuntimeError>;
+    async fn update_container_resources(
+        &self,
+        id: &str,
+        resources: k8s_cri::v1::LinuxContainerResources,
+    ) -> Result<(), RuntimeError>;
     async fn exec(
         &self,
         id: &str,

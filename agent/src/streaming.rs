@@ -1,6 +1,7 @@
 //! Serves the streams that a server opens. A log stream is a task with its own flow-control credit, so a slow reader delays only itself.
 //! Exec, attach, port-forward and proxy use a `tunnel`, which has its own gRPC call.
 
+mod log_source;
 mod tunnel;
 
 use std::collections::BTreeMap;
@@ -168,7 +169,8 @@ async fn send_logs(
         code: 404,
         message: format!("pod \"{}\" not found on this node", asked.pod),
     })?;
-    let attempt = attempt(context, &view, &asked)?;
+    let attempt = log_source::attempt(&view.status, &view.observed, &asked);
+    let attempt = attempt.map_err(|message| StreamError::new(400, message))?;
     let wanted = wanted(context, &asked)?;
     let dir = logs::pod_dir(&context.logs_dir, &asked.namespace, &asked.pod, &asked.uid);
     let path = logs::file(&dir, &asked.container, attempt);
@@ -242,51 +244,6 @@ fn runs(context: &NodeContext, asked: &Logs, attempt: u32) -> bool {
                 && container.state == State::Running
         })
     })
-}
-
-/// Which attempt's log is asked for.
-fn attempt(context: &NodeContext, view: &View, asked: &Logs) -> Result<u32, StreamError> {
-    let refused = |message: String| StreamError { code: 400, message };
-    let dir = logs::pod_dir(&context.logs_dir, &asked.namespace, &asked.pod, &asked.uid);
-    let attempts = logs::attempts(&dir, &asked.container);
-    let latest = view
-        .observed
-        .containers
-        .iter()
-        .filter(|one| one.name == asked.container)
-        .map(|one| one.attempt)
-        .max();
-    if asked.previous {
-        let newest = latest.or(attempts.first().copied());
-        return attempts
-            .into_iter()
-            .find(|attempt| newest.is_some_and(|newest| *attempt < newest))
-            .ok_or_else(|| {
-                refused(format!(
-                    "previous terminated container \"{}\" in pod \"{}\" not found",
-                    asked.container, asked.pod
-                ))
-            });
-    }
-    latest.or(attempts.first().copied()).ok_or_else(|| {
-        refused(format!(
-            "container \"{}\" in pod \"{}\" is waiting to start: {}",
-            asked.container,
-            asked.pod,
-            waiting_reason(view, &asked.container)
-        ))
-    })
-}
-
-fn waiting_reason(view: &View, container: &str) -> String {
-    let lists = ["containerStatuses", "initContainerStatuses"];
-    let statuses = lists
-        .into_iter()
-        .flat_map(|list| view.status[list].as_array().into_iter().flatten());
-    let told = statuses
-        .filter(|one| one["name"] == container)
-        .find_map(|one| one["state"]["waiting"]["reason"].as_str());
-    told.unwrap_or("ContainerCreating").to_owned()
 }
 
 fn wanted(context: &NodeContext, asked: &Logs) -> Result<LogOptions, StreamError> {

@@ -3,21 +3,23 @@
 //! Order: volumes, sandbox, init containers one by one (sidecars keep running), containers, restarts with back-off. At the end containers
 //! stop, then sidecars in reverse order, then the sandbox. It follows the kubelet (Pod lifecycle, KEP-753) unless a comment says otherwise.
 
+mod init;
 mod memory;
+mod resize;
+mod restart;
 mod stop;
 
 use chrono::TimeDelta;
-use types::pod::{self, Pod, RestartPolicy};
+use types::pod::{self, Pod};
 
 use crate::Timestamp;
-use crate::runtime::observed::{Container, Observed, Sandbox, State, spec_hash};
+use crate::runtime::observed::{Container, Observed, Sandbox, State};
 pub use memory::{Failure, Memory, Problem, TargetState, Verdict};
+pub use restart::Next;
 
 /// The wait before a container's second restart; doubles with each.
 pub const BACKOFF_FIRST_S: u32 = 10;
 pub const BACKOFF_LONGEST_S: u32 = 300;
-/// A container that was made longer ago than this starts its back-off anew.
-pub const BACKOFF_RESET_S: i64 = 600;
 /// Ended containers of one name that are kept, the newest included: for `logs --previous` and `lastState`.
 const KEEP_ENDED: usize = 2;
 
@@ -34,8 +36,12 @@ pub enum Action {
         attempt: u32,
         backoff_s: u32,
     },
-    /// All of them at once.
+    /// All of them at once, but for their turns.
     StopContainers(Vec<Stop>),
+    /// Records that a `RestartAllContainers` rule has superseded these containers, by id.
+    Supersede(Vec<String>),
+    /// Gives the pod's cgroup and these running containers, by id and name, their allocated resources.
+    Resize(Vec<(String, String)>),
     RemoveContainer {
         id: String,
     },
@@ -58,7 +64,11 @@ pub struct Stop {
     pub grace_s: u32,
     /// Run preStop first, within the grace.
     pub hook: bool,
-    /// For the event: why.
+    /// It is signalled once all containers with a lower turn have stopped. Its hook does not wait.
+    pub turn: usize,
+    /// It is stopped to apply a new spec, and starts again whatever its restart policy.
+    pub replace: bool,
+    /// The message of the event.
     pub why: String,
 }
 
@@ -89,31 +99,33 @@ pub fn plan(input: &Input<'_>) -> Plan {
                 .clamp(0, i64::from(u32::MAX)) as u32;
             input.tear_down(grace_s.saturating_sub(elapsed), true)
         }
-        TargetState::Run => match &input.memory.failure {
-            Some(failure) => input.fail(failure),
-            None if input.memory.ended => input.tear_down(input.pod.grace_s(), false),
-            None => input.run(),
-        },
+        TargetState::Run if input.memory.ended || input.memory.failure.is_some() => input.end(),
+        TargetState::Run => input.run(),
     }
 }
 
-/// What comes next for a container, by what its newest attempt shows.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Next<'a> {
-    /// It runs, or is being made.
-    Keep(&'a Container),
-    Start {
-        attempt: u32,
-        backoff_s: u32,
-    },
-    /// It starts again, but not before.
-    BackOff {
-        until: Timestamp,
-    },
-    /// It has ended and stays so.
-    Outcome {
-        exit_code: i32,
-    },
+/// The list of the spec that a container is in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Init,
+    Sidecar,
+    Regular,
+    Ephemeral,
+}
+
+impl Role {
+    /// A name that is not in the spec counts as regular.
+    pub fn of(pod: &Pod, name: &str) -> Role {
+        let named = |spec: &&pod::Container| spec.name == name;
+        match pod.spec.init_containers.iter().find(named) {
+            Some(spec) if spec.is_sidecar() => Role::Sidecar,
+            Some(_) => Role::Init,
+            None => match pod.spec.ephemeral_containers.iter().find(named) {
+                Some(_) => Role::Ephemeral,
+                None => Role::Regular,
+            },
+        }
+    }
 }
 
 impl<'a> Input<'a> {
@@ -145,61 +157,9 @@ impl<'a> Input<'a> {
         self.attempts(name).first().copied()
     }
 
-    pub fn policy_of(&self, container: &pod::Container, init: bool) -> RestartPolicy {
-        match (
-            init,
-            container.own_restart_policy(),
-            self.pod.spec.restart_policy,
-        ) {
-            (_, Some(own), _) => own,
-            // An init container that has failed is tried again unless the pod never restarts.
-            (true, None, RestartPolicy::Always) => RestartPolicy::OnFailure,
-            (_, None, policy) => policy,
-        }
-    }
-
-    /// What comes next for an attempt, the restart policy being `policy`.
-    pub fn next(&self, name: &str, policy: RestartPolicy) -> Next<'a> {
-        let Some(latest) = self.latest(name) else {
-            return Next::Start {
-                attempt: 0,
-                backoff_s: 0,
-            };
-        };
-        if latest.state != State::Exited {
-            return Next::Keep(latest);
-        }
-        let again = match policy {
-            RestartPolicy::Always => true,
-            RestartPolicy::OnFailure => latest.exit_code != 0 || self.failed_probe(name),
-            RestartPolicy::Never => false,
-        };
-        if !again {
-            return Next::Outcome {
-                exit_code: latest.exit_code,
-            };
-        }
-        let finished = latest.finished_at.unwrap_or(latest.created_at);
-        let lived_long = self.now - latest.created_at > TimeDelta::seconds(BACKOFF_RESET_S);
-        let until = finished + TimeDelta::seconds(i64::from(latest.backoff_s));
-        if until > self.now && !lived_long {
-            return Next::BackOff { until };
-        }
-        let backoff_s = if lived_long {
-            BACKOFF_FIRST_S
-        } else {
-            (latest.backoff_s * 2).clamp(BACKOFF_FIRST_S, BACKOFF_LONGEST_S)
-        };
-        Next::Start {
-            attempt: latest.attempt + 1,
-            backoff_s,
-        }
-    }
-
-    /// Whether the container's last attempt failed its startup or liveness probe. That is a failure even if it then exits with 0.
-    pub fn failed_probe(&self, name: &str) -> bool {
-        let verdict = self.latest(name).and_then(|last| self.verdict(&last.id));
-        verdict.is_some_and(|verdict| verdict.failed.is_some())
+    /// Whether any container runs, or may run.
+    pub fn has_live_containers(&self) -> bool {
+        self.observed.containers.iter().any(is_live)
     }
 
     fn verdict(&self, id: &str) -> Option<&'a Verdict> {
@@ -221,34 +181,6 @@ impl<'a> Input<'a> {
                 .map_or(spec.readiness_probe.is_none(), |verdict| verdict.ready)
     }
 
-    /// An init container is through: ended well in this sandbox, or, a sidecar, started. All are once a main container was made here.
-    pub fn init_is_through(&self, spec: &pod::Container) -> bool {
-        let Some(sandbox) = self.current_sandbox() else {
-            return false;
-        };
-        if self.mains_have_begun(sandbox) {
-            return true;
-        }
-        match self.latest(&spec.name) {
-            Some(latest) if latest.sandbox_id != sandbox.id => false,
-            Some(latest) if spec.is_sidecar() => self.is_started(spec, latest),
-            Some(latest) => latest.state == State::Exited && latest.exit_code == 0,
-            None => false,
-        }
-    }
-
-    fn mains_have_begun(&self, sandbox: &Sandbox) -> bool {
-        self.observed.containers.iter().any(|container| {
-            container.sandbox_id == sandbox.id
-                && self
-                    .pod
-                    .spec
-                    .containers
-                    .iter()
-                    .any(|spec| spec.name == container.name)
-        })
-    }
-
     fn run(&self) -> Plan {
         let mut plan = Plan::default();
         if let Some(limit) = self.pod.spec.active_deadline_seconds {
@@ -266,13 +198,19 @@ impl<'a> Input<'a> {
             plan.actions.push(Action::PrepareVolumes);
             return plan;
         }
+        if self.restart_all(&mut plan) {
+            return plan;
+        }
+        self.resize(&mut plan);
+        for spec in &self.pod.spec.ephemeral_containers {
+            self.run_one(spec, sandbox, &mut plan);
+        }
         if !self.run_inits(sandbox, &mut plan) {
             return plan;
         }
         let mut all_done = true;
         for spec in &self.pod.spec.containers {
-            let policy = self.policy_of(spec, false);
-            all_done &= self.run_one(spec, policy, sandbox, &mut plan);
+            all_done &= self.run_one(spec, sandbox, &mut plan);
         }
         if all_done {
             plan.ended = true;
@@ -283,17 +221,19 @@ impl<'a> Input<'a> {
     /// No sandbox is ready: release what the last one held, then make the next.
     fn make_sandbox(&self, plan: &mut Plan) {
         // Everything has ended in a pod that does not restart: a new sandbox would have nothing to hold.
-        let done = |spec: &pod::Container| {
-            matches!(
-                self.next(&spec.name, self.policy_of(spec, false)),
-                Next::Outcome { .. }
-            )
+        let exit_code = |spec: &pod::Container| match self.next(spec) {
+            Next::Outcome { exit_code } => Some(exit_code),
+            _ => None,
         };
-        if self.pod.spec.containers.iter().all(done) {
+        let spec = &self.pod.spec;
+        let mut init_codes = spec.init_containers.iter().filter_map(exit_code);
+        if spec.containers.iter().all(|one| exit_code(one).is_some())
+            || init_codes.any(|code| code != 0)
+        {
             plan.ended = true;
             return;
         }
-        let running = self.stops(|_| true, 0, "its sandbox is gone");
+        let running = self.stops(|_| true, 0);
         if !running.is_empty() {
             plan.actions.push(Action::StopContainers(running));
             return;
@@ -318,11 +258,7 @@ impl<'a> Input<'a> {
 
     /// What older sandboxes and attempts have left.
     fn drop_the_old(&self, sandbox: &Sandbox, plan: &mut Plan) {
-        let stale = self.stops(
-            |container| container.sandbox_id != sandbox.id,
-            0,
-            "its sandbox was replaced",
-        );
+        let stale = self.stops(|container| container.sandbox_id != sandbox.id, 0);
         if !stale.is_empty() {
             plan.actions.push(Action::StopContainers(stale));
         }
@@ -365,60 +301,9 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Whether the main containers may run.
-    fn run_inits(&self, sandbox: &Sandbox, plan: &mut Plan) -> bool {
-        let begun = self.mains_have_begun(sandbox);
-        for spec in &self.pod.spec.init_containers {
-            if spec.is_sidecar() {
-                if self
-                    .latest(&spec.name)
-                    .is_some_and(|latest| latest.sandbox_id != sandbox.id)
-                {
-                    self.start(spec, self.after_other_sandbox(spec), sandbox, plan);
-                } else {
-                    self.run_one(spec, RestartPolicy::Always, sandbox, plan);
-                }
-                if !begun && !self.init_is_through(spec) {
-                    return false;
-                }
-                continue;
-            }
-            if begun || self.init_is_through(spec) {
-                continue;
-            }
-            let policy = self.policy_of(spec, true);
-            match self.latest(&spec.name) {
-                Some(latest) if latest.sandbox_id != sandbox.id => {
-                    self.start(spec, self.after_other_sandbox(spec), sandbox, plan);
-                }
-                _ => {
-                    // Ended, not well, and not to be tried again: the pod has failed.
-                    plan.ended |= self.run_one(spec, policy, sandbox, plan);
-                }
-            }
-            return false;
-        }
-        true
-    }
-
-    /// The next attempt of an init container whose last one ran in a sandbox that is gone.
-    fn after_other_sandbox(&self, spec: &pod::Container) -> Next<'a> {
-        let latest = self.latest(&spec.name);
-        Next::Start {
-            attempt: latest.map_or(0, |latest| latest.attempt + 1),
-            backoff_s: latest.map_or(0, |latest| latest.backoff_s),
-        }
-    }
-
     /// Moves one container on. True: it has ended for good.
-    fn run_one(
-        &self,
-        spec: &pod::Container,
-        policy: RestartPolicy,
-        sandbox: &Sandbox,
-        plan: &mut Plan,
-    ) -> bool {
-        let next = self.next(&spec.name, policy);
+    fn run_one(&self, spec: &pod::Container, sandbox: &Sandbox, plan: &mut Plan) -> bool {
+        let next = self.next(spec);
         match next {
             Next::Keep(container) => self.keep(spec, container, plan),
             Next::Start { .. } => self.start(spec, next, sandbox, plan),
@@ -437,52 +322,9 @@ impl<'a> Input<'a> {
             });
             return;
         }
-        let failed = self
-            .verdict(&container.id)
-            .and_then(|verdict| verdict.failed);
-        let (why, grace) = if let Some(probe) = failed {
-            let own = if probe == "startup" {
-                &spec.startup_probe
-            } else {
-                &spec.liveness_probe
-            };
-            let own = own
-                .as_ref()
-                .and_then(|probe| probe.termination_grace_period_seconds);
-            (
-                format!(
-                    "Container {} failed {probe} probe, will be restarted",
-                    spec.name
-                ),
-                own,
-            )
-        } else if container.spec_hash != spec_hash(spec) {
-            (
-                format!(
-                    "Container {} definition changed, will be restarted",
-                    spec.name
-                ),
-                None,
-            )
-        } else if container.state == State::Unknown {
-            (
-                format!("Container {} is in an unknown state", spec.name),
-                None,
-            )
-        } else {
-            return;
-        };
-        let grace_s = grace.map_or(self.pod.grace_s(), |seconds| {
-            seconds.clamp(0, i64::from(u32::MAX)) as u32
-        });
-        let hook = !self.memory.hooked.contains(&container.id);
-        plan.actions.push(Action::StopContainers(vec![Stop {
-            id: container.id.clone(),
-            name: spec.name.clone(),
-            grace_s,
-            hook,
-            why,
-        }]));
+        if let Some(stop) = self.stop_for_restart(spec, container) {
+            plan.actions.push(Action::StopContainers(vec![stop]));
+        }
     }
 
     fn start(&self, spec: &pod::Container, next: Next<'_>, sandbox: &Sandbox, plan: &mut Plan) {
@@ -512,6 +354,10 @@ impl<'a> Input<'a> {
     }
 }
 
+fn is_live(container: &Container) -> bool {
+    matches!(container.state, State::Running | State::Unknown)
+}
+
 impl Plan {
     fn wait_until(&mut self, at: Timestamp) {
         self.look_again = Some(self.look_again.map_or(at, |held| held.min(at)));
@@ -519,5 +365,6 @@ impl Plan {
 }
 
 #[cfg(test)]
-#[path = "plan/tests.rs"]
-mod tests;
+mod lifecycle_tests;
+#[cfg(test)]
+pub(crate) mod tests;

@@ -2,19 +2,25 @@
 //!
 //! Results go to the pod's worker. A probe never kills or restarts a container; the planner decides that.
 
+mod grpc;
+mod http_get;
 mod request;
+#[cfg(test)]
+mod request_tests;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
 use types::pod::{Container, Probe};
 
 use crate::pods::plan::Verdict;
 use crate::runtime::ContainerRuntime;
-pub(crate) use request::encrypted;
-pub use request::{ProbeResponse, run_hook};
+pub(crate) use http_get::encrypted;
+use request::Response;
+pub use request::run_hook;
 
 /// Verdicts that wait for a pod's worker. Past it the probes wait.
 pub const VERDICT_QUEUE: usize = 16;
@@ -29,13 +35,34 @@ pub struct Target {
     pub runtime: Arc<dyn ContainerRuntime>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Startup,
+    Liveness,
+    Readiness,
+}
+
 /// What a task tells its pod's worker.
 #[derive(Debug, Clone)]
 pub struct ProbeResult {
     pub container_id: String,
-    pub verdict: Verdict,
-    /// For an event: `Readiness probe failed: …`.
-    pub complaint: Option<String>,
+    pub kind: Kind,
+    /// Set when a threshold was crossed.
+    pub passed: Option<bool>,
+    /// The reason and message of a Warning.
+    pub event: Option<(&'static str, String)>,
+}
+
+impl ProbeResult {
+    pub fn apply(&self, verdict: &mut Verdict, spec: &Container) {
+        match (self.kind, self.passed) {
+            (Kind::Startup, Some(true)) => *verdict = initial(spec, true, false),
+            (Kind::Startup, Some(false)) => verdict.failed = Some("startup"),
+            (Kind::Liveness, Some(false)) => verdict.failed = Some("liveness"),
+            (Kind::Readiness, Some(ready)) => verdict.ready = ready,
+            (Kind::Liveness, Some(true)) | (_, None) => {}
+        }
+    }
 }
 
 /// Whether the container has a probe at all.
@@ -54,109 +81,93 @@ pub fn initial(spec: &Container, was_started: bool, was_ready: bool) -> Verdict 
     }
 }
 
-/// Probes until it is aborted, or the container is given up. `age` is how long the container has run.
+/// Probes until it is aborted. `age` is how long the container has run. Once the pod is `terminating` only readiness goes on, so
+/// that endpoints show the end of a drain and no probe cuts it short.
 pub async fn run(
     target: Target,
     from: Verdict,
     age: Duration,
-    findings: mpsc::Sender<ProbeResult>,
+    terminating: CancellationToken,
+    results: mpsc::Sender<ProbeResult>,
 ) {
-    let begin = Instant::now();
-    let delay = |probe: &Probe| {
-        begin
-            + Duration::from_secs(u64::from(probe.initial_delay_seconds.unwrap_or(0)))
-                .saturating_sub(age)
+    let prober = Prober {
+        target: &target,
+        begin: Instant::now(),
+        age,
+        results,
     };
-    let mut state = from;
-    if let Some(probe) = target.spec.startup_probe.clone().filter(|_| !state.started) {
-        sleep_until(delay(&probe)).await;
-        let mut counter = ProbeCounter::new(&probe, None);
+    let spec = &target.spec;
+    if let Some(probe) = spec.startup_probe.as_ref().filter(|_| !from.started) {
+        let startup = prober.repeat(Kind::Startup, probe, None);
+        if terminating.run_until_cancelled(startup).await != Some(true) {
+            return;
+        }
+    }
+    let liveness = async {
+        if let Some(probe) = &spec.liveness_probe {
+            let liveness = prober.repeat(Kind::Liveness, probe, Some(true));
+            terminating.run_until_cancelled(liveness).await;
+        }
+    };
+    let readiness = async {
+        if let Some(probe) = &spec.readiness_probe {
+            prober
+                .repeat(Kind::Readiness, probe, Some(from.ready))
+                .await;
+        }
+    };
+    tokio::join!(liveness, readiness);
+}
+
+struct Prober<'a> {
+    target: &'a Target,
+    begin: Instant,
+    age: Duration,
+    results: mpsc::Sender<ProbeResult>,
+}
+
+impl Prober<'_> {
+    /// Runs one probe periodically. A startup or liveness probe ends with the first result that differs from `held`.
+    async fn repeat(&self, kind: Kind, probe: &Probe, held: Option<bool>) -> bool {
+        let delay = Duration::from_secs(u64::from(probe.initial_delay_seconds.unwrap_or(0)));
+        let mut due = (self.begin + delay.saturating_sub(self.age)).max(Instant::now());
+        let mut counter = ProbeCounter::new(probe, held);
         loop {
-            let answer = request::ask(&target, &probe).await;
-            let outcome = counter.count(answer.ok);
-            let complaint = answer.complaint("Startup");
-            match outcome {
-                Some(true) => {
-                    state.started = true;
-                    state.ready = target.spec.readiness_probe.is_none();
+            sleep_until(due).await;
+            let (passed, event) = match request::probe(self.target, probe).await {
+                Response::Success => (counter.count(true), None),
+                Response::Warning(text) => (
+                    counter.count(true),
+                    Some(("ProbeWarning", format!("{kind:?} probe warning: {text}"))),
+                ),
+                Response::Failure(text) => (
+                    counter.count(false),
+                    Some(("Unhealthy", format!("{kind:?} probe failed: {text}"))),
+                ),
+                Response::Error(text) => {
+                    let text =
+                        format!("{kind:?} probe errored and resulted in unknown state: {text}");
+                    (None, Some(("Unhealthy", text)))
                 }
-                Some(false) => state.failed = Some("startup"),
-                None => {}
+            };
+            due = (due + period(probe)).max(Instant::now());
+            if passed.is_none() && event.is_none() {
+                continue;
             }
-            if !tell(&findings, &target, state, complaint).await || state.failed.is_some() {
-                return;
+            let result = ProbeResult {
+                container_id: self.target.container_id.clone(),
+                kind,
+                passed,
+                event,
+            };
+            if self.results.send(result).await.is_err() {
+                return false;
             }
-            if state.started {
-                break;
+            if let Some(passed) = passed.filter(|_| kind != Kind::Readiness) {
+                return passed;
             }
-            sleep(period(&probe)).await;
         }
     }
-    steady(&target, state, delay, &findings).await;
-}
-
-/// Liveness and readiness, each in its own rhythm.
-async fn steady(
-    target: &Target,
-    mut state: Verdict,
-    delay: impl Fn(&Probe) -> Instant,
-    findings: &mpsc::Sender<ProbeResult>,
-) {
-    let live = target.spec.liveness_probe.clone();
-    let ready = target.spec.readiness_probe.clone();
-    let mut live_tally = live
-        .as_ref()
-        .map(|probe| ProbeCounter::new(probe, Some(true)));
-    let mut ready_tally = ready
-        .as_ref()
-        .map(|probe| ProbeCounter::new(probe, Some(state.ready)));
-    let mut live_at = live.as_ref().map(&delay);
-    let mut ready_at = ready.as_ref().map(&delay);
-    loop {
-        let live_first = match (live_at, ready_at) {
-            (None, None) => return,
-            (Some(live), Some(ready)) => live <= ready,
-            (live, _) => live.is_some(),
-        };
-        let (probe, counter, at, word) = if live_first {
-            (&live, &mut live_tally, &mut live_at, "Liveness")
-        } else {
-            (&ready, &mut ready_tally, &mut ready_at, "Readiness")
-        };
-        let (Some(probe), Some(counter), Some(due)) = (probe, counter, at) else {
-            return;
-        };
-        sleep_until(*due).await;
-        let answer = request::ask(target, probe).await;
-        let outcome = counter.count(answer.ok);
-        *due = (*due + period(probe)).max(Instant::now());
-        match (live_first, outcome) {
-            (true, Some(false)) => state.failed = Some("liveness"),
-            (false, Some(ready)) => state.ready = ready,
-            _ => {}
-        }
-        let complaint = answer.complaint(word);
-        if outcome.is_none() && complaint.is_none() {
-            continue;
-        }
-        if !tell(findings, target, state, complaint).await || state.failed.is_some() {
-            return;
-        }
-    }
-}
-
-async fn tell(
-    findings: &mpsc::Sender<ProbeResult>,
-    target: &Target,
-    verdict: Verdict,
-    complaint: Option<String>,
-) -> bool {
-    let finding = ProbeResult {
-        container_id: target.container_id.clone(),
-        verdict,
-        complaint,
-    };
-    findings.send(finding).await.is_ok()
 }
 
 fn period(probe: &Probe) -> Duration {

@@ -2,14 +2,18 @@
 //!
 //! A deletion interrupts slow steps: an image pull, a hook, a grace period. All decisions are the planner's.
 
+mod acting;
 mod actions;
+mod allocation;
 mod context;
 mod events;
 mod eviction;
 mod handle;
 mod limits;
+mod observe;
 mod pod_cgroup;
 mod probing;
+mod report;
 mod token_refresh;
 
 use std::collections::BTreeMap;
@@ -22,15 +26,14 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::Timestamp;
 use crate::env::Downward;
 use crate::pods::plan::{self, Failure, Input, Memory, TargetState};
 use crate::pods::probes::{self, ProbeResult};
-use crate::pods::status;
-use crate::runtime::logs;
-use crate::runtime::observed::{Observed, State};
+use crate::pods::resize::Resize;
+use crate::runtime::observed::Observed;
 use crate::tokens::PodTokens;
 use crate::volumes::{self, PodDirs};
-use crate::{Timestamp, proto};
 pub use context::{NodeContext, View};
 use handle::Desired;
 pub use handle::Handle;
@@ -63,7 +66,7 @@ pub fn spawn_failed(
 }
 
 fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::JoinHandle<()>) {
-    let pod = handle.pod();
+    let pod = handle.allocated();
     let (findings, found) = mpsc::channel(probes::VERDICT_QUEUE);
     let uid = pod.metadata.uid.clone();
     let now = context.now();
@@ -71,18 +74,20 @@ fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::Joi
         .as_str()
         .and_then(|text| text.parse().ok())
         .unwrap_or(now);
-    let ended = matches!(
-        pod.raw_status["phase"].as_str(),
-        Some("Succeeded" | "Failed")
-    );
+    let ended = handle::has_ended(&pod);
+    let dirs = PodDirs::new(&context.pods_dir, &uid);
     let worker = Worker {
-        dirs: PodDirs::new(&context.pods_dir, &uid),
         memory: Memory {
             start_time: started,
             ended,
             failure: Failure::reported(&pod.raw_status).filter(|_| ended),
+            superseded: actions::read_superseded(&dirs),
+            resize: Resize::reported(&pod),
             ..Memory::default()
         },
+        dirs,
+        requested: handle.pod(),
+        terminating: CancellationToken::new(),
         reported: pod.raw_status.clone(),
         sent: None,
         desired: handle.lock().clone(),
@@ -113,7 +118,12 @@ pub fn spawn_orphan(
 struct Worker {
     context: Arc<NodeContext>,
     handle: Handle,
+    /// Its pod has the allocated resources.
     desired: Desired,
+    /// The pod with the resources of its spec.
+    requested: Arc<Pod>,
+    /// Cancelled once the pod is deleted or has ended.
+    terminating: CancellationToken,
     dirs: PodDirs,
     target_state: TargetState,
     observed: Observed,
@@ -150,23 +160,20 @@ impl Worker {
                 sleep(RUNTIME_RETRY).await;
                 continue;
             }
+            self.take_failure();
+            self.allocate();
             self.watch_probes();
             self.check_unsupported_fields();
             self.watch_storage();
             self.watch_tokens();
             let now = self.context.now();
-            if !self.memory.ended {
-                self.memory.failure = self
-                    .memory
-                    .failure
-                    .take()
-                    .or(self.desired.failure.clone())
-                    .or(self.deadline_passed(now).then(Failure::deadline_exceeded));
-            }
             let mut plan = plan::plan(&self.input(now));
             if plan.ended && !self.memory.ended {
                 self.memory.ended = true;
                 plan = plan::plan(&self.input(now));
+            }
+            if !self.should_run() {
+                self.terminating.cancel();
             }
             self.report(now);
             if plan.actions.is_empty() {
@@ -186,6 +193,10 @@ impl Worker {
             .lock()
             .expect("no holder of this lock can panic: it only moves values")
             .remove(uid);
+    }
+
+    fn should_run(&self) -> bool {
+        self.target_state == TargetState::Run && !self.memory.ended
     }
 
     fn input(&self, now: Timestamp) -> Input<'_> {
@@ -213,19 +224,16 @@ impl Worker {
         let refresh = {
             let mut held = self.handle.lock();
             let refresh = std::mem::take(&mut held.refresh);
+            held.keep_allocation();
+            self.requested = held.pod.clone();
             self.desired = held.clone();
+            self.desired.pod = held.allocated.clone();
             refresh
         };
         let now = self.context.now();
-        let stop = match self.desired.removed {
-            Some(grace_s) => Some(grace_s),
-            None => self
-                .desired
-                .pod
-                .is_deleted()
-                .then(|| self.desired.pod.grace_s()),
-        };
-        match (stop, &mut self.target_state) {
+        self.memory.max_grace_s = self.desired.max_grace_s();
+        self.memory.free_disk = self.desired.free_disk;
+        match (self.desired.stop_grace_s(), &mut self.target_state) {
             (None, _) => {}
             (Some(grace_s), TargetState::Run) => {
                 self.target_state = TargetState::Stop {
@@ -286,129 +294,43 @@ impl Worker {
         }
     }
 
-    async fn observe(&mut self) -> Result<(), crate::runtime::RuntimeError> {
-        let mut observed = self
-            .context
-            .runtime
-            .observe(&self.desired.pod.metadata.uid)
-            .await?;
-        for container in observed
-            .containers
-            .iter_mut()
-            .filter(|container| container.state == State::Exited)
-        {
-            let Some(spec) = self.desired.pod.container(&container.name) else {
-                continue;
-            };
-            let file = self.dirs.termination(&container.name, container.attempt);
-            let said = std::fs::read(&file).unwrap_or_default();
-            if !said.is_empty() {
-                const MOST: usize = 4096;
-                container.message =
-                    String::from_utf8_lossy(&said[..said.len().min(MOST)]).into_owned();
-            } else if spec.termination_message_policy == "FallbackToLogsOnError"
-                && container.exit_code != 0
-            {
-                let meta = &self.desired.pod.metadata;
-                let dir = logs::pod_dir(
-                    &self.context.logs_dir,
-                    &meta.namespace,
-                    &meta.name,
-                    &meta.uid,
-                );
-                container.message =
-                    logs::tail(&logs::file(&dir, &container.name, container.attempt)).await;
-            }
-        }
-        self.observed = observed;
-        // What is kept of containers that are gone is of no more use.
-        let lives = |id: &String| {
-            self.observed
-                .containers
-                .iter()
-                .any(|container| container.id == *id)
-        };
-        self.memory.verdicts.retain(|id, _| lives(id));
-        self.memory.hooked.retain(|id| lives(id));
-        Ok(())
-    }
-
-    fn deadline_passed(&self, now: Timestamp) -> bool {
-        let limit = self.desired.pod.spec.active_deadline_seconds;
-        limit.is_some_and(|limit| now >= self.memory.start_time + chrono::TimeDelta::seconds(limit))
-            && !self.memory.ended
-    }
-
-    /// Computes the status and hands it on if it differs.
-    fn report(&mut self, now: Timestamp) {
-        let stands = self.last_word_stands();
-        if !stands {
-            let mut status =
-                status::pod_status(&self.input(now), &self.context.host_ip, &self.reported);
-            if status["podIP"].is_null() && !self.reported["podIP"].is_null() && self.memory.ended {
-                // A pod that has ended keeps the address that it had.
-                status["podIP"] = self.reported["podIP"].clone();
-                status["podIPs"] = self.reported["podIPs"].clone();
-            }
-            let before = std::mem::replace(&mut self.reported, status);
-            self.tell_back_offs(&before);
-        }
-        let view = View {
-            pod: self.desired.pod.clone(),
-            handle: self.handle.clone(),
-            observed: self.observed.clone(),
-            status: self.reported.clone(),
-        };
-        let meta = &self.desired.pod.metadata;
-        self.context
-            .views
-            .lock()
-            .expect("no holder of this lock can panic: it only moves values")
-            .insert(meta.uid.clone(), Arc::new(view));
-        if self.desired.silent || self.desired.removed.is_some() || stands {
+    fn take_failure(&mut self) {
+        if self.memory.ended {
             return;
         }
-        let bytes = match &self.sent {
-            Some((value, bytes)) if *value == self.reported => bytes.clone(),
-            _ => self.reported.to_string().into_bytes(),
-        };
-        self.sent = Some((self.reported.clone(), bytes.clone()));
-        self.context.outbox.pod_status(proto::PodStatus {
-            namespace: meta.namespace.clone(),
-            name: meta.name.clone(),
-            uid: meta.uid.clone(),
-            status: bytes,
-            base_revision: self.desired.revision,
-        });
+        self.memory.failure = self.desired.failure.clone();
+        let passed = self
+            .deadline(&self.desired.pod)
+            .is_some_and(|at| at <= self.context.now());
+        if self.memory.failure.is_none() && passed {
+            let failure = Failure::deadline_exceeded();
+            self.event("Normal", &failure.reason, failure.message.as_str(), "");
+            self.memory.failure = Some(failure);
+        }
+        self.memory.ended = self.memory.failure.is_some();
     }
 
-    /// The containers of a pod that is deleted, or has ended, were removed: the last status, with how they ended, stands.
-    fn last_word_stands(&self) -> bool {
-        let ended = matches!(
-            self.reported["phase"].as_str(),
-            Some("Succeeded" | "Failed")
-        );
-        (self.target_state != TargetState::Run || ended) && self.observed.containers.is_empty()
+    /// When `activeDeadlineSeconds` fails the pod.
+    fn deadline(&self, pod: &Pod) -> Option<Timestamp> {
+        let limit = pod
+            .spec
+            .active_deadline_seconds
+            .filter(|_| self.should_run())?;
+        Some(self.memory.start_time + chrono::TimeDelta::seconds(limit))
     }
 
-    async fn wait(&mut self, until: Option<Timestamp>, now: Timestamp) {
-        // A problem's reason changes two seconds after it.
-        let restless = !self.memory.problems.is_empty();
-        let until =
-            until.map(|at| (at - now).to_std().unwrap_or_default() + Duration::from_millis(1));
-        let until = if restless {
-            Some(
-                until
-                    .unwrap_or(Duration::from_secs(2))
-                    .min(Duration::from_secs(2)),
-            )
-        } else {
-            until
-        };
+    async fn wait(&mut self, planned: Option<Timestamp>, now: Timestamp) {
+        let problems = self.memory.problems.values();
+        let reason_changes = problems.map(|problem| problem.reason_changes_at());
+        let reason_changes = reason_changes.filter(|at| *at > now);
+        let until = reason_changes
+            .chain(planned)
+            .chain(self.next_allocation(now))
+            .min();
         tokio::select! {
             () = self.handle.notify.notified() => {}
             Some(finding) = self.found.recv() => self.learn(finding),
-            () = sleep(until.unwrap_or_default()), if until.is_some() => {}
+            () = sleep_until(until, now) => {}
         }
     }
 
@@ -418,73 +340,17 @@ impl Worker {
             () = sleep(duration) => {}
         }
     }
+}
 
-    /// Carries the actions out, one after another, while listening.
-    async fn act(&mut self, actions: Vec<plan::Action>) -> actions::Outcome {
-        let interrupt = CancellationToken::new();
-        let mut act = Box::pin(
-            actions::ActionRunner {
-                context: self.context.clone(),
-                pod: self.desired.pod.clone(),
-                dirs: self.dirs.clone(),
-                ips: self.ips(),
-                tokens: self.tokens.subscribe(),
-                had_sandbox: self.has_sandbox(),
-                memory: self.memory.clone(),
-                interrupt: interrupt.clone(),
-                silent: self.desired.silent,
-            }
-            .run(actions),
-        );
-        let target_state = self.target_state;
-        let mut heard = Vec::new();
-        let (done, memory) = loop {
-            tokio::select! {
-                outcome = &mut act => break outcome,
-                () = self.handle.notify.notified() => {
-                    if self.cuts_short(target_state) {
-                        interrupt.cancel();
-                    }
-                }
-                Some(finding) = self.found.recv() => heard.push(finding),
-            }
-        };
-        drop(act);
-        self.memory = memory;
-        heard.into_iter().for_each(|finding| self.learn(finding));
-        if matches!(done, actions::Outcome::Gone) {
-            self.say_gone();
-        }
-        done
-    }
-
-    /// Whether what is wanted by now leaves no time for what is being done.
-    fn cuts_short(&self, target_state: TargetState) -> bool {
-        let desired = self.handle.lock();
-        let grace = desired
-            .removed
-            .or(desired.pod.is_deleted().then(|| desired.pod.grace_s()));
-        match (target_state, grace) {
-            (_, None) => false,
-            (TargetState::Run, Some(_)) => true,
-            (TargetState::Stop { grace_s, .. }, Some(now)) => now < grace_s,
-        }
-    }
-
-    fn say_gone(&self) {
-        if self.desired.silent || self.handle.lock().removed.is_some() {
-            return;
-        }
-        let meta = &self.desired.pod.metadata;
-        self.context.outbox.pod_gone(proto::PodGone {
-            namespace: meta.namespace.clone(),
-            name: meta.name.clone(),
-            uid: meta.uid.clone(),
-            status: self.reported.to_string().into_bytes(),
-        });
+/// Sleeps until just after `at`, and forever without it.
+async fn sleep_until(at: Option<Timestamp>, now: Timestamp) {
+    match at {
+        Some(at) => sleep((at - now).to_std().unwrap_or_default() + Duration::from_millis(1)).await,
+        None => std::future::pending().await,
     }
 }
 
 #[cfg(test)]
-#[path = "worker/tests.rs"]
+mod lifecycle_tests;
+#[cfg(test)]
 mod tests;

@@ -68,7 +68,7 @@ pub(super) async fn import(context: Arc<NodeContext>) {
 }
 
 /// Rotates the logs of running containers that have grown too large.
-pub(super) async fn rotate_logs(context: Arc<NodeContext>) {
+pub(super) async fn rotate_logs(context: Arc<NodeContext>, config: logs::LogConfig) {
     loop {
         sleep(ROTATE_INTERVAL).await;
         let views: Vec<_> = {
@@ -88,16 +88,11 @@ pub(super) async fn rotate_logs(context: Arc<NodeContext>) {
                 .filter(|one| one.state == State::Running)
             {
                 let file = logs::file(&dir, &container.name, container.attempt);
-                match logs::rotate::rotate(&file, context.now(), logs::rotate::MAX_FILE_BYTES) {
-                    Ok(false) => {}
-                    Ok(true) => {
-                        if let Err(error) = context.runtime.reopen_log(&container.id).await {
-                            tracing::warn!(pod = view.pod.path(), %error, "failed to reopen a container log");
-                        }
-                    }
-                    Err(error) => {
-                        tracing::warn!(file = %file.display(), %error, "failed to rotate a container log")
-                    }
+                let runtime = context.runtime.as_ref();
+                let rotated =
+                    logs::rotate::rotate(runtime, &container.id, &file, context.now(), &config);
+                if let Err(error) = rotated.await {
+                    tracing::warn!(file = %file.display(), %error, "failed to rotate a container log");
                 }
             }
         }

@@ -357,6 +357,23 @@ impl ContainerRuntime for CriRuntime {
         )
     }
 
+    async fn update_container_resources(
+        &self,
+        id: &str,
+        resources: cri::LinuxContainerResources,
+    ) -> Result<(), RuntimeError> {
+        let request = cri::UpdateContainerResourcesRequest {
+            container_id: id.to_owned(),
+            linux: Some(resources),
+            ..Default::default()
+        };
+        let mut client = self.runtime.clone();
+        let answer = client
+            .update_container_resources(within(request, CALL_TIMEOUT))
+            .await;
+        answer.map(drop).map_err(error)
+    }
+
     async fn exec(
         &self,
         id: &str,

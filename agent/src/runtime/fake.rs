@@ -23,6 +23,10 @@ struct Inner {
     obeys_after_s: u32,
     next: u32,
     keeps_sandboxes: bool,
+    /// By command. Other commands succeed.
+    exit_codes: BTreeMap<String, Result<i32, RuntimeError>>,
+    stats: Vec<ContainerStats>,
+    refuses_reopen: bool,
 }
 
 impl FakeRuntime {
@@ -49,6 +53,19 @@ impl FakeRuntime {
     /// From now on no sandbox can be removed, or again all can.
     pub fn keep_sandboxes(&self, keep: bool) {
         self.inner.lock().unwrap().keeps_sandboxes = keep;
+    }
+
+    pub fn answer_exec(&self, command: &str, exit_code: Result<i32, RuntimeError>) {
+        let mut inner = self.inner.lock().unwrap();
+        inner.exit_codes.insert(command.to_owned(), exit_code);
+    }
+
+    pub fn set_stats(&self, stats: Vec<ContainerStats>) {
+        self.inner.lock().unwrap().stats = stats;
+    }
+
+    pub fn refuse_reopen(&self, refuse: bool) {
+        self.inner.lock().unwrap().refuses_reopen = refuse;
     }
 
     /// Ends the running container of that name.
@@ -82,7 +99,7 @@ impl ContainerRuntime for FakeRuntime {
     }
 
     async fn container_stats(&self) -> Result<Vec<ContainerStats>, RuntimeError> {
-        Ok(Vec::new())
+        Ok(self.inner.lock().unwrap().stats.clone())
     }
 
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError> {
@@ -168,6 +185,13 @@ impl ContainerRuntime for FakeRuntime {
         let metadata = config.metadata.unwrap();
         let id = format!("{}-{}", metadata.name, metadata.attempt);
         inner.calls.push(format!("create {id}"));
+        let namespaces = config
+            .linux
+            .and_then(|linux| linux.security_context?.namespace_options);
+        if let Some(namespaces) = namespaces.filter(|one| !one.target_id.is_empty()) {
+            let (mode, target) = (namespaces.pid(), &namespaces.target_id);
+            inner.calls.push(format!("pid {mode:?} {target}"));
+        }
         let container = Container {
             id: id.clone(),
             name: metadata.name,
@@ -227,21 +251,40 @@ impl ContainerRuntime for FakeRuntime {
         Ok(())
     }
 
+    async fn update_container_resources(
+        &self,
+        id: &str,
+        resources: k8s_cri::v1::LinuxContainerResources,
+    ) -> Result<(), RuntimeError> {
+        let (quota, memory) = (resources.cpu_quota, resources.memory_limit_in_bytes);
+        self.call(format!("update {id} {quota} {memory}"));
+        Ok(())
+    }
+
     async fn exec(
         &self,
         id: &str,
         command: &[String],
         _: Duration,
     ) -> Result<ExecOutput, RuntimeError> {
-        self.call(format!("exec {id} {}", command.join(" ")));
-        Ok(ExecOutput::default())
+        let command = command.join(" ");
+        self.call(format!("exec {id} {command}"));
+        let result = self.inner.lock().unwrap().exit_codes.get(&command).cloned();
+        Ok(ExecOutput {
+            exit_code: result.unwrap_or(Ok(0))?,
+            ..ExecOutput::default()
+        })
     }
 
     async fn stream_url(&self, _: StreamRequest) -> Result<String, RuntimeError> {
         Err(RuntimeError::Failed("no streaming server".into()))
     }
 
-    async fn reopen_log(&self, _: &str) -> Result<(), RuntimeError> {
+    async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError> {
+        self.call(format!("reopen {id}"));
+        if self.inner.lock().unwrap().refuses_reopen {
+            return Err(RuntimeError::Failed("busy".into()));
+        }
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A log consists of the rotated files, named by time, and the current file. A follower detects rotation by the file's identity.
 
+pub mod files;
 pub mod rotate;
 
 use std::fs;
@@ -25,6 +26,27 @@ const CHUNK: usize = 32 << 10;
 /// A longer line is cut: containerd itself splits at 16 KiB.
 const LONGEST_LINE: u64 = 1 << 20;
 
+/// Where a node keeps container logs, and how it rotates them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogConfig {
+    /// `None`: `logs/` in the data directory.
+    pub dir: Option<PathBuf>,
+    /// A file is rotated when it is larger.
+    pub max_file_bytes: u64,
+    /// Files of one log that are kept, the one being written included. At least 2.
+    pub max_files: usize,
+}
+
+impl Default for LogConfig {
+    fn default() -> Self {
+        LogConfig {
+            dir: None,
+            max_file_bytes: 10 << 20,
+            max_files: 5,
+        }
+    }
+}
+
 /// What of a log is asked for.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LogOptions {
@@ -43,25 +65,6 @@ pub fn pod_dir(logs: &Path, namespace: &str, name: &str, uid: &str) -> PathBuf {
 /// The file that one attempt of a container writes.
 pub fn file(pod_dir: &Path, container: &str, attempt: u32) -> PathBuf {
     pod_dir.join(container).join(format!("{attempt}.log"))
-}
-
-/// Attempts that have a log, the newest first.
-pub fn attempts(pod_dir: &Path, container: &str) -> Vec<u32> {
-    let mut found: Vec<u32> = fs::read_dir(pod_dir.join(container))
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| {
-            entry
-                .file_name()
-                .to_str()?
-                .strip_suffix(".log")?
-                .parse()
-                .ok()
-        })
-        .collect();
-    found.sort_unstable_by_key(|attempt| std::cmp::Reverse(*attempt));
-    found
 }
 
 /// Sends what is wanted of the log in `path`. A follower goes on until `alive` says that its container has ended and all was read,
@@ -83,6 +86,7 @@ pub async fn read(
         sink,
         pending: Vec::new(),
         left: wanted.limit_bytes,
+        mid_line: false,
     };
     while index < files.len() {
         let last = index + 1 == files.len();
@@ -180,6 +184,8 @@ struct Output<'a> {
     sink: mpsc::Sender<Bytes>,
     pending: Vec<u8>,
     left: Option<u64>,
+    /// The last entry was partial: the next one continues its line.
+    mid_line: bool,
 }
 
 impl Output<'_> {
@@ -243,8 +249,12 @@ impl Output<'_> {
         {
             return Ok(true);
         }
-        if self.wanted.timestamps {
-            self.pending.extend_from_slice(parsed.stamp);
+        let continues = std::mem::replace(&mut self.mid_line, !parsed.whole);
+        if self.wanted.timestamps && !continues {
+            // Always nine digits, so that timestamps line up and sort as text.
+            let time = parsed.time().unwrap_or_default();
+            let stamp = time.to_rfc3339_opts(chrono::SecondsFormat::Nanos, true);
+            self.pending.extend_from_slice(stamp.as_bytes());
             self.pending.push(b' ');
         }
         self.pending.extend_from_slice(parsed.text);
@@ -342,5 +352,4 @@ pub async fn tail(path: &Path) -> String {
 }
 
 #[cfg(test)]
-#[path = "logs/tests.rs"]
 mod tests;

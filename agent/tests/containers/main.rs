@@ -51,6 +51,7 @@ impl Running {
             wall_clock,
             stop_grace: Duration::from_secs(3),
             registries_dir: None,
+            logs: Default::default(),
             network: Default::default(),
         };
         let dialer = Arc::new(server.clone());
@@ -329,7 +330,7 @@ async fn a_web_server_with_everything(server: &Server) {
     assert!(
         events
             .iter()
-            .any(|event| event == "Started: Started container web"),
+            .any(|event| event == "Started: Container started"),
         "{events:?}"
     );
     let node = server.node();

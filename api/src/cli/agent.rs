@@ -3,6 +3,7 @@
 mod cloud;
 mod cluster_name;
 mod credentials;
+mod logs;
 mod network;
 mod rotation;
 
@@ -86,6 +87,8 @@ pub struct Args {
     /// the data directory]
     #[arg(long, value_name = "DIR")]
     registries: Option<PathBuf>,
+    #[command(flatten)]
+    logs: logs::Flags,
     #[command(flatten)]
     network: network::Flags,
     #[command(flatten)]
@@ -176,6 +179,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         wall_clock: wall_clock(),
         stop_grace: STOP_GRACE,
         registries_dir: args.registries,
+        logs: args.logs.into_config(),
         network: args.network.into_config(),
     };
     let shutdown = async move {

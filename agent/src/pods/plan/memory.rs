@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::Timestamp;
+use crate::pods::resize::Resize;
 
 /// What probes have found of one running container. Filled in by `probes`, by container id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +34,12 @@ pub struct Problem {
 }
 
 impl Problem {
+    pub fn reason_changes_at(&self) -> Timestamp {
+        self.since + chrono::TimeDelta::seconds(2)
+    }
+
     pub fn reason_at(&self, now: Timestamp) -> &'static str {
-        if now - self.since >= chrono::TimeDelta::seconds(2) {
+        if now >= self.reason_changes_at() {
             self.reason_later
         } else {
             self.reason
@@ -57,10 +62,19 @@ pub struct Memory {
     pub verdicts: BTreeMap<String, Verdict>,
     /// Containers whose preStop hook has run, by id.
     pub hooked: BTreeSet<String>,
+    /// Containers that were stopped to apply a new spec, by id.
+    pub replaced: BTreeSet<String>,
+    /// Containers from before the last restart of all containers, by id. Also kept in a file.
+    pub superseded: BTreeSet<String>,
+    pub resize: Resize,
     /// It has ended once, and never starts again.
     pub ended: bool,
     /// Why the node has ended the pod.
     pub failure: Option<Failure>,
+    /// Caps what is left of any grace period, also for a pod that was stopping already.
+    pub max_grace_s: Option<u32>,
+    /// The node needs the disk space of the pod once it has ended.
+    pub free_disk: bool,
     /// Names the restricting fields that this node cannot enforce. The pod gets no new sandbox.
     pub unsupported: Option<String>,
 }

@@ -1,46 +1,42 @@
 //! Plans the end of a pod that is deleted, has ended or is evicted.
 
-use super::{Action, Container, Failure, Input, Plan, Sandbox, State, Stop};
+use super::{Action, Container, Input, Plan, Sandbox, Stop, is_live};
 
 impl Input<'_> {
-    fn is_sidecar(&self, name: &str) -> bool {
-        self.pod
-            .spec
-            .init_containers
-            .iter()
-            .any(|spec| spec.name == name && spec.is_sidecar())
-    }
-
-    /// Stops for all that has not ended and passes.
-    pub(super) fn stops(
-        &self,
-        passes: impl Fn(&Container) -> bool,
-        grace_s: u32,
-        why: &str,
-    ) -> Vec<Stop> {
-        let alive =
-            |container: &&Container| matches!(container.state, State::Running | State::Unknown);
-        let stop = |container: &Container| Stop {
+    pub(super) fn stop(&self, container: &Container, grace_s: u32) -> Stop {
+        Stop {
             id: container.id.clone(),
             name: container.name.clone(),
             grace_s,
             hook: grace_s > 0 && !self.memory.hooked.contains(&container.id),
-            why: format!("Stopping container {}: {why}", container.name),
-        };
-        self.observed
-            .containers
-            .iter()
-            .filter(alive)
-            .filter(|container| passes(container))
-            .map(stop)
+            turn: 0,
+            replace: false,
+            why: format!("Stopping container {}", container.name),
+        }
+    }
+
+    /// Stops for the live containers that pass.
+    pub(super) fn stops(&self, passes: impl Fn(&Container) -> bool, grace_s: u32) -> Vec<Stop> {
+        let containers = self.observed.containers.iter();
+        containers
+            .filter(|container| is_live(container) && passes(container))
+            .map(|container| self.stop(container, grace_s))
             .collect()
     }
 
-    /// Stops the pod, and then frees its disk space if the failure asks for that. Its object stays, with the last status.
-    pub(super) fn fail(&self, failure: &Failure) -> Plan {
-        let grace_s = failure.max_grace_s.unwrap_or(u32::MAX);
-        let mut plan = self.tear_down(grace_s.min(self.pod.grace_s()), false);
-        if failure.free_disk && plan.actions.is_empty() && !self.observed.sandboxes.is_empty() {
+    /// Sidecars stop after all other containers, the last one first.
+    fn turn(&self, name: &str) -> usize {
+        let mut inits = self.pod.spec.init_containers.iter().rev();
+        let position = inits.position(|spec| spec.name == name && spec.is_sidecar());
+        position.map_or(0, |position| position + 1)
+    }
+
+    /// Stops the pod, and then frees its disk space if the node asks for that. Its object stays, with the last status.
+    pub(super) fn end(&self) -> Plan {
+        let mut plan = self.tear_down(self.pod.grace_s(), false);
+        let failure = self.memory.failure.as_ref();
+        let free_disk = self.memory.free_disk || failure.is_some_and(|failure| failure.free_disk);
+        if free_disk && plan.actions.is_empty() && !self.observed.sandboxes.is_empty() {
             // The files go first: once the sandboxes are gone, nothing shows that work is left.
             plan.actions.push(Action::CleanUp);
             plan.actions.extend(self.tear_down(0, true).actions);
@@ -54,29 +50,20 @@ impl Input<'_> {
             ended: !remove,
             ..Plan::default()
         };
-        let why = if remove {
-            "the pod is being deleted"
-        } else {
-            "the pod has ended"
-        };
-        let mains = self.stops(|container| !self.is_sidecar(&container.name), grace_s, why);
-        if !mains.is_empty() {
-            plan.actions.push(Action::StopContainers(mains));
-            return plan;
-        }
-        for spec in self
-            .pod
-            .spec
-            .init_containers
-            .iter()
-            .rev()
-            .filter(|spec| spec.is_sidecar())
-        {
-            let sidecar = self.stops(|container| container.name == spec.name, grace_s, why);
-            if !sidecar.is_empty() {
-                plan.actions.push(Action::StopContainers(sidecar));
-                return plan;
+        let failure = self.memory.failure.as_ref();
+        let caps = [
+            self.memory.max_grace_s,
+            failure.and_then(|failure| failure.max_grace_s),
+        ];
+        let grace_s = caps.into_iter().flatten().fold(grace_s, u32::min);
+        let mut stops = self.stops(|_| true, grace_s);
+        if !stops.is_empty() {
+            for stop in &mut stops {
+                stop.turn = self.turn(&stop.name);
             }
+            stops.sort_by_key(|stop| stop.turn);
+            plan.actions.push(Action::StopContainers(stops));
+            return plan;
         }
         let ready: Vec<&Sandbox> = self
             .observed

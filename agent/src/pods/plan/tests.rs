@@ -6,7 +6,16 @@
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
+use types::pod::RestartPolicy;
+
 use super::*;
+use crate::pods::status::Host;
+use crate::runtime::observed::spec_hash;
+
+const HOST: Host<'static> = Host {
+    ip: "192.0.2.1",
+    runtime: "containerd",
+};
 
 fn now() -> Timestamp {
     Timestamp::UNIX_EPOCH + TimeDelta::seconds(10_000)
@@ -16,16 +25,16 @@ fn ago(seconds: i64) -> Timestamp {
     now() - TimeDelta::seconds(seconds)
 }
 
-fn pod(spec: Value) -> Pod {
+pub(super) fn pod(spec: Value) -> Pod {
     Pod::parse(&json!({"metadata": {"name": "p", "namespace": "d", "uid": "u"}, "spec": spec, "status": {}})).unwrap()
 }
 
 /// One main container `web`, image `i`.
-fn web() -> Value {
+pub(super) fn web() -> Value {
     json!({"containers": [{"name": "web", "image": "i"}], "terminationGracePeriodSeconds": 30})
 }
 
-fn with(mut spec: Value, field: &str, value: Value) -> Value {
+pub(super) fn with(mut spec: Value, field: &str, value: Value) -> Value {
     spec[field] = value;
     spec
 }
@@ -95,7 +104,8 @@ fn brief(plan: &Plan) -> String {
                     .iter()
                     .map(|stop| {
                         format!(
-                            "{}:{}{}",
+                            "{}{}:{}{}",
+                            ">".repeat(stop.turn),
                             stop.id,
                             stop.grace_s,
                             if stop.hook { "h" } else { "" }
@@ -103,6 +113,11 @@ fn brief(plan: &Plan) -> String {
                     })
                     .collect();
                 format!("stop {}", each.join("+"))
+            }
+            Action::Supersede(ids) => format!("supersede {}", ids.join("+")),
+            Action::Resize(containers) => {
+                let ids: Vec<&str> = containers.iter().map(|(id, _)| id.as_str()).collect();
+                format!("resize [{}]", ids.join("+"))
             }
             Action::RemoveContainer { id } => format!("remove {id}"),
             Action::StopSandbox { id } => format!("stop {id}"),
@@ -120,7 +135,7 @@ fn brief(plan: &Plan) -> String {
     words.join(", ")
 }
 
-fn ready_memory() -> Memory {
+pub(super) fn ready_memory() -> Memory {
     Memory {
         start_time: ago(100),
         volumes_ready: true,
@@ -128,7 +143,7 @@ fn ready_memory() -> Memory {
     }
 }
 
-fn check_with(
+pub(super) fn check_with(
     spec: Value,
     target_state: TargetState,
     memory: &Memory,
@@ -149,7 +164,7 @@ fn check_with(
     assert_eq!(found, plan(&input), "the same input plans the same");
 }
 
-fn check(spec: Value, shown: &str, expected: &str) {
+pub(super) fn check(spec: Value, shown: &str, expected: &str) {
     check_with(spec, TargetState::Run, &ready_memory(), shown, expected);
 }
 
@@ -333,7 +348,7 @@ fn sidecars_stay() {
         TargetState::Run,
         &ended,
         "s0+ side/0@s0=run web/0@s0=x0",
-        "stop side/0:30h, ended",
+        "stop >side/0:30h, ended",
     );
 }
 
@@ -468,10 +483,14 @@ fn deletion_goes_in_order() {
         (
             0,
             "s0+ a/0@s0=run b/0@s0=run web/0@s0=run",
-            "stop web/0:30h",
+            "stop web/0:30h+>b/0:30h+>>a/0:30h",
         ),
-        (10, "s0+ a/0@s0=run b/0@s0=run web/0@s0=x0", "stop b/0:20h"),
-        (40, "s0+ a/0@s0=run b/0@s0=x0 web/0@s0=x0", "stop a/0:0"),
+        (
+            10,
+            "s0+ a/0@s0=run b/0@s0=run web/0@s0=x0",
+            "stop >b/0:20h+>>a/0:20h",
+        ),
+        (40, "s0+ a/0@s0=run b/0@s0=x0 web/0@s0=x0", "stop >>a/0:0"),
         (41, "s0+ a/0@s0=x0 b/0@s0=x0 web/0@s0=x0", "stop s0"),
         (41, "s0- web/0@s0=x0", "remove web/0, stop s0, remove s0"),
         (41, "", "clean, gone"),
@@ -509,7 +528,7 @@ fn a_deadline_is_looked_for() {
 }
 
 /// Phase, Ready and each container's state in brief.
-fn told(spec: Value, target_state: TargetState, memory: &Memory, shown: &str) -> String {
+pub(super) fn told(spec: Value, target_state: TargetState, memory: &Memory, shown: &str) -> String {
     let pod = pod(spec);
     let observed = observed(&pod, shown);
     let input = Input {
@@ -519,7 +538,7 @@ fn told(spec: Value, target_state: TargetState, memory: &Memory, shown: &str) ->
         memory,
         now: now(),
     };
-    let status = crate::pods::status::pod_status(&input, "192.0.2.1", &Value::Null);
+    let status = crate::pods::status::pod_status(&input, HOST, &Value::Null);
     let ready = status["conditions"]
         .as_array()
         .unwrap()
@@ -531,7 +550,11 @@ fn told(spec: Value, target_state: TargetState, memory: &Memory, shown: &str) ->
         status["phase"].as_str().unwrap().to_owned(),
         ready.as_str().unwrap().to_owned(),
     ];
-    for list in ["initContainerStatuses", "containerStatuses"] {
+    for list in [
+        "initContainerStatuses",
+        "containerStatuses",
+        "ephemeralContainerStatuses",
+    ] {
         for one in status[list].as_array().into_iter().flatten() {
             let state = one["state"].as_object().unwrap();
             let (kind, detail) = state.iter().next().unwrap();
@@ -671,7 +694,7 @@ fn statuses() {
             run,
             &plain,
             "s0+ one/0@s0=x0",
-            "Pending False one=Completed/0 web=ContainerCreating/0",
+            "Pending False one=Completed/0 web=PodInitializing/0",
         ),
         (
             init(),
@@ -716,7 +739,7 @@ fn a_condition_keeps_its_time_while_it_holds() {
             memory: &memory,
             now,
         };
-        crate::pods::status::pod_status(&input, "192.0.2.1", before)
+        crate::pods::status::pod_status(&input, HOST, before)
     };
     let first = at(ago(50), &Value::Null);
     let second = at(now(), &first);
@@ -729,7 +752,7 @@ fn a_condition_keeps_its_time_while_it_holds() {
         memory: &memory,
         now: now(),
     };
-    let third = crate::pods::status::pod_status(&input, "192.0.2.1", &second);
+    let third = crate::pods::status::pod_status(&input, HOST, &second);
     let time = |status: &Value, kind: &str| {
         let conditions = status["conditions"].as_array().unwrap();
         conditions.iter().find(|held| held["type"] == kind).unwrap()["lastTransitionTime"]

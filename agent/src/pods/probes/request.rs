@@ -1,201 +1,157 @@
-//! Runs one probe or lifecycle hook once: an HTTP request, a TCP connection, or a command in the container.
+//! Runs one probe or lifecycle hook once, with the kubelet's results and messages.
 
-use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::Request;
-use http_body_util::Empty;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use types::pod::{Exec, Hook, HttpGet, Probe, TcpSocket};
+use tokio::time::{Instant, sleep, timeout};
+use types::pod::{Container, Hook, HttpGet, Port, Probe};
 
-use super::Target;
-use crate::unverified_tls;
+use super::{Target, grpc, http_get};
 
 /// As much of a failed command's output as an event shows.
 const MAX_OUTPUT_BYTES: usize = 1024;
+/// Tries of a probe that could not be run, before its period is skipped.
+const MAX_TRIES: usize = 3;
+/// The runtime gets this much longer than a command's timeout to report it.
+const RUNTIME_SLACK: Duration = Duration::from_secs(1);
 
-/// One answer, with what was wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProbeResponse {
-    pub ok: bool,
-    pub message: String,
+pub(super) enum Response {
+    Success,
+    /// It counts as a success.
+    Warning(String),
+    Failure(String),
+    /// The probe could not be run. That says nothing about the container, and counts neither way.
+    Error(String),
 }
 
-impl ProbeResponse {
-    fn ok() -> Self {
-        ProbeResponse {
-            ok: true,
-            message: String::new(),
+pub(super) async fn probe(target: &Target, probe: &Probe) -> Response {
+    let mut tries = 1;
+    loop {
+        match try_probe(target, probe)
+            .await
+            .unwrap_or_else(Response::Error)
+        {
+            Response::Error(_) if tries < MAX_TRIES => tries += 1,
+            response => return response,
         }
-    }
-
-    fn no(message: impl Into<String>) -> Self {
-        ProbeResponse {
-            ok: false,
-            message: message.into(),
-        }
-    }
-
-    pub(super) fn complaint(&self, word: &str) -> Option<String> {
-        (!self.ok).then(|| format!("{word} probe failed: {}", self.message))
     }
 }
 
-pub(super) async fn ask(target: &Target, probe: &Probe) -> ProbeResponse {
-    let patience = Duration::from_secs(u64::from(probe.timeout_seconds.unwrap_or(1).max(1)));
+async fn try_probe(target: &Target, probe: &Probe) -> Result<Response, String> {
+    let limit = Duration::from_secs(u64::from(probe.timeout_seconds.unwrap_or(1).max(1)));
     if let Some(exec) = &probe.exec {
-        return command(target, exec, patience).await;
+        return Ok(command(target, &expanded(&exec.command, &target.spec), limit).await);
     }
-    let asked = async {
-        match (&probe.http_get, &probe.tcp_socket) {
-            (Some(get), _) => http_get(target, get).await,
-            (None, Some(socket)) => tcp(target, socket).await,
-            (None, None) => ProbeResponse::ok(),
-        }
-    };
-    timeout(patience, asked).await.unwrap_or_else(|_| {
-        ProbeResponse::no("context deadline exceeded (timeout while awaiting an answer)")
-    })
+    if let Some(get) = &probe.http_get {
+        let url = url_of(target, get)?;
+        let reply = match http_get::send(&url, get, "kube-probe", limit).await {
+            Ok(reply) => reply,
+            Err(message) => return Ok(Response::Failure(message)),
+        };
+        let body = reply.body;
+        return Ok(match reply.status {
+            200..300 => Response::Success,
+            300..400 => {
+                Response::Warning(format!("Probe terminated redirects, Response body: {body}"))
+            }
+            code => Response::Failure(format!("HTTP probe failed with statuscode: {code}")),
+        });
+    }
+    if let Some(socket) = &probe.tcp_socket {
+        let address = address(target, &socket.host, &socket.port)?;
+        return Ok(match timeout(limit, TcpStream::connect(&address)).await {
+            Ok(Ok(_)) => Response::Success,
+            Ok(Err(error)) => Response::Failure(format!("dial tcp {address}: {error}")),
+            Err(_) => Response::Failure(format!("dial tcp {address}: i/o timeout")),
+        });
+    }
+    let health = probe.grpc.as_ref().ok_or("missing probe handler")?;
+    let port =
+        u16::try_from(health.port).map_err(|_| format!("invalid port number: {}", health.port))?;
+    let address = address(target, "", &Port::Number(port))?;
+    let checked = grpc::check(&address, &health.service, limit).await;
+    Ok(checked.map_or_else(Response::Failure, |()| Response::Success))
 }
 
-/// Runs a postStart or preStop hook within `patience`.
-pub async fn run_hook(target: &Target, hook: &Hook, patience: Duration) -> ProbeResponse {
+/// Runs a postStart or preStop hook within `limit`. Any HTTP response is a success, whatever its status.
+pub async fn run_hook(target: &Target, hook: &Hook, limit: Duration) -> Result<(), String> {
     if let Some(exec) = &hook.exec {
-        return command(target, exec, patience).await;
+        return match command(target, &exec.command, limit).await {
+            Response::Success | Response::Warning(_) => Ok(()),
+            Response::Failure(text) | Response::Error(text) => Err(format!(
+                "Exec lifecycle hook ([{}]) failed: {text}",
+                exec.command.join(" ")
+            )),
+        };
     }
-    let asked = async {
-        if let Some(get) = &hook.http_get {
-            return http_get(target, get).await;
-        }
-        if let Some(sleep) = &hook.sleep {
-            tokio::time::sleep(Duration::from_secs(sleep.seconds)).await;
-        }
-        ProbeResponse::ok()
-    };
-    timeout(patience, asked)
-        .await
-        .unwrap_or_else(|_| ProbeResponse::no(format!("timed out after {patience:?}")))
+    if let Some(get) = &hook.http_get {
+        let url = url_of(target, get)?;
+        let reply = http_get::send(&url, get, "kube-lifecycle", limit).await;
+        let failed = |error: String| format!("HTTP lifecycle hook ({}) failed: {error}", get.path);
+        return reply.map(drop).map_err(failed);
+    }
+    let pause = hook.sleep.as_ref();
+    let pause = pause.ok_or("Cannot run handler: a hook needs exec, httpGet or sleep")?;
+    sleep(Duration::from_secs(pause.seconds).min(limit)).await;
+    Ok(())
 }
 
-async fn command(target: &Target, exec: &Exec, patience: Duration) -> ProbeResponse {
-    let run = target
-        .runtime
-        .exec(&target.container_id, &exec.command, patience);
-    match timeout(patience + Duration::from_secs(1), run).await {
-        Err(_) => ProbeResponse::no(format!("command timed out after {patience:?}")),
-        Ok(Err(error)) => ProbeResponse::no(error.to_string()),
-        Ok(Ok(output)) if output.exit_code == 0 => ProbeResponse::ok(),
+/// `$(NAME)` stands for the literal value of a variable in the spec.
+fn expanded(command: &[String], spec: &Container) -> Vec<String> {
+    let lookup = |name: &str| {
+        let variable = spec.env.iter().rev().find(|variable| variable.name == name);
+        variable.map(|variable| variable.value.clone())
+    };
+    let words = command.iter();
+    words
+        .map(|word| crate::env::expand(word, &lookup))
+        .collect()
+}
+
+async fn command(target: &Target, command: &[String], limit: Duration) -> Response {
+    let begin = Instant::now();
+    let run = target.runtime.exec(&target.container_id, command, limit);
+    match timeout(limit + RUNTIME_SLACK, run).await {
+        Ok(Ok(output)) if output.exit_code == 0 => Response::Success,
         Ok(Ok(output)) => {
             let mut text = output.stdout;
             text.extend(output.stderr);
             text.truncate(MAX_OUTPUT_BYTES);
-            ProbeResponse::no(String::from_utf8_lossy(&text).into_owned())
+            Response::Failure(String::from_utf8_lossy(&text).into_owned())
         }
+        Ok(Err(error)) if begin.elapsed() < limit => Response::Error(error.to_string()),
+        Ok(Err(_)) | Err(_) => Response::Failure(format!(
+            "command timed out: {:?} timed out after {limit:?}",
+            command.join(" ")
+        )),
     }
 }
 
-async fn connect(host: &str, port: Option<u16>) -> Result<TcpStream, String> {
-    let port = port.ok_or_else(|| "the container has no port of that name".to_owned())?;
-    TcpStream::connect((host, port))
-        .await
-        .map_err(|error| format!("dial tcp {host}:{port}: {error}"))
-}
-
-async fn tcp(target: &Target, socket: &TcpSocket) -> ProbeResponse {
-    let host = if socket.host.is_empty() {
-        &target.ip
+/// `host:port`. An empty host is the pod's address.
+fn address(target: &Target, host: &str, port: &Port) -> Result<String, String> {
+    let host = if host.is_empty() {
+        target.ip.as_str()
     } else {
-        &socket.host
+        host
     };
-    match connect(host, socket.port.resolve(&target.spec)).await {
-        Ok(_) => ProbeResponse::ok(),
-        Err(message) => ProbeResponse::no(message),
+    if host.is_empty() {
+        return Err("the pod has no IP address".to_owned());
     }
+    let port = port.resolve(&target.spec);
+    let port = port.ok_or("the container has no port of that name")?;
+    Ok(if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
+    })
 }
 
-async fn http_get(target: &Target, get: &HttpGet) -> ProbeResponse {
-    let host = if get.host.is_empty() {
-        &target.ip
-    } else {
-        &get.host
-    };
-    let port = get.port.resolve(&target.spec);
-    let stream = match connect(host, port).await {
-        Ok(stream) => stream,
-        Err(message) => return ProbeResponse::no(message),
-    };
-    let authority = format!("{host}:{}", port.unwrap_or_default());
-    let asked = if get.scheme.eq_ignore_ascii_case("https") {
-        match encrypted(stream, host).await {
-            Ok(stream) => status_of(stream, get, &authority).await,
-            Err(error) => Err(error.to_string()),
-        }
-    } else {
-        status_of(stream, get, &authority).await
-    };
-    match asked {
-        Ok(code) if (200..400).contains(&code) => ProbeResponse::ok(),
-        Ok(code) => ProbeResponse::no(format!("HTTP probe failed with statuscode: {code}")),
-        Err(message) => ProbeResponse::no(message),
-    }
-}
-
-async fn status_of<S>(stream: S, get: &HttpGet, authority: &str) -> Result<u16, String>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let path = if get.path.starts_with('/') {
-        get.path.clone()
-    } else {
-        format!("/{}", get.path)
-    };
-    let mut request = Request::get(path)
-        .header("user-agent", "kube-probe/1.36")
-        .header("accept", "*/*");
-    if !get
-        .http_headers
-        .iter()
-        .any(|header| header.name.eq_ignore_ascii_case("host"))
-    {
-        request = request.header("host", authority);
-    }
-    for header in &get.http_headers {
-        request = request.header(&header.name, &header.value);
-    }
-    let request = request
-        .body(Empty::<Bytes>::new())
-        .map_err(|error| error.to_string())?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| error.to_string())?;
-    let asked = sender.send_request(request);
-    tokio::pin!(connection, asked);
-    let response = tokio::select! {
-        response = &mut asked => response,
-        // The connection's end without a response reaches the request as an error.
-        _ = &mut connection => asked.await,
-    };
-    response
-        .map(|response| response.status().as_u16())
-        .map_err(|error| error.to_string())
-}
-
-/// TLS to a pod. As in Kubernetes, the pod's certificate is not verified.
-pub(crate) async fn encrypted(
-    stream: TcpStream,
-    host: &str,
-) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
-    let config = unverified_tls::client_config().map_err(io::Error::other)?;
-    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    TlsConnector::from(Arc::new(config))
-        .connect(name, stream)
-        .await
+fn url_of(target: &Target, get: &HttpGet) -> Result<url::Url, String> {
+    let secure = get.scheme.eq_ignore_ascii_case("https");
+    let scheme = if secure { "https" } else { "http" };
+    let address = address(target, &get.host, &get.port)?;
+    let path = get.path.strip_prefix('/').unwrap_or(&get.path);
+    let text = format!("{scheme}://{address}/{path}");
+    url::Url::parse(&text).map_err(|error| format!("parse {text:?}: {error}"))
 }

@@ -1,31 +1,31 @@
 //! Carries out the planner's actions. A failure is recorded as a `Problem` with a back-off, for the next plan and for the status.
 
+mod ephemeral;
 mod image;
 mod network;
+mod resize;
+mod restart_all;
 mod start;
+mod stop;
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::TimeDelta;
-use futures::future::join_all;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use types::pod::{self, Pod};
+use types::pod::Pod;
 
 use super::{NodeContext, pod_cgroup};
 use crate::env::Downward;
-use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem, Stop};
-use crate::pods::probes;
+use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem};
 use crate::runtime::logs;
 use crate::runtime::{PodSummary, RuntimeError, configs, unsupported};
 use crate::tokens::{PodTokens, TokenSource};
 use crate::volumes::{self, PodDirs};
+pub(super) use restart_all::read_superseded;
 
-/// A container that was told to stop gets at least this after its hook (Kubernetes: two seconds).
-const LEAST_GRACE_S: u32 = 2;
 /// How long a pod waits for its tokens before its status says so.
 const TOKEN_WAIT: Duration = Duration::from_secs(2);
 
@@ -100,6 +100,8 @@ impl ActionRunner {
                     .await;
             }
             Action::StopContainers(stops) => return self.stop_all(stops).await,
+            Action::Supersede(ids) => return self.supersede(ids),
+            Action::Resize(containers) => return self.resize(&containers).await,
             Action::RemoveContainer { id } => runtime.remove_container(&id).await,
             Action::StopSandbox { id } => runtime.stop_sandbox(&id).await,
             Action::RemoveSandbox { id } => runtime.remove_sandbox(&id).await,
@@ -249,75 +251,12 @@ impl ActionRunner {
         )
     }
 
-    /// All at once: hook, then signal, within one grace.
-    async fn stop_all(&mut self, stops: Vec<Stop>) -> Outcome {
-        let outcomes = join_all(stops.iter().map(|stop| self.stop(stop))).await;
-        let mut done = Outcome::All;
-        for (stop, outcome) in stops.into_iter().zip(outcomes) {
-            if stop.hook {
-                self.memory.hooked.insert(stop.id.clone());
-            }
-            if let Err(error) = outcome {
-                tracing::warn!(pod = self.pod.path(), container = stop.name, %error, "failed to stop a container");
-                done = Outcome::Failed;
-            }
-        }
-        done
-    }
-
-    async fn stop(&self, stop: &Stop) -> Result<(), RuntimeError> {
-        self.event("Normal", "Killing", stop.why.clone(), &stop.name);
-        let begin = Instant::now();
-        let spec = self.pod.container(&stop.name);
-        if let Some((spec, hook)) = spec
-            .filter(|_| stop.hook)
-            .and_then(|spec| Some((spec, spec.lifecycle.pre_stop.as_ref()?)))
-        {
-            let target = self.target(&stop.id, spec);
-            let patience = Duration::from_secs(u64::from(stop.grace_s));
-            let answer = tokio::select! {
-                answer = probes::run_hook(&target, hook, patience) => Some(answer),
-                () = self.interrupt.cancelled() => None,
-            };
-            if let Some(answer) = answer.filter(|answer| !answer.ok) {
-                self.event(
-                    "Warning",
-                    "FailedPreStopHook",
-                    format!("PreStopHook failed: {}", answer.message),
-                    &stop.name,
-                );
-            }
-        }
-        let spent = begin.elapsed().as_secs() as u32;
-        let grace = if stop.grace_s == 0 {
-            0
-        } else {
-            stop.grace_s
-                .saturating_sub(spent)
-                .max(LEAST_GRACE_S.min(stop.grace_s))
-        };
-        tokio::select! {
-            outcome = self.context.runtime.stop_container(&stop.id, grace) => outcome,
-            // A shorter grace is wanted by now: the next plan says which.
-            () = self.interrupt.cancelled() => Ok(()),
-        }
-    }
-
-    fn target(&self, container_id: &str, spec: &pod::Container) -> probes::Target {
-        probes::Target {
-            container_id: container_id.to_owned(),
-            spec: spec.clone(),
-            ip: self.ips.first().cloned().unwrap_or_default(),
-            runtime: self.context.runtime.clone(),
-        }
-    }
-
     async fn clean_up(&mut self) -> Outcome {
-        let (dirs, logs) = (self.dirs.clone(), self.log_dir());
+        let dirs = self.dirs.clone();
         let (context, pod) = (self.context.clone(), self.pod.clone());
         let cleaned = tokio::task::spawn_blocking(move || {
             volumes::clean_up(&dirs)?;
-            remove_logs(&logs);
+            logs::files::remove(&context.logs_dir, &pod.metadata);
             pod_cgroup::remove(&context, &pod);
             Ok::<_, volumes::VolumeError>(())
         })
@@ -366,14 +305,6 @@ impl ActionRunner {
             retry_at: now + TimeDelta::seconds(i64::from(backoff_s)),
             backoff_s,
         }
-    }
-}
-
-fn remove_logs(dir: &Path) {
-    if let Err(error) = std::fs::remove_dir_all(dir)
-        && error.kind() != std::io::ErrorKind::NotFound
-    {
-        tracing::warn!(dir = %dir.display(), %error, "failed to remove the pod's logs");
     }
 }
 

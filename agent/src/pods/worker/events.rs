@@ -4,6 +4,7 @@ use serde_json::Value;
 use types::pod::Pod;
 
 use super::{NodeContext, Worker};
+use crate::pods::plan::Role;
 use crate::{proto, rfc3339};
 
 impl Worker {
@@ -22,7 +23,11 @@ impl Worker {
 
     /// An event for each container that has begun to wait for a back-off.
     pub(super) fn tell_back_offs(&self, before: &Value) {
-        for list in ["initContainerStatuses", "containerStatuses"] {
+        for list in [
+            "initContainerStatuses",
+            "containerStatuses",
+            "ephemeralContainerStatuses",
+        ] {
             let waits = |status: &Value| -> Vec<(String, String, u64)> {
                 let all = status[list].as_array().into_iter().flatten();
                 all.filter_map(|one| {
@@ -77,15 +82,10 @@ impl NodeContext {
         message: impl Into<String>,
         container: &str,
     ) {
-        let list = if pod
-            .spec
-            .init_containers
-            .iter()
-            .any(|spec| spec.name == container)
-        {
-            "initContainers"
-        } else {
-            "containers"
+        let list = match Role::of(pod, container) {
+            Role::Init | Role::Sidecar => "initContainers",
+            Role::Regular => "containers",
+            Role::Ephemeral => "ephemeralContainers",
         };
         let field_path = if container.is_empty() {
             String::new()

@@ -7,6 +7,7 @@ use types::pod::Pod;
 
 use super::{NodeContext, spawn};
 use crate::pods::plan::Failure;
+use crate::pods::resize;
 
 /// A pod whose object was removed without having been deleted (by force, or while the agent was away) gets at most this grace.
 const REMOVED_GRACE_S: u32 = 30;
@@ -30,6 +31,29 @@ pub(super) struct Desired {
     pub allocated: Arc<Pod>,
     /// It has ended or is deleted, and no container runs. The worker sets it.
     pub terminated: bool,
+    /// The node needs the disk space of the pod once it has ended.
+    pub free_disk: bool,
+}
+
+impl Desired {
+    /// The grace period, if the pod is deleted or removed.
+    pub fn stop_grace_s(&self) -> Option<u32> {
+        self.removed
+            .or(self.pod.is_deleted().then(|| self.pod.grace_s()))
+    }
+
+    pub fn max_grace_s(&self) -> Option<u32> {
+        self.failure.as_ref()?.max_grace_s
+    }
+
+    /// Brings `allocated` up to the newest version of the pod in everything but its resources.
+    pub fn keep_allocation(&mut self) {
+        self.allocated = if resize::same_resources(&self.pod, &self.allocated) {
+            self.pod.clone()
+        } else {
+            Arc::new(resize::with_resources_of(&self.pod, &self.allocated))
+        };
+    }
 }
 
 /// How the node tells a pod's worker what is wanted.
@@ -42,7 +66,8 @@ pub struct Handle {
 impl Handle {
     pub(super) fn new(pod: Arc<Pod>, revision: u64) -> Self {
         let desired = Desired {
-            allocated: pod.clone(),
+            allocated: Arc::new(resize::allocated_from_status(&pod)),
+            free_disk: false,
             terminated: has_ended(&pod),
             failure: None,
             pod,
@@ -102,9 +127,18 @@ impl Handle {
         self.wake();
     }
 
-    /// Stops the pod and gives it the phase `Failed`. Only the first failure counts, and none for a pod that has ended.
+    /// Stops the pod and gives it the phase `Failed`. For a pod that has failed or ended already, it can only shorten the grace period.
     pub fn fail(&self, failure: Failure) {
-        self.lock().failure.get_or_insert(failure);
+        let mut desired = self.lock();
+        let caps = [desired.max_grace_s(), failure.max_grace_s];
+        desired.failure.get_or_insert(failure).max_grace_s = caps.into_iter().flatten().min();
+        drop(desired);
+        self.wake();
+    }
+
+    /// Removes the pod's containers, logs and volumes once it has ended. Its last status stands.
+    pub fn free_disk(&self) {
+        self.lock().free_disk = true;
         self.wake();
     }
 

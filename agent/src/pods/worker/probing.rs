@@ -3,7 +3,6 @@
 use serde_json::Value;
 
 use super::Worker;
-use crate::pods::plan::TargetState;
 use crate::pods::probes::{self, ProbeResult};
 use crate::runtime::observed::State;
 
@@ -17,16 +16,12 @@ impl Worker {
             .filter(|container| container.state == State::Running)
             .collect();
         self.probers.retain(|id, task| {
-            let lives = running.iter().any(|container| container.id == *id)
-                && self.target_state == TargetState::Run;
+            let lives = running.iter().any(|container| container.id == *id);
             if !lives {
                 task.abort();
             }
             lives
         });
-        if self.target_state != TargetState::Run {
-            return;
-        }
         let ip = self.ips().first().cloned().unwrap_or_default();
         for container in running {
             let Some(spec) = self.desired.pod.container(&container.name) else {
@@ -52,6 +47,7 @@ impl Worker {
                 target,
                 verdict,
                 age.unwrap_or_default(),
+                self.terminating.clone(),
                 self.findings.clone(),
             );
             self.probers
@@ -60,30 +56,27 @@ impl Worker {
     }
 
     pub(super) fn learn(&mut self, finding: ProbeResult) {
-        if let Some(complaint) = finding.complaint {
-            let name = self
-                .observed
-                .containers
-                .iter()
-                .find(|container| container.id == finding.container_id);
-            let name = name
-                .map(|container| container.name.clone())
-                .unwrap_or_default();
-            self.event("Warning", "Unhealthy", complaint, &name);
+        let mut containers = self.observed.containers.iter();
+        let container = containers.find(|container| container.id == finding.container_id);
+        let Some(spec) = container.and_then(|one| self.desired.pod.container(&one.name)) else {
+            return;
+        };
+        if let Some((reason, message)) = &finding.event {
+            self.event("Warning", reason, message, &spec.name);
         }
-        if let Some(held) = self.memory.verdicts.get_mut(&finding.container_id) {
-            *held = finding.verdict;
+        if let Some(verdict) = self.memory.verdicts.get_mut(&finding.container_id) {
+            finding.apply(verdict, spec);
         }
     }
 }
 
 /// Whether a status told this container to be started, and ready.
 fn reported_of(status: &Value, container_id: &str) -> (bool, bool) {
-    let id = format!("containerd://{container_id}");
+    let id = format!("://{container_id}");
     let mut told = ["containerStatuses", "initContainerStatuses"]
         .into_iter()
         .flat_map(|list| status[list].as_array().into_iter().flatten())
-        .filter(|one| one["containerID"] == id.as_str());
+        .filter(|one| types::json::text(&one["containerID"]).ends_with(&id));
     told.next().map_or((false, false), |one| {
         (one["started"] == true, one["ready"] == true)
     })

@@ -296,7 +296,7 @@ async fn nothing_is_created_until_the_network_is_ready() {
     .await;
     assert_eq!(bench.runtime.calls(), Vec::<String>::new());
 
-    let dns = std::net::Ipv4Addr::LOCALHOST;
+    let dns = [127, 0, 0, 1].into();
     attachment.send_replace(Attachment::Ready { dns });
     let begin = Instant::now();
     until(&bench, "running", |kind| {

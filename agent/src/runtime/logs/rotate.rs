@@ -1,29 +1,47 @@
-//! Rotates a running container's log at the kubelet's default size: renames the file and asks the runtime to reopen it.
+//! Rotates a running container's log by size: renames the file and asks the runtime to reopen it.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::LogConfig;
 use crate::Timestamp;
+use crate::runtime::ContainerRuntime;
 
-/// A log file is rotated when it is larger.
-pub const MAX_FILE_BYTES: u64 = 10 << 20;
-/// Files of one log that are kept, the one being written included.
-pub const MAX_FILES: usize = 5;
-
-/// Renames the file if it is too large. True: the runtime must reopen it.
-pub fn rotate(path: &Path, now: Timestamp, max_bytes: u64) -> io::Result<bool> {
-    if fs::metadata(path).map_or(0, |metadata| metadata.len()) <= max_bytes {
-        return Ok(false);
+/// Rotates the log of container `id` if it is too large. If the runtime cannot reopen it, the file keeps its name and the next call
+/// tries again.
+pub async fn rotate(
+    runtime: &dyn ContainerRuntime,
+    id: &str,
+    path: &Path,
+    now: Timestamp,
+    config: &LogConfig,
+) -> io::Result<()> {
+    let bytes = match fs::metadata(path) {
+        Ok(metadata) => metadata.len(),
+        // The file was deleted, or an agent died after renaming it.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return runtime.reopen_log(id).await.map_err(io::Error::other);
+        }
+        Err(error) => return Err(error),
+    };
+    if bytes <= config.max_file_bytes {
+        return Ok(());
     }
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".{}", now.format("%Y%m%d-%H%M%S%.6f")));
-    fs::rename(path, PathBuf::from(name))?;
+    fs::rename(path, &name)?;
+    if let Err(error) = runtime.reopen_log(id).await {
+        if !path.exists() {
+            fs::rename(&name, path)?;
+        }
+        return Err(io::Error::other(error));
+    }
     let old = rotated(path);
-    for excess in &old[..old.len().saturating_sub(MAX_FILES - 1)] {
+    for excess in old.iter().rev().skip(config.max_files.saturating_sub(1)) {
         fs::remove_file(excess)?;
     }
-    Ok(true)
+    Ok(())
 }
 
 /// The rotated files of a log, the oldest first.

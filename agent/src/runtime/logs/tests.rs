@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
+use crate::runtime::fake::FakeRuntime;
 
 const LINES: &str = "2026-01-01T00:00:01.5Z stdout F one\n\
                      2026-01-01T00:00:02Z stderr P tw\n\
@@ -17,6 +18,16 @@ fn log(text: &str) -> (tempfile::TempDir, PathBuf) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(&path, text).unwrap();
     (dir, path)
+}
+
+/// With a limit of 10 bytes.
+async fn rotate_at(runtime: &FakeRuntime, path: &Path, second: i64) -> io::Result<()> {
+    let config = LogConfig {
+        max_file_bytes: 10,
+        ..LogConfig::default()
+    };
+    let now = Timestamp::UNIX_EPOCH + chrono::TimeDelta::seconds(second);
+    rotate::rotate(runtime, "c", path, now, &config).await
 }
 
 async fn all(path: &Path, wanted: LogOptions) -> String {
@@ -76,7 +87,15 @@ async fn what_is_wanted() {
                 timestamps: true,
                 ..Default::default()
             },
-            "2026-01-01T00:00:04Z \n",
+            "2026-01-01T00:00:04.000000000Z \n",
+        ),
+        (
+            LogOptions {
+                timestamps: true,
+                limit_bytes: Some(70),
+                ..Default::default()
+            },
+            "2026-01-01T00:00:01.500000000Z one\n2026-01-01T00:00:02.000000000Z two\n",
         ),
     ] {
         assert_eq!(all(&path, wanted.clone()).await, expected, "{wanted:?}");
@@ -92,12 +111,12 @@ async fn rotated_files_are_one_log() {
             format!("2026-01-01T00:00:0{round}Z stdout F round {round}\n"),
         )
         .unwrap();
-        let now = Timestamp::UNIX_EPOCH + chrono::TimeDelta::seconds(round);
-        assert!(rotate::rotate(&path, now, 10).unwrap());
+        rotate_at(&FakeRuntime::default(), &path, round)
+            .await
+            .unwrap();
     }
     fs::write(&path, "2026-01-01T00:00:09Z stdout F last\n").unwrap();
-    assert!(!rotate::rotate(&path, Timestamp::UNIX_EPOCH, 1000).unwrap());
-    assert_eq!(rotate::rotated(&path).len(), rotate::MAX_FILES - 1);
+    assert_eq!(rotate::rotated(&path).len(), 4);
     assert_eq!(
         all(&path, LogOptions::default()).await,
         "round 3\nround 4\nround 5\nround 6\nlast\n"
@@ -163,7 +182,7 @@ async fn a_follower_sees_rotation_and_the_end() {
     append("2026-01-01T00:00:00Z stdout F tw");
     append("o\n");
     assert_eq!(chunks.recv().await.unwrap(), "two\n");
-    assert!(rotate::rotate(&path, Timestamp::UNIX_EPOCH, 1).unwrap());
+    rotate_at(&FakeRuntime::default(), &path, 0).await.unwrap();
     append("2026-01-01T00:00:00Z stdout F three\n");
     assert_eq!(chunks.recv().await.unwrap(), "three\n");
     append("2026-01-01T00:00:00Z stdout F end\n");
@@ -172,4 +191,24 @@ async fn a_follower_sees_rotation_and_the_end() {
     assert_eq!(chunks.recv().await, None);
     reading.await.unwrap().unwrap();
     assert_eq!(tail(&path).await, "one\ntwo\nthree\nend\n");
+}
+
+#[tokio::test]
+async fn a_failed_reopen_is_undone_and_tried_again() {
+    let (_dir, path) = log("small");
+    let runtime = FakeRuntime::default();
+    rotate_at(&runtime, &path, 0).await.unwrap();
+    assert!(runtime.calls().is_empty());
+
+    fs::write(&path, LINES).unwrap();
+    runtime.refuse_reopen(true);
+    rotate_at(&runtime, &path, 1).await.unwrap_err();
+    assert!(path.exists() && rotate::rotated(&path).is_empty());
+
+    runtime.refuse_reopen(false);
+    rotate_at(&runtime, &path, 2).await.unwrap();
+    assert_eq!(rotate::rotated(&path).len(), 1);
+    // The fake runtime has not created a new file.
+    rotate_at(&runtime, &path, 3).await.unwrap();
+    assert_eq!(runtime.calls(), ["reopen c"; 3]);
 }

@@ -1,17 +1,12 @@
 //! Starts one attempt of a container: image, environment, mounts, create, start, postStart. The failing step determines the status:
 //! ErrImagePull, CreateContainerConfigError, CreateContainerError, or an ordinary exit once the container exists.
 
-use std::time::Duration;
-
+use super::stop::POST_START_ERROR;
 use super::{ActionRunner, Outcome};
 use crate::env::{self, Downward};
-use crate::pods::probes;
 use crate::runtime::{Image, configs};
 use crate::volumes;
 use types::pod::Container;
-
-/// A postStart hook has no grace period of its own in Kubernetes; this is ours.
-const POST_START_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// (reason, reason once its back-off is waited for, message)
 pub(super) type Failure = (&'static str, &'static str, String);
@@ -43,7 +38,7 @@ impl ActionRunner {
                     _ => format!("Error: {message}"),
                 };
                 // What the server sends in a moment is no failure.
-                if !message.ends_with("has not arrived yet") {
+                if !message.ends_with("has not arrived yet") && reason != POST_START_ERROR {
                     self.event("Warning", "Failed", told, name);
                 }
                 let before = self
@@ -118,58 +113,23 @@ impl ActionRunner {
             mounts,
         };
         let config = configs::container(&self.pod, spec, attempt, &self.context.facts);
+        let mut config = config;
+        let refused = "CreateContainerConfigError";
+        let joined = self.join_target(spec, &mut config).await;
+        joined.map_err(|message| (refused, refused, message))?;
         let runtime = &self.context.runtime;
         let id = runtime
             .create_container(sandbox_id, config, self.sandbox_config(0))
             .await
             .map_err(|error| create(error.to_string()))?;
-        self.event(
-            "Normal",
-            "Created",
-            format!("Created container: {}", spec.name),
-            &spec.name,
-        );
+        self.event("Normal", "Created", "Container created", &spec.name);
         if let Err(error) = runtime.start_container(&id).await {
             // The runtime keeps it as one that has ended (StartError): the next plan backs off from that.
             self.event("Warning", "Failed", format!("Error: {error}"), &spec.name);
             return Ok(());
         }
-        self.event(
-            "Normal",
-            "Started",
-            format!("Started container {}", spec.name),
-            &spec.name,
-        );
-        self.post_start(spec, &id).await;
-        Ok(())
-    }
-
-    /// A hook that fails ends its container, as in Kubernetes.
-    async fn post_start(&self, spec: &Container, id: &str) {
-        let Some(hook) = &spec.lifecycle.post_start else {
-            return;
-        };
-        let target = self.target(id, spec);
-        let answer = tokio::select! {
-            answer = probes::run_hook(&target, hook, POST_START_TIMEOUT) => answer,
-            () = self.interrupt.cancelled() => return,
-        };
-        if !answer.ok {
-            self.event(
-                "Warning",
-                "FailedPostStartHook",
-                format!("PostStartHook failed: {}", answer.message),
-                &spec.name,
-            );
-            if let Err(error) = self
-                .context
-                .runtime
-                .stop_container(id, self.pod.grace_s())
-                .await
-            {
-                tracing::warn!(pod = self.pod.path(), %error, "failed to stop a container after its postStart hook failed");
-            }
-        }
+        self.event("Normal", "Started", "Container started", &spec.name);
+        self.post_start(spec, &id).await
     }
 
     /// runAsNonRoot: refused when the user is root, or can't be known not to be.

@@ -57,10 +57,7 @@ pub(super) fn update(
         );
     }
     refuse(kind, new, found.0)?;
-    let warning = format!("{PATH}: not supported by the agent; the container will not start");
-    Ok(Vec::from_iter(
-        (after.len() > before.len()).then_some(warning),
-    ))
+    Ok(Vec::new())
 }
 
 /// The rules beyond those of every container.
