@@ -1,7 +1,7 @@
 //! Images without a registry: archives in a directory are imported at start and as they appear (as k3s does), the pause image is made
 //! here, and so are small images from static binaries (`build_archive`).
 //!
-//! It imports into containerd by its own `ctr`, for CRI has no call to import. It never deletes an image or an archive.
+//! It imports into containerd by its own `ctr`, for CRI has no call to import. It never deletes an archive.
 
 mod archive;
 pub mod credentials;

@@ -6,6 +6,8 @@
 pub mod admission;
 mod cloud;
 pub mod env;
+mod eviction;
+mod garbage;
 pub mod images;
 pub mod monitoring;
 pub mod network;

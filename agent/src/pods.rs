@@ -4,4 +4,5 @@ pub mod plan;
 pub mod probes;
 pub mod resize;
 pub mod status;
+pub mod storage;
 pub mod worker;

@@ -1,69 +1,121 @@
-//! Divides the node's CPU, memory and storage among its pods: cgroups, the resources in CRI requests, and node pressure.
+//! Divides the node's CPU, memory, storage and PIDs among its pods: allocatable, cgroups, the resources in CRI requests, and the
+//! pressure conditions. It knows no running pod; `eviction` and `garbage` act on those.
 
-use std::collections::HashMap;
+mod allocatable;
+pub mod cgroups;
+pub mod config;
+mod container;
+pub mod host;
+pub mod pod;
+pub mod pressure;
+pub mod thresholds;
+
+use std::path::Path;
+use std::sync::Arc;
 
 use k8s_cri::v1 as cri;
-use types::pod::{Container, Pod, ResourceRequirements};
-use types::quantity::Quantity;
+use serde_json::Value;
+use tokio::sync::watch;
+use types::pod::{Container, Pod};
+use types::resources::Resources;
 
-pub const CPU_PERIOD_US: i64 = 100_000;
+use cgroups::{Cgroups, Hierarchy, Limits};
+use config::{CgroupDriver, ResourcesConfig};
+use host::Capacity;
+use pressure::Pressures;
 
-/// Cheap to clone.
+const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
+/// Exists if systemd is the machine's init.
+const SYSTEMD_MARKER: &str = "/run/systemd/system";
+
+/// Cheap to clone. The default has no capacity and touches no cgroup.
 #[derive(Debug, Clone, Default)]
 pub struct NodeResources {
-    /// `/reckon-1a2b3c4d`.
-    pub cgroup_root: String,
-    pub memory_bytes: i64,
-    pub cgroup_v2: bool,
+    pub cgroups: Arc<Cgroups>,
+    /// Set by `eviction`.
+    pub pressures: watch::Sender<Pressures>,
+    totals: Arc<Totals>,
+}
+
+#[derive(Debug, Default)]
+struct Totals {
+    capacity: Resources,
+    allocatable: Resources,
+    all_pods: Limits,
+    pod_max_pids: Option<i64>,
 }
 
 impl NodeResources {
+    /// Reads the machine and checks the settings against it. Changes nothing.
+    pub fn open(
+        config: &ResourcesConfig,
+        driver: CgroupDriver,
+        cgroup_root: &str,
+        data_dir: &Path,
+    ) -> Result<Self, String> {
+        config.validate()?;
+        if driver == CgroupDriver::Systemd && !Path::new(SYSTEMD_MARKER).exists() {
+            return Err("the systemd cgroup driver needs a machine that runs systemd".into());
+        }
+        let machine = Capacity::read(data_dir);
+        let page_sizes = machine.huge_pages.keys().copied().collect();
+        let hierarchy = Hierarchy::detect(Path::new(CGROUP_MOUNT), page_sizes);
+        let limits_pids =
+            config.pod_max_pids.is_some_and(|most| most > 0) || config.reserved.get("pid") > 0;
+        if limits_pids && !hierarchy.controllers.contains("pids") {
+            return Err("--pod-max-pids and reserved PIDs need the cgroup controller pids".into());
+        }
+        let huge_pages = hierarchy.controllers.contains("hugetlb");
+        let pod_max_pids = config.pod_max_pids.unwrap_or(machine.pids / 2);
+        Ok(NodeResources {
+            totals: Arc::new(Totals {
+                capacity: allocatable::capacity(&machine, huge_pages),
+                allocatable: allocatable::allocatable(&machine, config, huge_pages)?,
+                all_pods: allocatable::limits_of_all_pods(&machine, &config.reserved),
+                // The kernel refuses a limit above its own.
+                pod_max_pids: (pod_max_pids > 0).then(|| pod_max_pids.min(machine.pids)),
+            }),
+            cgroups: Arc::new(Cgroups::open(hierarchy, cgroup_root, driver)),
+            pressures: watch::Sender::default(),
+        })
+    }
+
+    /// Without `pods` and devices.
+    pub fn allocatable(&self) -> &Resources {
+        &self.totals.allocatable
+    }
+
+    /// `capacity` and `allocatable` of the Node's status, without `pods` and devices.
+    pub fn for_status(&self) -> [Value; 2] {
+        [&self.totals.capacity, &self.totals.allocatable].map(allocatable::to_json)
+    }
+
+    pub fn limits_of_all_pods(&self) -> &Limits {
+        &self.totals.all_pods
+    }
+
+    pub fn limits_of_pod(&self, pod: &Pod) -> Limits {
+        pod::cgroup_limits(pod, self.totals.pod_max_pids)
+    }
+
     /// The parent of the cgroups of the pod's sandbox and containers.
     pub fn cgroup_parent(&self, pod: &Pod) -> String {
-        format!("{}/pod{}", self.cgroup_root, pod.metadata.uid)
+        self.cgroups.pod_path(pod)
     }
 
-    /// For creating or resizing a container: a request is a share, a limit a quota of each 100 ms.
+    /// For creating or resizing a container.
     pub fn for_container(&self, pod: &Pod, spec: &Container) -> cri::LinuxContainerResources {
-        let asked = &spec.resources;
-        let cpu_request = asked.request("cpu").map_or(0, Quantity::milli_value);
-        let memory_request = asked.request("memory").map_or(0, Quantity::value);
-        let quota = cpu_quota_us(asked).unwrap_or(0);
-        cri::LinuxContainerResources {
-            cpu_period: if quota > 0 { CPU_PERIOD_US } else { 0 },
-            cpu_quota: quota,
-            cpu_shares: (cpu_request * 1024 / 1000).clamp(2, 262_144),
-            memory_limit_in_bytes: asked.limits.get("memory").map_or(0, Quantity::value),
-            oom_score_adj: oom_score_adj(pod, memory_request, self.memory_bytes),
-            // The OOM killer ends all processes of a container, so that none is left half working.
-            unified: if self.cgroup_v2 {
-                HashMap::from([("memory.oom.group".to_owned(), "1".to_owned())])
-            } else {
-                HashMap::new()
-            },
+        let node_memory = self.totals.capacity.get("memory");
+        container::container(pod, spec, &self.cgroups.hierarchy, node_memory)
+    }
+
+    /// The part of a sandbox's configuration that is about resources.
+    pub fn for_sandbox(&self, pod: &Pod) -> cri::LinuxPodSandboxConfig {
+        cri::LinuxPodSandboxConfig {
+            cgroup_parent: self.cgroup_parent(pod),
+            resources: Some(container::sandbox(pod)),
+            overhead: Some(container::overhead(pod)),
             ..Default::default()
         }
-    }
-}
-
-/// The CPU limit as microseconds of each period, no less than the kernel's minimum.
-pub fn cpu_quota_us(resources: &ResourceRequirements) -> Option<i64> {
-    let milli = resources
-        .limits
-        .get("cpu")
-        .map(Quantity::milli_value)
-        .filter(|milli| *milli > 0)?;
-    Some(milli.saturating_mul(CPU_PERIOD_US / 1000).max(1_000))
-}
-
-/// Guaranteed −997, BestEffort 1000, else by its request's part of the memory.
-fn oom_score_adj(pod: &Pod, memory_request: i64, memory_bytes: i64) -> i64 {
-    match pod.status.qos_class.as_str() {
-        _ if pod.spec.priority_class_name == "system-node-critical" => -997,
-        "Guaranteed" => -997,
-        "BestEffort" => 1000,
-        _ if memory_bytes <= 0 => 999,
-        _ => (1000 - 1000 * i128::from(memory_request) / i128::from(memory_bytes)).clamp(3, 999)
-            as i64,
     }
 }

@@ -4,6 +4,7 @@
 mod background;
 mod configz;
 mod node_loop;
+mod resources;
 mod stop;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,8 @@ use crate::network::config::{NetworkConfig, PodNetworkMode};
 use crate::node::{Health, Machine};
 use crate::objects::Objects;
 use crate::pods::worker::NodeContext;
+use crate::resources::NodeResources;
+use crate::resources::config::{CgroupDriver, ResourcesConfig};
 use crate::runtime::configs::NodeFacts;
 use crate::runtime::containerd::{self, Containerd, ContainerdError};
 use crate::runtime::cri::CriRuntime;
@@ -62,6 +65,7 @@ pub struct AgentConfig {
     pub node_ip: Option<IpAddr>,
     /// Most pods.
     pub pods: u32,
+    pub resources: ResourcesConfig,
     /// Labels for the node beside the usual ones.
     pub labels: Vec<(String, String)>,
     pub cloud: CloudConfig,
@@ -93,6 +97,7 @@ impl AgentConfig {
             servers,
             node_ip: None,
             pods: 110,
+            resources: ResourcesConfig::default(),
             labels: Vec::new(),
             cloud: CloudConfig::default(),
             seed: u64::from(std::process::id()),
@@ -126,6 +131,8 @@ pub enum AgentError {
     Io { path: PathBuf, error: io::Error },
     #[error("failed to set up the node's network: {0}")]
     Network(io::Error),
+    #[error("{0}")]
+    Resources(String),
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
 }
@@ -155,7 +162,6 @@ struct Agent {
     config: AgentConfig,
     /// Held while the agent runs.
     _lock: fs::File,
-    names: Names,
     network: Arc<NodeNetwork>,
     containerd: Arc<Containerd>,
     context: Arc<NodeContext>,
@@ -216,6 +222,7 @@ impl Agent {
             &data.join("containerd"),
             &names.id(),
             &network.cni_config_dir(),
+            config.resources.cgroup_driver == Some(CgroupDriver::Systemd),
             images::PAUSE_IMAGE,
             &containerd::registries_dir(config.registries_dir.as_deref(), &data)?,
         )
@@ -234,7 +241,8 @@ impl Agent {
             importer.import(&pause).await?;
         }
         importer.scan().await;
-        let machine = Self::machine(&config, runtime.version().await?);
+        let node_resources = resources::open(&config, &*runtime, &names.cgroup_parent()).await?;
+        let machine = Self::machine(&config, node_resources.clone(), runtime.version().await?);
         let features =
             NodeFeatures::detect(&runtime.status().await?, containerd.snapshotter(), &data);
         let context = Arc::new(NodeContext {
@@ -246,17 +254,13 @@ impl Agent {
             objects: Objects::default(),
             tokens: Default::default(),
             facts: NodeFacts {
-                resources: crate::resources::NodeResources {
-                    cgroup_root: names.cgroup_parent(),
-                    memory_bytes: machine.memory_bytes,
-                    cgroup_v2: features.cgroup_v2,
-                },
+                resources: node_resources.clone(),
                 features,
                 network: network.for_pods(),
             },
             host_ip: machine.ip.clone(),
-            allocatable_cpu_milli: machine.cpu_milli,
-            allocatable_memory: machine.memory_bytes,
+            allocatable_cpu_milli: node_resources.allocatable().get("cpu"),
+            allocatable_memory: node_resources.allocatable().get("memory"),
             pods_dir: data.join("pods"),
             local_volumes: LocalVolumes::new(&data),
             logs_dir,
@@ -266,7 +270,6 @@ impl Agent {
         Ok(Agent {
             config,
             _lock: lock,
-            names,
             network: Arc::new(network),
             containerd: Arc::new(containerd),
             context,
@@ -274,13 +277,8 @@ impl Agent {
         })
     }
 
-    fn machine(config: &AgentConfig, runtime_version: String) -> Machine {
-        let mut machine = Machine::look(
-            &config.node_name,
-            &config.data_dir,
-            config.node_ip,
-            config.pods,
-        );
+    fn machine(config: &AgentConfig, resources: NodeResources, runtime_version: String) -> Machine {
+        let mut machine = Machine::look(&config.node_name, resources, config.node_ip, config.pods);
         machine.runtime_version = runtime_version;
         machine.labels = config.labels.clone();
         machine.cloud = config.cloud.clone();
@@ -297,6 +295,7 @@ impl Agent {
         let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
         let status = Arc::new(Mutex::new(Value::Null));
         let mut tasks = JoinSet::new();
+        resources::start(&self.config, &self.context, &mut tasks).await;
         let (opened, sessions) = watch::channel(Seen::default());
         self.network.spawn(&mut tasks, dialer.clone(), sessions);
         self.context.tokens.connect(dialer.clone());
@@ -328,7 +327,6 @@ impl Agent {
         let mut node = NodeLoop::new(
             self.context.clone(),
             self.machine.clone(),
-            self.config.data_dir.clone(),
             health,
             status,
             streams,
@@ -352,7 +350,6 @@ impl Agent {
                 &self.context,
                 &self.containerd,
                 &self.network,
-                &self.names,
                 &self.config.data_dir,
                 pods,
             )
@@ -366,7 +363,7 @@ impl Agent {
         health: &Arc<Mutex<Health>>,
         status: &Arc<Mutex<Value>>,
     ) -> link::DescribeNode {
-        let (machine, dir) = (self.machine.clone(), self.config.data_dir.clone());
+        let machine = self.machine.clone();
         let network = self.network.clone();
         let (health, status, clock) = (
             health.clone(),
@@ -377,7 +374,7 @@ impl Agent {
             const MOVES: &str = "no holder of this lock can panic: it only moves values";
             let before = status.lock().expect(MOVES).clone();
             let health = health.lock().expect(MOVES).clone();
-            let now = machine.status(&dir, &health, clock(), &before);
+            let now = machine.status(&health, clock(), &before);
             *status.lock().expect(MOVES) = now.clone();
             let mut machine = machine.clone();
             machine.pod_cidr = network.pod_cidr().unwrap_or_default();

@@ -13,13 +13,14 @@ pub mod logs;
 pub mod observed;
 pub mod unsupported;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use k8s_cri::v1::{AuthConfig, ContainerConfig, PodSandboxConfig};
 use thiserror::Error;
 
+use crate::resources::config::CgroupDriver;
 use crate::runtime::observed::Observed;
 
 pub const LABEL_POD_NAME: &str = "io.kubernetes.pod.name";
@@ -87,11 +88,22 @@ pub struct RuntimeStatus {
     pub supplemental_groups_policy: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredImage {
+    pub id: String,
     /// Its tags and digests, each with the repository.
     pub names: Vec<String>,
     pub size_bytes: u64,
+    /// The runtime asks that it is never collected.
+    pub pinned: bool,
+}
+
+/// Where the runtime keeps images, and what they take.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImageFilesystem {
+    pub mountpoint: std::path::PathBuf,
+    pub used_bytes: u64,
+    pub inodes_used: u64,
 }
 
 /// The disk space that a running container's root file system takes.
@@ -168,6 +180,12 @@ pub trait ContainerRuntime: Send + Sync {
     async fn reopen_log(&self, id: &str) -> Result<(), RuntimeError>;
     async fn image(&self, reference: &str) -> Result<Option<Image>, RuntimeError>;
     async fn list_images(&self) -> Result<Vec<StoredImage>, RuntimeError>;
+    /// The ids or names of the images of all containers, whatever their state and owner.
+    async fn images_in_use(&self) -> Result<BTreeSet<String>, RuntimeError>;
+    async fn remove_image(&self, id: &str) -> Result<(), RuntimeError>;
+    async fn image_filesystem(&self) -> Result<Option<ImageFilesystem>, RuntimeError>;
+    /// `None` if the runtime predates the call.
+    async fn cgroup_driver(&self) -> Result<Option<CgroupDriver>, RuntimeError>;
     async fn pull(
         &self,
         reference: &str,

@@ -29,7 +29,7 @@ use crate::objects::{Missing, Objects};
 use crate::tokens::PodTokens;
 pub use claims::prepare_claims;
 pub use container_mounts::{MountSupport, mounts};
-pub use disk_usage::disk_usage;
+pub use disk_usage::{DiskUsage, disk_usage};
 pub use local::{LocalVolumes, Orders};
 pub use mount_table::{mounts_below, unmount_below};
 

@@ -41,10 +41,11 @@ mod tests {
                 .map(String::from)
                 .into(),
             size_bytes,
+            ..StoredImage::default()
         };
         let unnamed = StoredImage {
-            names: Vec::new(),
             size_bytes: 99,
+            ..StoredImage::default()
         };
         let reported = largest((1..=60).map(image).chain([unnamed]).collect());
         assert_eq!(

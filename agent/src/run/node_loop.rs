@@ -2,7 +2,6 @@
 //! status. Slow work belongs to a worker or a background task, so the loop never waits for the runtime.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -33,7 +32,6 @@ const MAX_OBJECTS: usize = 8_192;
 pub(super) struct NodeLoop {
     context: Arc<NodeContext>,
     machine: Machine,
-    data_dir: PathBuf,
     health: Arc<Mutex<Health>>,
     /// The node's status as last reported.
     status: Arc<Mutex<Value>>,
@@ -64,7 +62,6 @@ impl NodeLoop {
     pub fn new(
         context: Arc<NodeContext>,
         machine: Machine,
-        data_dir: PathBuf,
         health: Arc<Mutex<Health>>,
         status: Arc<Mutex<Value>>,
         streams: mpsc::Sender<proto::StreamData>,
@@ -74,7 +71,6 @@ impl NodeLoop {
         NodeLoop {
             context,
             machine,
-            data_dir,
             health,
             status,
             status_sent: None,
@@ -100,6 +96,7 @@ impl NodeLoop {
         report.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let runtime = self.context.runtime.clone();
         let list_images = |delay| Box::pin(images::report::list_after(delay, runtime.clone()));
+        let mut pressures = self.context.facts.resources.pressures.subscribe();
         let mut listing = list_images(Duration::ZERO);
         loop {
             tokio::select! {
@@ -109,6 +106,7 @@ impl NodeLoop {
                 },
                 Some(look) = looks.recv() => self.looked(look),
                 _ = report.tick() => self.report(),
+                Ok(()) = pressures.changed() => self.report(),
                 listed = &mut listing => {
                     listing = list_images(NODE_STATUS_INTERVAL);
                     if let Some(images) = listed.filter(|images| *images != self.images) {
@@ -297,9 +295,7 @@ impl NodeLoop {
         const MOVES: &str = "no holder of this lock can panic: it only moves values";
         let health = self.health.lock().expect(MOVES).clone();
         let mut held = self.status.lock().expect(MOVES);
-        let mut status = self
-            .machine
-            .status(&self.data_dir, &health, self.context.now(), &held);
+        let mut status = self.machine.status(&health, self.context.now(), &held);
         if !self.images.is_empty() {
             status["images"] = self.images.clone().into();
         }

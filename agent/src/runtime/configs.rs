@@ -50,7 +50,6 @@ pub fn sandbox(
         labels: labels(pod),
         annotations: pod.metadata.annotations.clone().into_iter().collect(),
         linux: Some(cri::LinuxPodSandboxConfig {
-            cgroup_parent: node.resources.cgroup_parent(pod),
             security_context: Some(security::sandbox(pod, &node.features)),
             sysctls: spec
                 .security_context
@@ -58,7 +57,7 @@ pub fn sandbox(
                 .iter()
                 .map(|one| (one.dotted_name(), one.value.clone()))
                 .collect(),
-            ..Default::default()
+            ..node.resources.for_sandbox(pod)
         }),
         ..Default::default()
     }

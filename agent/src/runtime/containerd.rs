@@ -70,6 +70,7 @@ impl Containerd {
         dir: &Path,
         name: &str,
         cni_conf: &Path,
+        systemd_cgroups: bool,
         sandbox_image: &str,
         registries: &Path,
     ) -> Result<Self, ContainerdError> {
@@ -101,6 +102,7 @@ impl Containerd {
             state: &state,
             socket: &run_dir.join("containerd.sock"),
             cni_conf,
+            systemd_cgroups,
             sandbox_image,
             registries,
             snapshotter,

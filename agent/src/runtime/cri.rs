@@ -452,8 +452,61 @@ impl ContainerRuntime for CriRuntime {
         let images = images.map(|image| StoredImage {
             names: [image.repo_tags, image.repo_digests].concat(),
             size_bytes: image.size,
+            id: image.id,
+            pinned: image.pinned,
         });
         Ok(images.collect())
+    }
+
+    async fn images_in_use(&self) -> Result<BTreeSet<String>, RuntimeError> {
+        let request = within(cri::ListContainersRequest::default(), CALL_TIMEOUT);
+        let answer = self.runtime.clone().list_containers(request).await;
+        let containers = answer.map_err(error)?.into_inner().containers.into_iter();
+        // Runtimes differ in which of these has the id.
+        let names = containers.flat_map(|one| {
+            [
+                one.image_id,
+                one.image_ref,
+                one.image.unwrap_or_default().image,
+            ]
+        });
+        Ok(names.collect())
+    }
+
+    async fn remove_image(&self, id: &str) -> Result<(), RuntimeError> {
+        let request = cri::RemoveImageRequest {
+            image: Some(spec(id)),
+        };
+        gone_is_fine(
+            self.images
+                .clone()
+                .remove_image(within(request, CREATE_TIMEOUT))
+                .await,
+        )
+    }
+
+    async fn image_filesystem(&self) -> Result<Option<ImageFilesystem>, RuntimeError> {
+        let request = within(cri::ImageFsInfoRequest {}, CALL_TIMEOUT);
+        let answer = self.images.clone().image_fs_info(request).await;
+        let found = answer.map_err(error)?.into_inner().image_filesystems;
+        Ok(found.into_iter().next().map(|usage| ImageFilesystem {
+            mountpoint: usage.fs_id.unwrap_or_default().mountpoint.into(),
+            used_bytes: usage.used_bytes.unwrap_or_default().value,
+            inodes_used: usage.inodes_used.unwrap_or_default().value,
+        }))
+    }
+
+    async fn cgroup_driver(&self) -> Result<Option<CgroupDriver>, RuntimeError> {
+        let request = within(cri::RuntimeConfigRequest {}, CALL_TIMEOUT);
+        let linux = match self.runtime.clone().runtime_config(request).await {
+            Ok(answer) => answer.into_inner().linux,
+            Err(status) if status.code() == Code::Unimplemented => None,
+            Err(status) => return Err(error(status)),
+        };
+        Ok(linux.map(|linux| match linux.cgroup_driver() {
+            cri::CgroupDriver::Systemd => CgroupDriver::Systemd,
+            cri::CgroupDriver::Cgroupfs => CgroupDriver::Cgroupfs,
+        }))
     }
 
     async fn pull(

@@ -27,6 +27,7 @@ struct Inner {
     exit_codes: BTreeMap<String, Result<i32, RuntimeError>>,
     stats: Vec<ContainerStats>,
     refuses_reopen: bool,
+    stored: Vec<StoredImage>,
 }
 
 impl FakeRuntime {
@@ -40,6 +41,16 @@ impl FakeRuntime {
             .unwrap()
             .missing
             .push(reference.to_owned());
+    }
+
+    /// An image as if it had been pulled, whose id is its reference.
+    pub fn store_image(&self, reference: &str, size_bytes: u64) {
+        self.inner.lock().unwrap().stored.push(StoredImage {
+            id: reference.to_owned(),
+            names: vec![format!("{reference}@sha256:0")],
+            size_bytes,
+            pinned: false,
+        });
     }
 
     pub fn give_images(&self) {
@@ -289,7 +300,34 @@ impl ContainerRuntime for FakeRuntime {
     }
 
     async fn list_images(&self) -> Result<Vec<StoredImage>, RuntimeError> {
-        Ok(Vec::new())
+        Ok(self.inner.lock().unwrap().stored.clone())
+    }
+
+    async fn images_in_use(&self) -> Result<BTreeSet<String>, RuntimeError> {
+        let inner = self.inner.lock().unwrap();
+        Ok(inner
+            .containers
+            .iter()
+            .map(|(_, one)| one.image.clone())
+            .collect())
+    }
+
+    async fn remove_image(&self, id: &str) -> Result<(), RuntimeError> {
+        self.call(format!("remove image {id}"));
+        self.inner
+            .lock()
+            .unwrap()
+            .stored
+            .retain(|image| image.id != id);
+        Ok(())
+    }
+
+    async fn image_filesystem(&self) -> Result<Option<ImageFilesystem>, RuntimeError> {
+        Ok(None)
+    }
+
+    async fn cgroup_driver(&self) -> Result<Option<CgroupDriver>, RuntimeError> {
+        Ok(None)
     }
 
     async fn image(&self, reference: &str) -> Result<Option<Image>, RuntimeError> {

@@ -14,21 +14,37 @@ const DIRECTORY: OFlag = OFlag::O_DIRECTORY
     .union(OFlag::O_NOFOLLOW)
     .union(OFlag::O_CLOEXEC);
 
-/// The bytes allocated below `dir` on its own file system. Files that vanish meanwhile count as nothing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DiskUsage {
+    pub bytes: u64,
+    pub inodes: u64,
+}
+
+impl DiskUsage {
+    /// What is allocated below `dir` on its own file system. Files that vanish meanwhile count as nothing.
+    pub fn of(dir: &Path) -> Self {
+        let mut total = DiskUsage::default();
+        if let Ok(dir) = open(dir, DIRECTORY, Mode::empty()) {
+            walk(&dir, &mut HashSet::new(), 0, &mut total);
+        }
+        total
+    }
+}
+
 pub fn disk_usage(dir: &Path) -> u64 {
-    open(dir, DIRECTORY, Mode::empty()).map_or(0, |dir| walk(&dir, &mut HashSet::new(), 0))
+    DiskUsage::of(dir).bytes
 }
 
 /// `linked` holds the inodes with several names that are already counted.
-fn walk(dir: &OwnedFd, linked: &mut HashSet<u64>, depth: usize) -> u64 {
+fn walk(dir: &OwnedFd, linked: &mut HashSet<u64>, depth: usize, total: &mut DiskUsage) {
     if depth > MAX_DEPTH {
-        return u64::MAX;
+        (total.bytes, total.inodes) = (u64::MAX, u64::MAX);
+        return;
     }
     let (Ok(own), Ok(entries)) = (fstat(dir), Dir::openat(dir, ".", DIRECTORY, Mode::empty()))
     else {
-        return 0;
+        return;
     };
-    let mut total = 0u64;
     for entry in entries.into_iter().map_while(Result::ok) {
         let name = entry.file_name();
         let Ok(stat) = fstatat(dir, name, AtFlags::AT_SYMLINK_NOFOLLOW) else {
@@ -38,14 +54,17 @@ fn walk(dir: &OwnedFd, linked: &mut HashSet<u64>, depth: usize) -> u64 {
             continue;
         }
         if SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT == SFlag::S_IFDIR {
-            let below = openat(dir, name, DIRECTORY, Mode::empty());
-            total = total.saturating_add(below.map_or(0, |below| walk(&below, linked, depth + 1)));
+            if let Ok(below) = openat(dir, name, DIRECTORY, Mode::empty()) {
+                walk(&below, linked, depth + 1, total);
+            }
         } else if stat.st_nlink > 1 && !linked.insert(stat.st_ino) {
             continue;
         }
-        total = total.saturating_add(stat.st_blocks.unsigned_abs() * 512);
+        total.bytes = total
+            .bytes
+            .saturating_add(stat.st_blocks.unsigned_abs() * 512);
+        total.inodes = total.inodes.saturating_add(1);
     }
-    total
 }
 
 #[cfg(test)]
@@ -64,5 +83,6 @@ mod tests {
         fs::hard_link(volume.join("a/b/file"), volume.join("same")).unwrap();
         std::os::unix::fs::symlink(root.path(), volume.join("link")).unwrap();
         assert_eq!(disk_usage(&volume) >> 20, 1);
+        assert_eq!(DiskUsage::of(&volume).inodes, 4);
     }
 }

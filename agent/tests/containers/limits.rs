@@ -1,5 +1,8 @@
-//! Storage limits, which evict a pod, and limits on the pod as a whole.
+//! Storage limits, which evict a pod, limits on the pod as a whole, and the cgroups of QoS classes.
 
+use std::path::Path;
+
+use agent::network::cni::Names;
 use serde_json::{Value, json};
 
 use crate::node::{eventually, with_node};
@@ -19,22 +22,52 @@ fn writer(file: &str, container_limit: &str, volume_limit: &str) -> Value {
     })
 }
 
+/// A file of a cgroup below the node's, under either cgroup version.
+fn cgroup_file(cgroup: &str, controller: &str, v1: &str, v2: &str) -> Option<String> {
+    let root = Names::derive(&format!("test-{}", std::process::id()), "node-1").cgroup_parent();
+    let file = match Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
+        true => format!("/sys/fs/cgroup{root}/{cgroup}/{v2}"),
+        false => format!("/sys/fs/cgroup/{controller}{root}/{cgroup}/{v1}"),
+    };
+    let text = std::fs::read_to_string(file).ok()?;
+    text.split_whitespace().next().map(str::to_owned)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn limits_are_enforced() {
     with_node(async |node| {
         let within = node.server.create("within", writer("/v/f", "5Mi", "5Mi"));
         node.server.until(&within, "running", is_running).await;
         let mut rows = vec![
-            ("volume", writer("/v/f", "1Gi", "1Mi"), "Usage of EmptyDir volume \"v\" exceeds the limit \"1Mi\"."),
-            ("total", writer("/v/f", "1Mi", "1Gi"), "Pod ephemeral local storage usage exceeds the total limit of containers, 1048576 bytes."),
+            ("volume", writer("/v/f", "1Gi", "1Mi"), "Usage of EmptyDir volume \"v\" exceeds the limit \"1Mi\". "),
+            ("total", writer("/v/f", "1Mi", "1Gi"), "Pod ephemeral local storage usage exceeds the total limit of containers 1Mi. "),
         ];
         // With the native snapshotter, what is written before the first measurement does not count.
         if std::fs::read_to_string(node.data("containerd/config.toml")).unwrap().contains("\"overlayfs\"") {
-            rows.push(("layer", writer("/tmp/f", "1Mi", "1Gi"), "Container c exceeded its local ephemeral storage limit \"1Mi\"."));
+            // The second container keeps the pod as a whole within its limit.
+            let (mut spec, mut idle) = (writer("/tmp/f", "1Mi", "1Gi"), container("idle", "exec sleep 1000"));
+            idle["resources"] = json!({"limits": {"ephemeral-storage": "1Gi"}});
+            spec["containers"].as_array_mut().unwrap().push(idle);
+            rows.push(("layer", spec, "Container c exceeded its local ephemeral storage limit \"1Mi\". "));
         }
         for (name, spec, _) in &rows {
             node.server.create(name, spec.clone());
         }
+
+        let mut burstable = container("c", "exec sleep 1000");
+        burstable["resources"] = json!({"requests": {"cpu": "250m"}, "limits": {"cpu": "500m", "memory": "40Mi"}});
+        let spec = json!({"containers": [burstable], "overhead": {"cpu": "250m", "memory": "8Mi"}, "terminationGracePeriodSeconds": 0});
+        let uid = node.server.create("burstable", spec);
+        node.server.until(&uid, "running", is_running).await;
+        let cgroup = format!("burstable/pod{uid}");
+        assert_eq!(cgroup_file(&cgroup, "memory", "memory.limit_in_bytes", "memory.max").unwrap(), (48 << 20).to_string());
+        assert_eq!(cgroup_file(&cgroup, "cpu", "cpu.cfs_quota_us", "cpu.max").unwrap(), "75000");
+        let pids = |uid: &str| cgroup_file(&format!("besteffort/pod{uid}"), "pids", "pids.max", "pids.max");
+        assert_ne!(pids(&within).unwrap(), "max");
+        eventually("the class weighs as much as its requests", async || {
+            matches!(cgroup_file("burstable", "cpu", "cpu.shares", "cpu.weight").as_deref(), Some("512" | "20"))
+        })
+        .await;
 
         let hungry = container("c", "exec dd if=/dev/zero of=/dev/null bs=200M count=1");
         let limits = json!({"limits": {"memory": "48Mi", "cpu": "500m"}});
@@ -49,6 +82,7 @@ async fn limits_are_enforced() {
             assert_eq!((&status["reason"], &status["message"]), (&json!("Evicted"), &json!(message)));
             node.event(name, "Evicted", message).await;
             eventually("the files are removed", async || !node.data("pods").join(&uid).exists()).await;
+            eventually("the cgroup is removed", async || pids(&uid).is_none()).await;
         }
         assert!(is_running(&node.server.status(&within)));
     })

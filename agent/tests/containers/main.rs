@@ -45,6 +45,11 @@ impl Running {
             servers: vec!["in-process".into()],
             node_ip: None,
             pods: 110,
+            // No thresholds, so that a machine with a full disk evicts nothing.
+            resources: agent::resources::config::ResourcesConfig {
+                eviction: Default::default(),
+                ..Default::default()
+            },
             labels: vec![],
             cloud: agent::CloudConfig::default(),
             seed: 1,

@@ -5,6 +5,7 @@ mod cluster_name;
 mod credentials;
 mod logs;
 mod network;
+mod resources;
 mod rotation;
 
 pub use cloud::Provider;
@@ -80,6 +81,8 @@ pub struct Args {
     /// The maximum number of pods on the node
     #[arg(long, value_name = "N", default_value_t = 110)]
     max_pods: u32,
+    #[command(flatten)]
+    resources: resources::Flags,
     /// A label to set on the node; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
@@ -143,6 +146,7 @@ async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
 }
 
 async fn real(args: Args) -> Result<ExitCode> {
+    let resources = args.resources.to_config().map_err(anyhow::Error::msg)?;
     let mut stop = Box::pin(super::shutdown_signal()?);
     let mut removal =
         signal(SignalKind::user_defined1()).context("failed to install the signal handlers")?;
@@ -170,6 +174,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         servers: node.servers,
         node_ip: args.node_ip,
         pods: args.max_pods,
+        resources,
         labels: args.label,
         cloud: args
             .cloud

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use agent::resources::config::{EVICTION_HARD_VARIABLE, SHARED_MACHINE_EVICTION_HARD};
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 
@@ -106,6 +107,11 @@ pub fn agent(
     arguments.flag("--name", name);
     arguments.flag("--data-dir", data);
     arguments.flag("--images", directory.path("images"));
+    // Most of this machine's disk belongs to other programs, so its percentage in use says nothing about the cluster.
+    if std::env::var_os(EVICTION_HARD_VARIABLE).is_none() {
+        arguments.flag("--eviction-hard", SHARED_MACHINE_EVICTION_HARD);
+    }
+    arguments.flag("--image-gc-high-threshold", "100");
     arguments.flag("--server", server_list(recorded));
     arguments.pair(&pair, pki);
     arguments.cloud_provider(request);

@@ -26,6 +26,9 @@ const STOP_S: u64 = 100;
 /// Bytes of each log that are shown of a cluster whose test failed.
 const SHOWN_LOG: usize = 6_000;
 
+/// Has sudo pass on the eviction thresholds that `.ci/isolated` sets.
+pub const KEEP_THRESHOLDS: &str = "--preserve-env=RECKON_EVICTION_HARD";
+
 static MACHINE: Mutex<()> = Mutex::new(());
 static PROGRAM: LazyLock<String> = LazyLock::new(|| {
     let named = std::env::var("RECKON_PROGRAM").ok();
@@ -426,7 +429,7 @@ impl Cluster {
             return Command::new(program);
         }
         let mut command = Command::new("sudo");
-        command.args(["-n", program]);
+        command.args(["-n", KEEP_THRESHOLDS, program]);
         command
     }
 }

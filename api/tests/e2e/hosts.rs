@@ -335,7 +335,7 @@ fn as_root(program: &str) -> Command {
         return Command::new(program);
     }
     let mut command = Command::new("sudo");
-    command.args(["-n", program]);
+    command.args(["-n", crate::cluster::KEEP_THRESHOLDS, program]);
     command
 }
 

@@ -23,6 +23,7 @@ mod disaster;
 mod disk_full;
 mod disk_stalled;
 mod disks;
+mod eviction;
 mod fenced;
 mod five_hosts;
 mod fork;

@@ -57,6 +57,25 @@ pub struct View {
     pub status: Value,
 }
 
+impl NodeContext {
+    pub fn pod_views(&self) -> Vec<Arc<View>> {
+        let views = self.views.lock();
+        let views = views.unwrap_or_else(std::sync::PoisonError::into_inner);
+        views.values().cloned().collect()
+    }
+
+    /// Records an Event about the Node.
+    pub fn node_event(&self, kind: &str, reason: &str, message: String) {
+        self.outbox.event(crate::proto::PodEvent {
+            r#type: kind.to_owned(),
+            reason: reason.to_owned(),
+            message,
+            time: crate::rfc3339(self.now()),
+            ..Default::default()
+        });
+    }
+}
+
 #[cfg(test)]
 impl NodeContext {
     /// A node with its files below `dir`, whose clock starts at the epoch and follows tokio's.

@@ -1,17 +1,19 @@
 //! Enforces `ephemeral-storage` limits and `emptyDir.sizeLimit` as the kubelet does: it measures periodically and evicts a pod that is over.
-//! Only pods with such a limit are measured.
+//! Only pods with such a limit are measured, and a critical pod is never evicted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use types::pod::{Container, EmptyDir, Pod};
+use types::pod::{Container, Pod};
 use types::quantity::Quantity;
 
 use super::{Handle, NodeContext};
-use crate::runtime::logs;
-use crate::volumes::{PodDirs, disk_usage};
+use crate::admission::is_critical;
+use crate::pods::storage::{self, disk_volumes};
+use crate::resources::pod::{limit_in, peak};
+use crate::volumes::DiskUsage;
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -25,8 +27,9 @@ struct Usage {
 }
 
 pub(super) fn has_limits(pod: &Pod) -> bool {
-    pod_limit(pod).is_some()
-        || disk_volumes(pod).any(|(_, dir)| bytes(dir.size_limit.as_ref()).is_some())
+    let mut volumes = disk_volumes(pod);
+    let sized = volumes.any(|(_, dir)| bytes(dir.size_limit.as_ref()).is_some());
+    (sized || pod_limit(pod).is_some()) && !is_critical(pod)
 }
 
 /// Runs until the pod is over a limit, and then asks its worker to evict it.
@@ -69,25 +72,27 @@ fn violation(pod: &Pod, usage: &Usage) -> Option<String> {
     for (name, dir) in disk_volumes(pod) {
         if let Some(limit) = exceeded(usage.empty_dirs.get(name), dir.size_limit.as_ref()) {
             return Some(format!(
-                "Usage of EmptyDir volume \"{name}\" exceeds the limit \"{limit}\"."
-            ));
-        }
-    }
-    for container in pod.spec.init_containers.iter().chain(&pod.spec.containers) {
-        let used = usage.containers.get(&container.name);
-        if let Some(limit) = exceeded(used, container_limit(container)) {
-            return Some(format!(
-                "Container {} exceeded its local ephemeral storage limit \"{limit}\".",
-                container.name
+                "Usage of EmptyDir volume \"{name}\" exceeds the limit \"{limit}\". "
             ));
         }
     }
     let all = usage.empty_dirs.values().chain(usage.containers.values());
     let total = all.fold(0, |sum: u64, used| sum.saturating_add(*used));
-    let limit = pod_limit(pod).filter(|limit| total > *limit)?;
-    Some(format!(
-        "Pod ephemeral local storage usage exceeds the total limit of containers, {limit} bytes."
-    ))
+    if let Some(limit) = exceeded(Some(&total), pod_limit(pod).as_ref()) {
+        return Some(format!(
+            "Pod ephemeral local storage usage exceeds the total limit of containers {limit}. "
+        ));
+    }
+    for container in pod.spec.init_containers.iter().chain(&pod.spec.containers) {
+        let used = usage.containers.get(&container.name);
+        if let Some(limit) = exceeded(used, container_limit(container)) {
+            return Some(format!(
+                "Container {} exceeded its local ephemeral storage limit \"{limit}\". ",
+                container.name
+            ));
+        }
+    }
+    None
 }
 
 /// The limit, if the usage is above it.
@@ -106,47 +111,25 @@ fn container_limit(container: &Container) -> Option<&Quantity> {
     container.resources.limits.get("ephemeral-storage")
 }
 
-/// The highest sum of the limits of containers that run at the same time.
-fn pod_limit(pod: &Pod) -> Option<u64> {
-    let limit = |container: &Container| bytes(container_limit(container)).unwrap_or(0);
-    let (mut running, mut highest) = (0u64, 0);
-    for init in &pod.spec.init_containers {
-        let with_init = running.saturating_add(limit(init));
-        highest = highest.max(with_init);
-        if init.is_sidecar() {
-            running = with_init;
-        }
-    }
-    let all = pod
+/// The highest sum of the limits of containers that run at the same time, printed like the first of them.
+fn pod_limit(pod: &Pod) -> Option<Quantity> {
+    let limit = |container: &Container| limit_in(&container.resources.limits, "ephemeral-storage");
+    let total = peak(&pod.spec, &|container| limit(container).unwrap_or(0));
+    let first = pod
         .spec
-        .containers
-        .iter()
-        .map(limit)
-        .fold(running, u64::saturating_add);
-    Some(highest.max(all)).filter(|limit| *limit > 0)
-}
-
-/// The size of a tmpfs is enforced by the kernel.
-fn disk_volumes(pod: &Pod) -> impl Iterator<Item = (&String, &EmptyDir)> {
-    let volumes = pod.spec.volumes.iter();
-    volumes
-        .filter_map(|volume| Some((&volume.name, volume.empty_dir.as_ref()?)))
-        .filter(|(_, dir)| dir.medium != "Memory")
+        .all_containers()
+        .filter_map(container_limit)
+        .find(|one| one.sign() > 0)?;
+    Some(first.add(&Quantity::units(total - first.value())))
 }
 
 /// Volumes and logs.
 fn measure(pod: &Pod, context: &NodeContext) -> Usage {
-    let meta = &pod.metadata;
-    let dirs = PodDirs::new(&context.pods_dir, &meta.uid);
-    let logs = logs::pod_dir(&context.logs_dir, &meta.namespace, &meta.name, &meta.uid);
-    let containers = pod.spec.init_containers.iter().chain(&pod.spec.containers);
+    let found = storage::measure(pod, &context.pods_dir, &context.logs_dir);
+    let bytes = |(name, usage): (String, DiskUsage)| (name, usage.bytes);
     Usage {
-        empty_dirs: disk_volumes(pod)
-            .map(|(name, _)| (name.clone(), disk_usage(&dirs.volume(name))))
-            .collect(),
-        containers: containers
-            .map(|spec| (spec.name.clone(), disk_usage(&logs.join(&spec.name))))
-            .collect(),
+        empty_dirs: found.empty_dirs.into_iter().map(bytes).collect(),
+        containers: found.logs.into_iter().map(bytes).collect(),
     }
 }
 
@@ -169,16 +152,16 @@ mod tests {
             ([500, 0, 1000, 1500], None),
             (
                 [501, 0, 0, 0],
-                Some("Usage of EmptyDir volume \"small\" exceeds the limit \"500\"."),
+                Some("Usage of EmptyDir volume \"small\" exceeds the limit \"500\". "),
             ),
             (
                 [0, 0, 1001, 0],
-                Some("Container a exceeded its local ephemeral storage limit \"1k\"."),
+                Some("Container a exceeded its local ephemeral storage limit \"1k\". "),
             ),
             (
                 [0, 2001, 1000, 0],
                 Some(
-                    "Pod ephemeral local storage usage exceeds the total limit of containers, 3000 bytes.",
+                    "Pod ephemeral local storage usage exceeds the total limit of containers 3k. ",
                 ),
             ),
         ] {

@@ -1,6 +1,4 @@
 //! Writes containerd's configuration: version 2 for containerd 1.6 and 1.7, version 3 for 2.x.
-//!
-//! The cgroup driver is cgroupfs under both cgroup v1 and v2, so cgroup parents are plain paths and no systemd units are created.
 
 use std::path::Path;
 
@@ -13,6 +11,7 @@ pub(super) struct Settings<'a> {
     pub socket: &'a Path,
     pub cni_conf: &'a Path,
     pub registries: &'a Path,
+    pub systemd_cgroups: bool,
     pub sandbox_image: &'a str,
     pub snapshotter: &'a str,
     /// Without CAP_SYS_RESOURCE, runc fails on a container whose OOM score is below its own.
@@ -52,13 +51,19 @@ pub(super) fn render(settings: &Settings<'_>) -> String {
         "restrict_oom_score_adj",
         !settings.can_lower_oom_score,
     );
+    // The agent sends huge page limits only if the kernel has the controller.
+    config.set(&runtime, "disable_hugetlb_controller", false);
     config.set(&runtime, "enable_selinux", settings.se_linux);
 
     let (containerd, cni) = (format!("{runtime}.containerd"), format!("{runtime}.cni"));
     let runc = format!("{containerd}.runtimes.runc");
     config.set(&containerd, "default_runtime_name", toml_string("runc"));
     config.set(&runc, "runtime_type", toml_string("io.containerd.runc.v2"));
-    config.set(&format!("{runc}.options"), "SystemdCgroup", false);
+    config.set(
+        &format!("{runc}.options"),
+        "SystemdCgroup",
+        settings.systemd_cgroups,
+    );
     config.set(&cni, "conf_dir", quote(settings.cni_conf));
     config.set(&cni, "max_conf_num", 1);
     config.set(
@@ -133,6 +138,7 @@ mod tests {
             socket: Path::new("/d/c.sock"),
             cni_conf: Path::new("/d/cni"),
             registries: Path::new("/d/registries"),
+            systemd_cgroups: true,
             sandbox_image: "localhost/pause:1",
             snapshotter: "native",
             can_lower_oom_score,
@@ -142,7 +148,7 @@ mod tests {
     }
 
     fn runtimes() -> Value {
-        json!({"runc": {"runtime_type": "io.containerd.runc.v2", "options": {"SystemdCgroup": false}}})
+        json!({"runc": {"runtime_type": "io.containerd.runc.v2", "options": {"SystemdCgroup": true}}})
     }
 
     #[test]
@@ -153,7 +159,7 @@ mod tests {
             assert_eq!(config["root"], "/d \"x\"/root");
             assert_eq!(config["grpc"]["address"], "/d/c.sock");
             let expected = json!({"io.containerd.grpc.v1.cri": {
-                "sandbox_image": "localhost/pause:1", "restrict_oom_score_adj": false, "enable_selinux": true,
+                "sandbox_image": "localhost/pause:1", "restrict_oom_score_adj": false, "enable_selinux": true, "disable_hugetlb_controller": false,
                 "stream_server_address": "127.0.0.1", "stream_server_port": "0",
                 "containerd": {"snapshotter": "native", "default_runtime_name": "runc", "runtimes": runtimes()},
                 "cni": {"bin_dir": "/usr/lib/cni", "conf_dir": "/d/cni", "max_conf_num": 1},
@@ -179,7 +185,7 @@ mod tests {
                     "registry": {"config_path": "/d/registries"},
                 },
                 "io.containerd.cri.v1.runtime": {
-                    "restrict_oom_score_adj": false, "enable_selinux": true,
+                    "restrict_oom_score_adj": false, "enable_selinux": true, "disable_hugetlb_controller": false,
                     "containerd": {"default_runtime_name": "runc", "runtimes": runtimes()},
                     "cni": {key: value, "conf_dir": "/d/cni", "max_conf_num": 1},
                 },

@@ -60,7 +60,9 @@ impl Site {
         let mut command = Command::new(program);
         if needs_root && !geteuid().is_root() {
             command = Command::new("sudo");
-            command.arg("-n").arg(program);
+            command
+                .args(["-n", crate::cluster::KEEP_THRESHOLDS])
+                .arg(program);
         }
         command
             .args(line.split_whitespace())

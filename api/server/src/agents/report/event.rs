@@ -1,4 +1,4 @@
-//! The Events that an agent causes: about its own pods, and about labels that its node was refused.
+//! The Events that an agent causes: about its own pods and Node, and about labels that its node was refused.
 
 use super::{ReportError, Writer};
 use agent_protocol::proto::PodEvent;
@@ -10,6 +10,10 @@ const EVENTS: &str = "events";
 /// Kubernetes' limit for the note of an Event, and far more than a reason or a field path needs.
 const TEXT_BYTES_MAX: usize = 1_024;
 
+pub(super) fn is_about_node(report: &PodEvent) -> bool {
+    report.namespace.is_empty() && report.name.is_empty() && report.uid.is_empty()
+}
+
 impl Writer {
     /// The queue has checked that the pod is this node's.
     pub(super) async fn write_pod_event(&self, report: &PodEvent) -> Result<(), ReportError> {
@@ -17,6 +21,11 @@ impl Writer {
             let reason = "the type of an Event must be Normal or Warning";
             return Err(ReportError::Invalid(reason.to_owned()));
         };
+        if is_about_node(report) {
+            return self
+                .write_node_event(severity, &report.reason, &report.message)
+                .await;
+        }
         let involved = InvolvedObject {
             api_version: "v1",
             kind: "Pod",
@@ -28,6 +37,26 @@ impl Writer {
         };
         self.write_event(&involved, severity, &report.reason, &report.message)
             .await
+    }
+
+    async fn write_node_event(
+        &self,
+        severity: Severity,
+        reason: &str,
+        message: &str,
+    ) -> Result<(), ReportError> {
+        let node = self.replica.view().get(&self.node_key()).cloned();
+        let Some(uid) = node.map(|node| node.uid().to_string()) else {
+            return Ok(());
+        };
+        let involved = InvolvedObject {
+            api_version: "v1",
+            kind: "Node",
+            name: &self.node,
+            uid: &uid,
+            ..InvolvedObject::default()
+        };
+        self.write_event(&involved, severity, reason, message).await
     }
 
     /// Equal events are counted in one object.

@@ -159,7 +159,7 @@ impl Writer {
         .await
     }
 
-    fn node_key(&self) -> Key {
+    pub(super) fn node_key(&self) -> Key {
         Key::new(NODES, "", self.node.as_str())
     }
 }

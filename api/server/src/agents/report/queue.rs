@@ -100,10 +100,8 @@ impl Reports {
 
     /// Ownership is checked on arrival, because the pod may be gone by the time its last events are written.
     pub fn pod_event(&self, event: PodEvent) {
-        if !self
-            .writer
-            .has_pod(&event.namespace, &event.name, &event.uid)
-        {
+        let (namespace, name, uid) = (&event.namespace, &event.name, &event.uid);
+        if !super::event::is_about_node(&event) && !self.writer.has_pod(namespace, name, uid) {
             return;
         }
         self.add(|pending| {
