@@ -11,8 +11,8 @@ use crate::filters::{own_routes, past};
 use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
-    aggregated, component_status, connect, create, delete, delete_collection, discovery, patch,
-    read, resource_metrics, subresources, update, virtual_kinds, watch,
+    aggregated, component_status, connect, create, delete, delete_collection, discovery, log,
+    patch, read, resource_metrics, subresources, update, virtual_kinds, watch,
 };
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
@@ -183,7 +183,8 @@ impl Api {
             }
             let deadline = deadline(&info, &query, started)?;
             let service = aggregated::service_of(state, &catalog, &info).await;
-            let (body, unread) = match info.connects() || service.is_some() {
+            let upgrades = info.connects() || log::websocket::is_asked(&info, &parts.headers);
+            let (body, unread) = match upgrades || service.is_some() {
                 true => (Bytes::new(), Some(Request::from_parts(parts.clone(), body))),
                 false => (
                     read_body(&parts.method, &info.path, body, deadline).await?,
@@ -252,6 +253,9 @@ impl Api {
                     finish(match (unread, service) {
                         (Some(request), Some(service)) => {
                             Box::pin(aggregated::serve(&call, &service, request)).await
+                        }
+                        (Some(request), None) if !call.info.connects() => {
+                            Box::pin(log::websocket::serve(&call, request)).await
                         }
                         (Some(request), None) => Box::pin(connect::serve(&call, request)).await,
                         (None, _) => self.route(call).await,

@@ -45,6 +45,7 @@ mod no_majority;
 mod node_lease;
 mod node_lost;
 mod past;
+mod pod_lifecycle;
 mod pod_network;
 mod pods;
 mod process;

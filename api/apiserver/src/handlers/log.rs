@@ -1,7 +1,9 @@
 //! `GET …/pods/<name>/log`: a container's log, streamed from the agent of its node, wherever its session is held.
 
+pub(crate) mod websocket;
+
 use super::read;
-use crate::node_streams::LogsRequest;
+use crate::node_streams::{LogStream, LogsRequest};
 use crate::registry::read_at::Moment;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
@@ -37,6 +39,18 @@ pub(crate) async fn serve(
             "container logs are stored on the node and are not available under /at/",
         ));
     }
+    let Some(pieces) = open(call, target).await? else {
+        return Ok(Reply::new(200, "text/plain", Bytes::new()));
+    };
+    let frames = pieces.map_ok(Frame::data).map_err(std::io::Error::other);
+    Ok(Reply::stream(
+        "text/plain",
+        StreamBody::new(frames).boxed_unsync(),
+    ))
+}
+
+/// `None` for a pod that has no node yet: its log is empty.
+async fn open(call: &RequestContext, target: &Target) -> Result<Option<LogStream>, StatusError> {
     let request = options(call)?;
     let pod = read::find(call, target, None).await?;
     let value = pod.to_value();
@@ -46,8 +60,7 @@ pub(crate) async fn serve(
         .to_owned();
     let container = container(&value, &target.name, call.query.text("container"))?;
     if node.is_empty() {
-        // Kubernetes answers a pod that runs nowhere yet with nothing.
-        return Ok(Reply::new(200, "text/plain", Bytes::new()));
+        return Ok(None);
     }
     let request = LogsRequest {
         node,
@@ -58,12 +71,9 @@ pub(crate) async fn serve(
         ..request
     };
     let pieces = call.api.node_streams().logs(request).await;
-    let pieces = pieces.map_err(|error| refusal(error.code, error.message))?;
-    let frames = pieces.map_ok(Frame::data).map_err(std::io::Error::other);
-    Ok(Reply::stream(
-        "text/plain",
-        StreamBody::new(frames).boxed_unsync(),
-    ))
+    pieces
+        .map(Some)
+        .map_err(|error| refusal(error.code, error.message))
 }
 
 /// The query's part of it.
@@ -131,8 +141,14 @@ pub(crate) fn container(pod: &Value, pod_name: &str, named: &str) -> Result<Stri
             .collect()
     };
     let (main, init) = (names("containers"), names("initContainers"));
+    let ephemeral = names("ephemeralContainers");
     if !named.is_empty() {
-        return if main.iter().chain(&init).any(|name| name == named) {
+        return if main
+            .iter()
+            .chain(&init)
+            .chain(&ephemeral)
+            .any(|name| name == named)
+        {
             Ok(named.to_owned())
         } else {
             Err(StatusError::bad_request(format!(
@@ -168,11 +184,12 @@ mod tests {
 
     #[test]
     fn the_container_is_named_or_the_only_one() {
-        let pod = |names: &[&str]| json!({"spec": {"initContainers": [{"name": "i"}], "containers": names.iter().map(|name| json!({"name": name})).collect::<Vec<_>>()}});
+        let pod = |names: &[&str]| json!({"spec": {"initContainers": [{"name": "i"}], "ephemeralContainers": [{"name": "e"}], "containers": names.iter().map(|name| json!({"name": name})).collect::<Vec<_>>()}});
         let rows = [
             (vec!["a"], "", Ok("a")),
             (vec!["a", "b"], "b", Ok("b")),
             (vec!["a"], "i", Ok("i")),
+            (vec!["a"], "e", Ok("e")),
             (
                 vec!["a", "b"],
                 "",

@@ -100,13 +100,38 @@ fn merged_status(before: &Value, said: &Value) -> Value {
         .cloned()
         .unwrap_or_default();
     for condition in before["conditions"].as_array().into_iter().flatten() {
-        if !conditions
-            .iter()
-            .any(|said| said["type"] == condition["type"])
+        // The agent ends a resize by leaving these out.
+        let is_resize = matches!(
+            condition["type"].as_str(),
+            Some("PodResizePending" | "PodResizeInProgress")
+        );
+        if !is_resize
+            && conditions
+                .iter()
+                .all(|said| said["type"] != condition["type"])
         {
             conditions.push(condition.clone());
         }
     }
     status.insert("conditions".to_owned(), Value::Array(conditions));
     Value::Object(status)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn resize_conditions_are_not_carried_over() {
+        let status = |names: &[&str]| {
+            let conditions = names.iter().map(|name| json!({"type": name}));
+            json!({"conditions": Vec::from_iter(conditions)})
+        };
+        let before = status(&["PodScheduled", "PodResizePending", "PodResizeInProgress"]);
+        assert_eq!(
+            merged_status(&before, &status(&["Ready"])),
+            status(&["Ready", "PodScheduled"])
+        );
+    }
 }
