@@ -196,6 +196,7 @@ pub async fn run_on(
     let services = Services {
         replica: parts.replica.clone(),
         api: parts.api.clone(),
+        console: config.security.console.clone(),
         hub: parts.hub.clone(),
         log: Log::new(parts.replica.clone()),
         peers,

@@ -10,6 +10,7 @@ mod certificate;
 mod checkpoint;
 mod completion;
 mod config_file;
+mod console;
 mod demo_image;
 mod diff;
 mod effects;
@@ -88,6 +89,8 @@ enum Command {
     Agent(agent::Args),
     /// Show the role, term, revision and digest of each server
     Status(status::Args),
+    /// Open the web console in a browser, with the kubeconfig's identity
+    Console(console::Args),
     /// List, add, promote and remove servers, and transfer leadership
     Member(member::Args),
     /// Create, list and delete join tokens for servers and agents
@@ -152,6 +155,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Server(args) => server::run(*args),
         Command::Agent(args) => agent::run(args),
         Command::Status(args) => block_on(status::run(args)),
+        Command::Console(args) => block_on(console::run(args)),
         Command::Member(args) => block_on(member::run(args)),
         Command::Token(args) => block_on(token::run(args)),
         Command::TokenKey(args) => block_on(token_key::run(args)),

@@ -14,7 +14,8 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use http::{Method, StatusCode};
+use http::{Method, Response, StatusCode};
+use hyper::body::Incoming;
 use kube::Config;
 use serde_json::Value;
 
@@ -127,6 +128,25 @@ impl Client {
             opened
                 .map(move |answer| Ok(Lines::new(server, answer?)))
                 .boxed()
+        })
+        .await
+    }
+
+    /// Sends another program's request, and returns a 2xx response with its body unread.
+    pub async fn relay<'a>(
+        &'a self,
+        method: &Method,
+        path: &'a str,
+        accept: &'a str,
+        body: Bytes,
+    ) -> Result<Response<Incoming>, RequestError> {
+        let kind = match method.is_safe() {
+            true => RequestKind::Idempotent,
+            false => RequestKind::NonIdempotent,
+        };
+        self.with_failover(kind, |server| {
+            let sent = server.exchange_as(method.clone(), path, accept, body.clone());
+            sent.boxed()
         })
         .await
     }

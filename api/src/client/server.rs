@@ -113,11 +113,23 @@ impl Server {
         path: &str,
         body: Bytes,
     ) -> Result<Response<Incoming>, RequestError> {
+        self.exchange_as(method, path, "application/json", body)
+            .await
+    }
+
+    /// Like `exchange`, with the media types to accept.
+    pub(super) async fn exchange_as(
+        &self,
+        method: Method,
+        path: &str,
+        accept: &str,
+        body: Bytes,
+    ) -> Result<Response<Incoming>, RequestError> {
         let mut request = Request::builder()
             .method(&method)
             .uri(format!("{}{path}", self.url))
             .header(USER_AGENT, concat!("reckon/", env!("CARGO_PKG_VERSION")))
-            .header(ACCEPT, "application/json");
+            .header(ACCEPT, accept);
         if method == Method::POST {
             request = request.header(CONTENT_TYPE, "application/json");
         }

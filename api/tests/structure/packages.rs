@@ -40,9 +40,10 @@ const LAYERS: &[(&str, &str)] = &[
         "agent apiserver eventstore eventstore-disk history kinds raft reconcilers replica seams server types",
     ),
     ("benchmarks", ""),
+    ("web", ""),
     (
         "reckon",
-        "agent apiserver eventstore eventstore-disk history raft-storage replica seams server simulations types",
+        "agent apiserver eventstore eventstore-disk history raft-storage replica seams server simulations types web",
     ),
 ];
 

@@ -8,6 +8,8 @@ pub struct SecurityConfig {
     pub signing: super::SigningConfig,
     pub authentication: super::AuthenticationConfig,
     pub authorization: super::AuthorizationConfig,
+    /// The web console, with the way in which it signs users in. None serves no console.
+    pub console: Option<std::sync::Arc<dyn super::Pages>>,
     pub service_accounts: super::TokenSettings,
     pub encryption: super::EncryptionConfig,
 }

@@ -1,11 +1,12 @@
-//! Hands a request to its service. Agents, peers and the plain log have paths of their own; everything else is the API.
+//! Hands a request to its service. The console, agents, peers and the plain log have paths of their own; everything else is the API.
 
 use super::allowance::Pass;
 use super::body::RequestBody;
 use super::connection::Client;
-use super::{Drain, Listener};
+use super::{Drain, Listener, browser};
 use crate::agents::{AgentIdentity, Hub};
 use crate::authority::SERVERS_GROUP;
+use crate::config::Pages;
 use crate::log::{self, Log};
 use crate::revocation::Connections;
 use apiserver::Api;
@@ -27,6 +28,7 @@ const AGENTS_PATH_PREFIX: &str = "/reckon.agent.v1.Agents/";
 pub(crate) struct Services {
     pub replica: Replica,
     pub api: Api,
+    pub console: Option<Arc<dyn Pages>>,
     pub hub: Hub,
     pub log: Log,
     pub peers: PeerService,
@@ -47,6 +49,9 @@ pub(super) fn route(
         let timeout = is_timed.then_some(listener.limits.body_timeout);
         request.map(|body| RequestBody::new(body, pass, timeout))
     };
+    if let Some(response) = browser::respond(services.console.as_deref(), caller, &request) {
+        return Box::pin(std::future::ready(response));
+    }
     let path = request.uri().path();
     if path.starts_with(PEER_PATH_PREFIX) {
         // Without an identity the service refuses the call before it reads the body.

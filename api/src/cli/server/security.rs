@@ -4,6 +4,7 @@ mod admission;
 mod audit;
 mod authentication;
 mod authorization;
+mod console;
 mod service_accounts;
 mod signing;
 
@@ -19,6 +20,8 @@ pub struct SecurityArgs {
     authentication: authentication::AuthenticationArgs,
     #[command(flatten)]
     authorization: authorization::AuthorizationArgs,
+    #[command(flatten)]
+    console: console::ConsoleArgs,
     #[command(flatten)]
     service_accounts: service_accounts::ServiceAccountArgs,
     #[command(flatten)]
@@ -36,6 +39,7 @@ impl SecurityArgs {
             audit: self.audit.config(),
             authentication: self.authentication.config(),
             authorization: self.authorization.config(),
+            console: Some(self.console.pages()),
             signing: self.signing.config(),
             service_accounts: self.service_accounts.config(),
         }
@@ -47,6 +51,7 @@ impl SecurityArgs {
             self.authentication.flags(),
             self.admission.flags(),
             self.authorization.flags(),
+            self.console.flags(),
             self.service_accounts.flags(),
             self.signing.flags(),
             self.audit.flags(),

@@ -1,0 +1,117 @@
+//! Bundles `ui/` with npm, and writes `assets.rs`, the table of files that the binary embeds.
+//!
+//! It works on a copy in `OUT_DIR`, because `cargo install` must not change its sources. `RECKON_CONSOLE=off` builds without npm.
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use std::error::Error;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::{env, fs};
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+const LOCK_FILE: &str = "package-lock.json";
+/// A copy of the lock file, written once its packages are installed.
+const INSTALLED: &str = "node_modules/.installed";
+const FILES: [(&str, &str, &str); 4] = [
+    ("ui", "index.html", "text/html; charset=utf-8"),
+    ("ui", "icon.svg", "image/svg+xml"),
+    ("dist", "console.js", "text/javascript; charset=utf-8"),
+    ("dist", "console.css", "text/css; charset=utf-8"),
+];
+
+fn main() -> ExitCode {
+    for source in ["ui", "package.json", LOCK_FILE] {
+        println!("cargo:rerun-if-changed={source}");
+    }
+    println!("cargo:rerun-if-env-changed=RECKON_CONSOLE");
+    match build() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("failed to build the web console: {error}");
+            eprintln!(
+                "It needs Node.js 18 or later, and npm. To build without it, set RECKON_CONSOLE=off."
+            );
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn build() -> Result<()> {
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    let mut table = String::new();
+    match env::var("RECKON_CONSOLE").unwrap_or_default().as_str() {
+        "off" => {}
+        "" | "on" => {
+            bundle(&out)?;
+            for (folder, name, content_type) in FILES {
+                table += &asset(&out, folder, name, content_type)?;
+            }
+        }
+        other => return Err(format!("RECKON_CONSOLE must be on or off, not {other:?}").into()),
+    }
+    Ok(fs::write(out.join("assets.rs"), format!("&[{table}]"))?)
+}
+
+fn bundle(out: &Path) -> Result<()> {
+    let lock = fs::read(LOCK_FILE)?;
+    fs::copy("package.json", out.join("package.json"))?;
+    fs::write(out.join(LOCK_FILE), &lock)?;
+    if fs::read(out.join(INSTALLED)).ok().as_ref() != Some(&lock) {
+        let install = "ci --omit=dev --ignore-scripts --prefer-offline --no-audit --no-fund";
+        npm(out, install)?;
+        fs::write(out.join(INSTALLED), &lock)?;
+    }
+    if out.join("ui").exists() {
+        fs::remove_dir_all(out.join("ui"))?;
+    }
+    copy_folder(Path::new("ui"), &out.join("ui"))?;
+    npm(out, "run build")
+}
+
+fn npm(folder: &Path, arguments: &str) -> Result<()> {
+    let mut command = Command::new("npm");
+    let output = command.args(arguments.split(' ')).current_dir(folder);
+    let output = output
+        .output()
+        .map_err(|error| format!("failed to run npm: {error}"))?;
+    if !output.status.success() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("'npm {arguments}' failed:\n{said}").into());
+    }
+    Ok(())
+}
+
+fn copy_folder(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let copy = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_folder(&entry.path(), &copy)?;
+        } else {
+            fs::copy(entry.path(), copy)?;
+        }
+    }
+    Ok(())
+}
+
+/// Compresses a file, and returns its row of the table.
+fn asset(out: &Path, folder: &str, name: &str, content_type: &str) -> Result<String> {
+    let content = fs::read(out.join(folder).join(name))?;
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
+    gzip.write_all(&content)?;
+    fs::write(out.join(format!("{name}.gz")), gzip.finish()?)?;
+    let mut hasher = DefaultHasher::new();
+    content.hash(&mut hasher);
+    let version = hasher.finish();
+    let embed = |path: String| format!("include_bytes!(concat!(env!(\"OUT_DIR\"), \"/{path}\"))");
+    let plain = embed(format!("{folder}/{name}"));
+    let gzip = embed(format!("{name}.gz"));
+    Ok(format!(
+        "Asset {{ name: {name:?}, content_type: {content_type:?}, version: \"{version:x}\", plain: {plain}, gzip: {gzip} }},"
+    ))
+}

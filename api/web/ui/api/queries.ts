@@ -1,0 +1,70 @@
+// Cached reads. A read of the past never changes; one of the present is marked `live`, and repeated when the revision grows.
+
+import { keepPreviousData, QueryClient, useQuery } from "@tanstack/react-query";
+import { MINUTE } from "../format";
+import { useParams } from "../state/location";
+import { codeOf, json, pathAt, type Query, withQuery } from "./client";
+import type { Change, ChangePage } from "./types";
+
+/** Pages that one search reads before it asks the user. A page covers about 20,000 events. */
+const PAGES_MAX = 100;
+
+export const queryClient = new QueryClient({
+  defaultOptions: {
+    queries: {
+      gcTime: MINUTE,
+      networkMode: "always",
+      refetchOnWindowFocus: false,
+      retry: (failures, error) => failures < 2 && codeOf(error) === 429,
+    },
+    mutations: { networkMode: "always" },
+  },
+});
+
+/** While another moment loads, the one before stays on the page. */
+export const caching = (live: boolean) => ({
+  meta: { live },
+  staleTime: live ? 0 : Number.POSITIVE_INFINITY,
+  placeholderData: keepPreviousData,
+});
+
+interface Options {
+  accept?: string;
+  enabled?: boolean;
+}
+
+export function useGet<T>(path: string, query: Query, live: boolean, { accept, enabled }: Options = {}) {
+  const url = withQuery(path, query);
+  return useQuery<T>({
+    queryKey: [url, accept],
+    queryFn: ({ signal }) => json<T>(url, { signal, accept }),
+    enabled,
+    ...caching(live),
+  });
+}
+
+/** Reads the Kubernetes API at the slider's moment. */
+export function useAt<T>(path: string, query: Query = {}, options?: Options) {
+  const { at = "" } = useParams();
+  return useGet<T>(pathAt(at, path), query, !at, options);
+}
+
+export const changePage = (query: Query, signal?: AbortSignal) =>
+  json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal });
+
+/** Reads pages until it has `limit` changes, because a page may be empty and still have a token. */
+export async function searchChanges(query: Query, limit: number, signal?: AbortSignal): Promise<ChangePage> {
+  const found = await changePage({ ...query, limit }, signal);
+  for (let pages = 1; found.continue && found.items.length < limit && pages < PAGES_MAX; pages++) {
+    const page = await changePage({ ...query, limit: limit - found.items.length, continue: found.continue }, signal);
+    found.items.push(...page.items);
+    found.continue = page.continue;
+    found.folded.statusUpdates += page.folded.statusUpdates;
+    found.folded.other += page.folded.other;
+  }
+  return found;
+}
+
+export async function firstChange(query: Query, signal?: AbortSignal): Promise<Change | null> {
+  return (await searchChanges(query, 1, signal)).items[0] ?? null;
+}

@@ -1,0 +1,42 @@
+// The workloads of the chosen namespace at the slider's moment. A kind that the user may not list does not hide the others.
+
+import { useQuery } from "@tanstack/react-query";
+import { useParams } from "../state/location";
+import { codeOf, json, pathAt } from "./client";
+import { type Health, workloadHealth } from "./health";
+import { controllerOf, type Kind, pathOf, WORKLOADS } from "./kinds";
+import { caching } from "./queries";
+import type { KubeObject, List } from "./types";
+
+export interface Workload {
+  kind: Kind;
+  object: KubeObject;
+  health: Health;
+}
+
+export function useWorkloads() {
+  const { at = "", ns = "" } = useParams();
+  const queryFn = async ({ signal }: { signal: AbortSignal }) => {
+    const refusals = new Map<string, unknown>();
+    const lists = WORKLOADS.map(async (kind): Promise<Workload[]> => {
+      try {
+        const { items } = await json<List>(pathAt(at, pathOf(kind, ns)), { signal });
+        const own = items.filter((object) => controllerOf(object)?.kind !== "CronJob");
+        return own.map((object) => ({ kind, object, health: workloadHealth(kind.kind, object) }));
+      } catch (error) {
+        if (codeOf(error) !== 403) throw error;
+        refusals.set(kind.plural, error);
+        return [];
+      }
+    });
+    const items = (await Promise.all(lists)).flat();
+    if (refusals.size === WORKLOADS.length) throw refusals.get("deployments");
+    return { items, forbidden: [...refusals.keys()] };
+  };
+  return useQuery({ queryKey: ["workloads", at, ns], queryFn, ...caching(!at) });
+}
+
+export function imagesOf({ spec }: KubeObject): string {
+  const pod = spec?.jobTemplate?.spec?.template?.spec ?? spec?.template?.spec ?? spec;
+  return pod?.containers?.map((container) => container.image).join(", ") ?? "";
+}

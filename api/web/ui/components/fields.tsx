@@ -1,0 +1,96 @@
+// Inputs that are bound to a parameter of the URL. A text takes effect on Enter, or when it loses the focus.
+
+import { useId, useState } from "react";
+import { resourceOf, useKinds } from "../api/kinds";
+import { parseMoment } from "../format";
+import { serverNow } from "../state/live";
+import { setParams, useParams } from "../state/location";
+
+interface TextProps {
+  label: string;
+  name: string;
+  placeholder?: string;
+  suggestions?: string[];
+  /** Takes a revision, a time or an age. */
+  isMoment?: boolean;
+  /** Parameters that a new value clears. */
+  clears?: string[];
+}
+
+export function TextField({ label, name, placeholder, suggestions, isMoment, clears = [] }: TextProps) {
+  const value = useParams()[name] ?? "";
+  const [draft, setDraft] = useState<string>();
+  const list = useId();
+  const commit = (input: HTMLInputElement) => {
+    const text = input.value.trim();
+    const parsed = isMoment && text ? parseMoment(text, serverNow()) : text;
+    if (parsed === undefined) {
+      input.setCustomValidity("Enter a revision (1207), a time (2026-11-21 08:00) or an age (10m).");
+      if (input === document.activeElement) input.reportValidity();
+      return;
+    }
+    setDraft(undefined);
+    if (parsed !== value) setParams({ ...Object.fromEntries(clears.map((name) => [name, ""])), [name]: parsed });
+  };
+  return (
+    <label className={isMoment ? "field moment" : "field"}>
+      <span>{label}</span>
+      <input
+        value={draft ?? value}
+        placeholder={placeholder}
+        list={suggestions && list}
+        spellCheck={false}
+        autoComplete="off"
+        onChange={({ target, nativeEvent }) => {
+          target.setCustomValidity("");
+          setDraft(target.value);
+          const wasPicked = !(nativeEvent instanceof InputEvent) || nativeEvent.inputType === "insertReplacementText";
+          if (wasPicked && suggestions?.includes(target.value)) commit(target);
+        }}
+        onBlur={({ target }) => commit(target)}
+        onKeyDown={({ key, currentTarget }) => key === "Enter" && commit(currentTarget)}
+      />
+      {suggestions && (
+        <datalist id={list}>
+          {suggestions.map((text) => (
+            <option key={text} value={text} />
+          ))}
+        </datalist>
+      )}
+    </label>
+  );
+}
+
+export function KindField({ placeholder = "all" }: { placeholder?: string }) {
+  const suggestions = useKinds().data?.map(resourceOf) ?? [];
+  return (
+    <TextField label="Kind" name="resource" placeholder={placeholder} suggestions={suggestions} clears={["name", "namespace"]} />
+  );
+}
+
+/** `options` are values with their labels; the first is the default. */
+export function SelectField({ label, name, options }: { label: string; name: string; options: [string, string][] }) {
+  const value = useParams()[name] ?? options[0]?.[0];
+  return (
+    <label className="field">
+      <span>{label}</span>
+      <select value={value} onChange={({ target }) => setParams({ [name]: target.value })}>
+        {options.map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+export function CheckField({ label, name }: { label: string; name: string }) {
+  const isChecked = !!useParams()[name];
+  return (
+    <label className="check">
+      <input type="checkbox" checked={isChecked} onChange={({ target }) => setParams({ [name]: target.checked })} />
+      {label}
+    </label>
+  );
+}

@@ -1,0 +1,49 @@
+// Small labels: a state, an actor, a share of a capacity.
+
+import type { Health, Tone } from "../api/health";
+import type { Actor } from "../api/types";
+import { visible } from "../format";
+
+export function Badge({ text, tone }: Health) {
+  return <span className={`badge ${tone}`}>{text}</span>;
+}
+
+const CHANGE_TONES: Record<string, Tone> = { created: "good", deleted: "bad", recreated: "warn" };
+
+export function ChangeBadge({ change }: { change: string }) {
+  return <Badge text={change} tone={CHANGE_TONES[change] ?? "plain"} />;
+}
+
+export const actorText = (actor: Actor) => visible(actor.impersonator ? `${actor.impersonator} as ${actor.name}` : actor.name);
+
+/** People have a diamond, as on the timeline. */
+export function ActorName({ actor }: { actor: Actor }) {
+  const isPerson = actor.kind === "user";
+  return (
+    <span className={isPerson ? "actor person" : "actor"} title={isPerson ? `${actor.client} from ${actor.address}` : actor.kind}>
+      {actorText(actor)}
+    </span>
+  );
+}
+
+interface GaugeProps {
+  label: string;
+  used: number;
+  of: number;
+  format?: (n: number) => string;
+}
+
+export function Gauge({ label, used, of, format = String }: GaugeProps) {
+  const share = of > 0 ? Math.min(1, used / of) : 0;
+  return (
+    <div className="gauge">
+      <span>{label}</span>
+      <span>
+        {format(used)} / {format(of)}
+      </span>
+      <div className={share > 0.9 ? "bar full" : "bar"}>
+        <div style={{ width: `${share * 100}%` }} />
+      </div>
+    </div>
+  );
+}

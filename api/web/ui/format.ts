@@ -1,0 +1,70 @@
+// Times, durations, quantities and untrusted text, as people read them. Times are in UTC, as in the command line's output.
+
+export const SECOND = 1000;
+export const MINUTE = 60 * SECOND;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
+
+const UNITS: [string, number][] = [
+  ["d", DAY],
+  ["h", HOUR],
+  ["m", MINUTE],
+  ["s", SECOND],
+  ["ms", 1],
+];
+
+export const iso = (ms: number) => new Date(ms).toISOString();
+
+/** `2026-11-21 08:00:00.000` */
+export const clock = (time: number | string) => new Date(time).toISOString().replace("T", " ").replace("Z", "");
+
+/** In the largest unit that fits twice: `90s`, `3h`. */
+export function duration(ms: number): string {
+  const [unit, size] = UNITS.find(([, size]) => ms >= 2 * size) ?? ["ms", 1];
+  return `${Math.round(ms / size)}${unit}`;
+}
+
+/** A revision, a time or an age such as `10m`, as the API takes it. A time without a zone is in UTC. */
+export function parseMoment(input: string, now: number): string | undefined {
+  const text = input.trim();
+  if (/^\d+$/.test(text)) return text;
+  const age = /^(\d{1,6})(ms|[smhd])$/.exec(text);
+  const unit = UNITS.find(([name]) => name === age?.[2]);
+  if (age && unit) return iso(Math.max(0, now - Number(age[1]) * unit[1]));
+  const parts = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))? ?(Z|[+-]\d\d:\d\d)?$/.exec(text);
+  const time = parts ? Date.parse(`${parts[1]}T${parts[2] ?? "00:00"}${parts[3] ?? "Z"}`) : Number.NaN;
+  return Number.isNaN(time) ? undefined : iso(time);
+}
+
+export const isRevision = (moment: string) => /^\d+$/.test(moment);
+
+export function momentText(moment: string): string {
+  if (!moment) return "now";
+  if (isRevision(moment)) return `revision ${moment}`;
+  return Number.isNaN(Date.parse(moment)) ? moment : `${clock(moment)} UTC`;
+}
+
+export const count = (n: number, noun: string) => `${n.toLocaleString("en")} ${noun}${n === 1 ? "" : "s"}`;
+
+const DECIMAL = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+const BINARY = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+
+/** A Kubernetes quantity as a number of cores, bytes or pods; 0 if it is absent. */
+export function quantity(text = "0"): number {
+  const [, digits, suffix = ""] = /^([\d.]+(?:[eE][+-]?\d+)?)(\w*)$/.exec(text) ?? [];
+  const factor = BINARY.includes(suffix) ? 1024 ** BINARY.indexOf(suffix) : 1000 ** (DECIMAL.indexOf(suffix) - 3);
+  return Number(digits ?? 0) * factor;
+}
+
+export function bytes(n: number): string {
+  const power = n < 1024 ? 0 : Math.floor(Math.log2(n) / 10);
+  return `${Number((n / 1024 ** power).toFixed(1))} ${BINARY[power]}B`;
+}
+
+export const cores = (n: number) => `${Number(n.toFixed(2))}`;
+
+/** Escapes control and bidirectional characters, with which one text could pass for another. */
+export function visible(text: string): string {
+  const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return text.replace(/(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu, escaped);
+}

@@ -1,0 +1,127 @@
+// How an object, a kind, a namespace or the cluster differs between any moment and the slider's.
+
+import { useInfiniteQuery } from "@tanstack/react-query";
+import { useEffect, useState } from "react";
+import { json, withQuery } from "../api/client";
+import { caching } from "../api/queries";
+import type { Key } from "../api/types";
+import { SideBySide } from "../components/diff";
+import { CheckField, KindField, TextField } from "../components/fields";
+import { ChangeBadge } from "../components/labels";
+import { Link, ObjectLink } from "../components/link";
+import { Loaded, Notice } from "../components/states";
+import { momentText } from "../format";
+import { setParams, useParams } from "../state/location";
+import { PRESENT } from "../state/range";
+
+const PAGE = 20;
+
+interface Difference {
+  key: Key;
+  change: string;
+  before: unknown;
+  after: unknown;
+}
+
+interface Page {
+  from: number;
+  to: number;
+  items: Difference[];
+  continue: string | null;
+}
+
+export function Diff() {
+  const { at = "", from } = useParams();
+  return (
+    <>
+      <div className="toolbar">
+        <h1>Diff</h1>
+        <TextField label="From" name="from" placeholder="revision, time or 10m" isMoment />
+        <TextField label="To (the slider)" name="at" placeholder="now" isMoment clears={["end"]} />
+        <KindField />
+        <TextField label="Name" name="name" />
+        <CheckField label="Status and observed kinds" name="observed" />
+      </div>
+      {from ? (
+        <Differences from={from} />
+      ) : (
+        <Notice title="Choose two moments">
+          <p>Enter the first under From. The second is the slider's.</p>
+          {at && (
+            <button type="button" className="primary" onClick={() => setParams({ from: at, ...PRESENT })}>
+              Compare {momentText(at)} with now
+            </button>
+          )}
+        </Notice>
+      )}
+    </>
+  );
+}
+
+function Differences({ from }: { from: string }) {
+  const { at = "", ns, namespace = ns, resource, name, observed } = useParams();
+  const scope = { from, to: at, namespace, resource, name, observed: !!observed, limit: PAGE };
+  const query = useInfiniteQuery({
+    queryKey: ["diff", scope],
+    queryFn: ({ signal, pageParam }) => json<Page>(withQuery("/reckon/v1/diff", { ...scope, continue: pageParam }), { signal }),
+    initialPageParam: "",
+    getNextPageParam: (page) => page.continue,
+    ...caching(!at),
+  });
+  const { data, hasNextPage, isFetching, isError, fetchNextPage } = query;
+  // A page ends after comparing many objects, even if none differed.
+  const isSearching = hasNextPage && !isError && data?.pages.at(-1)?.items.length === 0;
+  useEffect(() => {
+    if (isSearching && !isFetching) void fetchNextPage();
+  }, [isSearching, isFetching, fetchNextPage]);
+  return (
+    <Loaded query={query} what="the differences">
+      {({ pages }) => {
+        const items = pages.flatMap((page) => page.items);
+        const [earlier = 0, later = 0] = [pages[0]?.from, pages[0]?.to];
+        if (items.length === 0) {
+          return <Notice title={isSearching ? "Comparing…" : `Nothing differs between revisions ${earlier} and ${later}`} />;
+        }
+        return (
+          <div className="stack">
+            {items.map((item) => (
+              <Item key={Object.values(item.key).join("/")} item={item} from={earlier} to={later} isAlone={items.length === 1} />
+            ))}
+            {hasNextPage && (
+              <button type="button" onClick={() => fetchNextPage()}>
+                Show more
+              </button>
+            )}
+          </div>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+function Item({ item, from, to, isAlone }: { item: Difference; from: number; to: number; isAlone: boolean }) {
+  const [isOpen, setOpen] = useState(isAlone || item.change === "updated");
+  const { key } = item;
+  return (
+    <section className="card difference">
+      <h2 className="row">
+        <button
+          type="button"
+          className="link"
+          aria-expanded={isOpen}
+          aria-label="Show the lines"
+          onClick={() => setOpen(!isOpen)}
+        >
+          {isOpen ? "▾" : "▸"}
+        </button>
+        <ObjectLink of={key} />
+        <small>{key.namespace}</small>
+        <ChangeBadge change={item.change} />
+        <Link to="object" query={{ ...key, tab: "history", at: Math.max(from, to) }} className="aside">
+          Who changed it?
+        </Link>
+      </h2>
+      {isOpen && <SideBySide before={item.before} after={item.after} titles={[`Revision ${from}`, `Revision ${to}`]} />}
+    </section>
+  );
+}

@@ -1,0 +1,62 @@
+// Who gave each field of an object its value.
+
+import { useMemo } from "react";
+import { useGet } from "../../api/queries";
+import type { Key, LogEvent } from "../../api/types";
+import { ChangePanel } from "../../components/change-panel";
+import { valueText } from "../../components/diff";
+import { ActorName, actorText } from "../../components/labels";
+import { Loaded } from "../../components/states";
+import { type Column, DataTable } from "../../components/table";
+import { clock, visible } from "../../format";
+import { setParams, useParams } from "../../state/location";
+
+interface Answer {
+  fields: { path: string; value: unknown; revision: number | null }[];
+  events: LogEvent[];
+}
+
+interface Row {
+  path: string;
+  value: unknown;
+  event?: LogEvent;
+}
+
+const COLUMNS: Column<Row>[] = [
+  { title: "Field", value: ({ path }) => visible(path), className: "mono long" },
+  { title: "Value", value: ({ value }) => valueText(value), className: "mono" },
+  {
+    title: "Set by",
+    value: ({ event }) => (event ? actorText(event.actor) : ""),
+    cell: ({ event }) => (event ? <ActorName actor={event.actor} /> : <span className="muted">before the retained history</span>),
+  },
+  { title: "Time (UTC)", value: ({ event }) => (event ? clock(event.time) : "") },
+  {
+    title: "Revision",
+    value: ({ event }) => event?.revision ?? 0,
+    cell: ({ event }) =>
+      event && (
+        <button type="button" className="link" onClick={() => setParams({ change: event.revision })}>
+          {event.revision}
+        </button>
+      ),
+  },
+];
+
+export function Blame({ of }: { of: Key }) {
+  const { at, change } = useParams();
+  const query = useGet<Answer>("/reckon/v1/blame", { ...of, at }, !at);
+  const rows = useMemo(() => {
+    const events = new Map(query.data?.events.map((event) => [event.revision, event]));
+    return query.data?.fields.map((field): Row => ({ ...field, event: events.get(field.revision ?? 0) })) ?? [];
+  }, [query.data]);
+  const isSelected = ({ event }: Row) => event?.revision === Number(change);
+  return (
+    <div className="with-panel">
+      <Loaded query={query} what="the blame">
+        {() => <DataTable label="Blame" rows={rows} columns={COLUMNS} empty="It has no fields" isSelected={isSelected} />}
+      </Loaded>
+      <ChangePanel />
+    </div>
+  );
+}

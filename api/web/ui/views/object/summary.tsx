@@ -1,0 +1,148 @@
+// An object's metadata, owners and conditions; a workload's owner tree; a node's pods and their requests.
+
+import { Fragment } from "react";
+import { podHealth } from "../../api/health";
+import { type Kind, keyOf, PODS, pathOf, resourceOf, useKinds } from "../../api/kinds";
+import { useAt } from "../../api/queries";
+import type { KubeObject, List, Owner } from "../../api/types";
+import { imagesOf } from "../../api/workloads";
+import { Badge, Gauge } from "../../components/labels";
+import { ObjectLink } from "../../components/link";
+import { OWNED, OwnerTree } from "../../components/owner-tree";
+import { Loaded } from "../../components/states";
+import { type Column, DataTable } from "../../components/table";
+import { bytes, clock, cores, quantity, visible } from "../../format";
+import { useParams } from "../../state/location";
+
+export function Summary({ kind, object }: { kind: Kind; object: KubeObject }) {
+  const { labels = {}, annotations = {}, ownerReferences = [], creationTimestamp, namespace = "" } = object.metadata;
+  const resource = resourceOf(kind);
+  const node = resource === "pods" && object.spec?.nodeName;
+  // A custom resource's status may have any shape.
+  const conditions = Array.isArray(object.status?.conditions) ? object.status.conditions : [];
+  return (
+    <div className="stack">
+      <div className="cards halves">
+        <section className="card">
+          <h2>Metadata</h2>
+          <dl className="facts">
+            <dt>Created</dt>
+            <dd>{creationTimestamp && `${clock(creationTimestamp).slice(0, -4)} UTC`}</dd>
+            {ownerReferences.map((owner) => (
+              <Fragment key={owner.uid}>
+                <dt>Owner</dt>
+                <dd>
+                  <OwnerLink owner={owner} namespace={namespace} />
+                </dd>
+              </Fragment>
+            ))}
+            {node && (
+              <>
+                <dt>Node</dt>
+                <dd>
+                  <ObjectLink of={{ resource: "nodes", namespace: "", name: node }}>{node}</ObjectLink>
+                </dd>
+                <dt>Images</dt>
+                <dd>{imagesOf(object)}</dd>
+              </>
+            )}
+            <Pairs title="Labels" pairs={labels} />
+            <Pairs title="Annotations" pairs={annotations} />
+          </dl>
+        </section>
+        {conditions.length > 0 && (
+          <section className="card">
+            <h2>Conditions</h2>
+            <dl className="facts">
+              {conditions.map(({ type, status, reason, message }) => (
+                <Fragment key={type}>
+                  <dt>{String(type)}</dt>
+                  <dd>
+                    <strong>{String(status)}</strong> <span className="muted">{visible(String(message ?? reason ?? ""))}</span>
+                  </dd>
+                </Fragment>
+              ))}
+            </dl>
+          </section>
+        )}
+      </div>
+      {["apps", "batch"].includes(kind.group) && OWNED[kind.kind] && (
+        <section className="card">
+          <h2>Owner tree</h2>
+          <OwnerTree kind={kind} object={object} />
+        </section>
+      )}
+      {resource === "nodes" && <NodePods node={object} />}
+    </div>
+  );
+}
+
+function Pairs({ title, pairs }: { title: string; pairs: Record<string, string> }) {
+  const entries = Object.entries(pairs).filter(([name]) => !name.endsWith("/last-applied-configuration"));
+  return (
+    <>
+      <dt>{title}</dt>
+      <dd className="chips">
+        {entries.length === 0 && <span className="muted">none</span>}
+        {entries.map(([name, value]) => (
+          <code key={name}>{visible(`${name}=${value}`)}</code>
+        ))}
+      </dd>
+    </>
+  );
+}
+
+function OwnerLink({ owner, namespace }: { owner: Owner; namespace: string }) {
+  const group = owner.apiVersion.includes("/") ? owner.apiVersion.split("/")[0] : "";
+  const kind = useKinds().data?.find((kind) => kind.kind === owner.kind && kind.group === group);
+  const text = `${owner.kind} ${owner.name}`;
+  if (!kind) return text;
+  return (
+    <ObjectLink of={{ resource: resourceOf(kind), namespace: kind.namespaced ? namespace : "", name: owner.name }}>
+      {text}
+    </ObjectLink>
+  );
+}
+
+function requested(pod: KubeObject, resource: string): number {
+  return pod.spec?.containers?.reduce((sum, { resources }) => sum + quantity(resources?.requests?.[resource]), 0) ?? 0;
+}
+
+const POD_COLUMNS: Column<KubeObject>[] = [
+  { title: "Namespace", value: (pod) => pod.metadata.namespace ?? "" },
+  {
+    title: "Pod",
+    value: (pod) => pod.metadata.name,
+    cell: (pod) => <ObjectLink of={keyOf(PODS, pod)}>{pod.metadata.name}</ObjectLink>,
+  },
+  { title: "Status", value: (pod) => podHealth(pod).text, cell: (pod) => <Badge {...podHealth(pod)} /> },
+  { title: "CPU request", value: (pod) => requested(pod, "cpu") * 1000, cell: (pod) => cores(requested(pod, "cpu")) },
+  { title: "Memory request", value: (pod) => requested(pod, "memory"), cell: (pod) => bytes(requested(pod, "memory")) },
+];
+
+function NodePods({ node }: { node: KubeObject }) {
+  const query = useAt<List>(pathOf(PODS, useParams().ns), { fieldSelector: `spec.nodeName=${node.metadata.name}` });
+  const capacity = node.status?.allocatable ?? {};
+  return (
+    <Loaded query={query} what="pods">
+      {({ items }) => {
+        const running = items.filter(({ status }) => status?.phase !== "Succeeded" && status?.phase !== "Failed");
+        const total = (resource: string) => running.reduce((sum, pod) => sum + requested(pod, resource), 0);
+        return (
+          <div className="stack">
+            <section className="card cards halves" aria-label="Requests">
+              <Gauge label="CPU that the containers request" used={total("cpu")} of={quantity(capacity.cpu)} format={cores} />
+              <Gauge
+                label="Memory that the containers request"
+                used={total("memory")}
+                of={quantity(capacity.memory)}
+                format={bytes}
+              />
+            </section>
+            <DataTable label="Pods" rows={items} columns={POD_COLUMNS} empty="No pods are on this node at this moment" />
+          </div>
+        );
+      }}
+    </Loaded>
+  );
+}

@@ -1,0 +1,197 @@
+// The overview: the servers and the backup now, and the nodes, workloads and latest acts at the slider's moment.
+
+import { useQuery } from "@tanstack/react-query";
+import { isUnwell, nodeHealth } from "../api/health";
+import { keyOf, NODES, pathOf } from "../api/kinds";
+import { caching, searchChanges, useAt, useGet } from "../api/queries";
+import type { List } from "../api/types";
+import { useWorkloads } from "../api/workloads";
+import { ChangePanel } from "../components/change-panel";
+import { ChangeTable } from "../components/change-table";
+import { Badge } from "../components/labels";
+import { Link, ObjectLink } from "../components/link";
+import { Loaded } from "../components/states";
+import { duration, iso, SECOND } from "../format";
+import { useParams } from "../state/location";
+import { useRange } from "../state/range";
+
+const UNWELL_MAX = 5;
+const ACTS = 10;
+
+interface Members {
+  members: { id: number; name: string; address: string; role: string; answers?: boolean; lag?: number | null }[];
+}
+
+interface Status {
+  name: string;
+  term: number;
+  warnings: string[];
+  archive?: { url: string; revision: number | null; lagS: number; error: string | null };
+}
+
+export function Overview() {
+  const status = useGet<Status>("/reckon/v1/status", {}, true);
+  return (
+    <div className="with-panel">
+      <div className="stack">
+        <h1>Overview</h1>
+        {status.data?.warnings.map((warning) => (
+          <p className="banner" key={warning}>
+            {warning}
+          </p>
+        ))}
+        <div className="cards">
+          <WorkloadsCard />
+          <NodesCard />
+          <ServersCard term={status.data?.term} />
+          <section className="card" aria-label="Backup">
+            <h2>
+              Backup <small>now</small>
+            </h2>
+            <Loaded query={status} what="the status">
+              {({ archive }) => <Backup archive={archive} />}
+            </Loaded>
+          </section>
+        </div>
+        <LatestActs />
+      </div>
+      <ChangePanel />
+    </div>
+  );
+}
+
+function WorkloadsCard() {
+  return (
+    <section className="card" aria-label="Workloads">
+      <h2>
+        <Link to="workloads">Workloads</Link>
+      </h2>
+      <Loaded query={useWorkloads()} what="workloads">
+        {({ items }) => {
+          const unwell = items.filter(({ health }) => isUnwell(health));
+          return (
+            <>
+              <p className="figure">
+                {items.length - unwell.length} <small>of {items.length} healthy</small>
+              </p>
+              {unwell.slice(0, UNWELL_MAX).map(({ kind, object, health }) => (
+                <p className="row" key={object.metadata.uid}>
+                  <ObjectLink of={keyOf(kind, object)}>
+                    {object.metadata.namespace}/{object.metadata.name}
+                  </ObjectLink>
+                  <Badge {...health} />
+                </p>
+              ))}
+            </>
+          );
+        }}
+      </Loaded>
+    </section>
+  );
+}
+
+function NodesCard() {
+  return (
+    <section className="card" aria-label="Nodes">
+      <h2>
+        <Link to="nodes">Nodes</Link>
+      </h2>
+      <Loaded query={useAt<List>(pathOf(NODES))} what="nodes">
+        {({ items }) => {
+          const unwell = items.filter((node) => isUnwell(nodeHealth(node)));
+          return (
+            <>
+              <p className="figure">
+                {items.length - unwell.length} <small>of {items.length} ready for pods</small>
+              </p>
+              {unwell.slice(0, UNWELL_MAX).map((node) => (
+                <p className="row" key={node.metadata.uid}>
+                  <ObjectLink of={keyOf(NODES, node)}>{node.metadata.name}</ObjectLink>
+                  <Badge {...nodeHealth(node)} />
+                </p>
+              ))}
+            </>
+          );
+        }}
+      </Loaded>
+    </section>
+  );
+}
+
+function ServersCard({ term }: { term?: number }) {
+  return (
+    <section className="card" aria-label="Servers">
+      <h2>
+        Raft members <small>now{term !== undefined && `, term ${term}`}</small>
+      </h2>
+      <Loaded query={useGet<Members>("/reckon/v1/members", {}, true)} what="members">
+        {({ members }) =>
+          members.map(({ id, name, address, role, answers, lag }) => (
+            <p className="row" key={id}>
+              <span title={address}>{name}</span>
+              {typeof lag === "number" && (
+                <span className="muted" title="Log entries behind the leader">
+                  lag {lag}
+                </span>
+              )}
+              {answers === false ? (
+                <Badge text="unreachable" tone="bad" />
+              ) : (
+                <Badge text={role} tone={role === "leader" ? "good" : "plain"} />
+              )}
+            </p>
+          ))
+        }
+      </Loaded>
+    </section>
+  );
+}
+
+function Backup({ archive }: Pick<Status, "archive">) {
+  if (!archive) {
+    return (
+      <>
+        <p className="figure">Off</p>
+        <p className="muted">
+          Start the servers with <code>--archive URL</code> to back up continuously.
+        </p>
+      </>
+    );
+  }
+  const age = archive.lagS > 0 ? `${duration(archive.lagS * SECOND)} old` : "Up to date";
+  return (
+    <>
+      <p className="figure">{archive.revision === null ? "Unknown" : age}</p>
+      <p className="muted">
+        {archive.revision !== null && `Up to revision ${archive.revision} in `}
+        {archive.url}
+      </p>
+      {archive.error && <p className="banner">{archive.error}</p>}
+    </>
+  );
+}
+
+/** Searches only the slider's range, because a cluster that nobody touches would be searched to its beginning. */
+function LatestActs() {
+  const { at = "", ns } = useParams();
+  const { start, end, moment, oldest = 0, isKnown } = useRange();
+  const span = end - start;
+  const from = Math.floor((moment ?? end) / span - 1) * span;
+  const search = { namespace: ns, since: from > oldest ? iso(from) : "", until: at };
+  const query = useQuery({
+    queryKey: ["acts", search],
+    queryFn: ({ signal }) => searchChanges(search, ACTS, signal),
+    enabled: isKnown,
+    ...caching(!at),
+  });
+  return (
+    <section className="stack">
+      <h2>
+        <Link to="history">Latest acts</Link>
+      </h2>
+      <Loaded query={query} what="history">
+        {({ items }) => <ChangeTable changes={items} empty={`Nobody changed anything in the last ${duration(span)}`} />}
+      </Loaded>
+    </section>
+  );
+}

@@ -1,0 +1,133 @@
+// The timeline: its filters, its marks, and the selected change.
+
+import { useMemo, useState } from "react";
+import { keyText } from "../../api/kinds";
+import { lanesOf, MARK_TYPES, type Mark } from "../../api/marks";
+import { useMarks } from "../../api/timeline";
+import { ChangePanel } from "../../components/change-panel";
+import { KindField, SelectField, TextField } from "../../components/fields";
+import { ACTS_MAX } from "../../components/slider";
+import { Failure, Loaded } from "../../components/states";
+import { clock, count, visible } from "../../format";
+import { setParams, useParams } from "../../state/location";
+import { useRange, zoom } from "../../state/range";
+import { Chart } from "./chart";
+
+/** Controllers' changes that are read before the user is asked. */
+const DETAILS_STEP = 2000;
+const NEIGHBOURS_MAX = 50;
+const LANES: [string, string][] = [
+  ["workload", "workloads"],
+  ["node", "nodes"],
+];
+
+export function Timeline() {
+  const { ns, resource, user, labels, lanes: by, change } = useParams();
+  const range = useRange();
+  const [steps, setSteps] = useState(1);
+  const [neighbours, setNeighbours] = useState<Mark[]>([]);
+  const filter = { namespace: ns, resource, user, labelSelector: labels };
+  // People's acts are few, and are searched apart so that they reach further back.
+  const acts = useMarks(filter, range, steps * ACTS_MAX);
+  const details = useMarks({ ...filter, unfold: true, objects: true }, range, steps * DETAILS_STEP);
+  const [actMarks, detailMarks] = [acts.query.data?.marks, details.query.data?.marks];
+  const lanes = useMemo(() => {
+    const unique = new Map([...(actMarks ?? []), ...(detailMarks ?? [])].map((mark) => [mark.revision, mark]));
+    return lanesOf([...unique.values()], by === "node" ? "node" : "workload");
+  }, [actMarks, detailMarks, by]);
+  const [actsFrom, detailsFrom] = [acts, details].map(({ query: { data } }) => {
+    const from = data?.rest ? (data.reachedBack ?? range.end) : undefined;
+    return from && from > range.start ? from : undefined;
+  });
+  const isLoading = acts.isLoadingOlder || details.isLoadingOlder;
+  const select = (marks: Mark[]) => {
+    setNeighbours(marks);
+    setParams({ change: marks[0]?.revision });
+  };
+  return (
+    <>
+      <div className="toolbar">
+        <h1>Timeline</h1>
+        <SelectField label="Lanes" name="lanes" options={LANES} />
+        <KindField />
+        <TextField label="User" name="user" />
+        <TextField label="Labels" name="labels" placeholder="app=web" />
+        <div className="actions">
+          <button type="button" onClick={() => zoom(range, 1 / 3)}>
+            Zoom in
+          </button>
+          <button type="button" onClick={() => zoom(range, 3)}>
+            Zoom out
+          </button>
+        </div>
+      </div>
+      <div className="with-panel">
+        <Loaded query={details.query} what="the timeline">
+          {() => (
+            <>
+              <Chart lanes={lanes} range={range} partialBefore={detailsFrom} onSelect={select} />
+              {acts.query.error && <Failure error={acts.query.error} />}
+              <Legend />
+              {(detailsFrom || actsFrom) && (
+                <p className="more" role="status">
+                  {isLoading && "Loading earlier changes…"}
+                  {!isLoading && detailsFrom && `Controllers' changes are shown from ${clock(detailsFrom)}. `}
+                  {!isLoading && actsFrom && `People's acts are shown from ${clock(actsFrom)}. `}
+                  {!isLoading && "Zoom in or filter to see earlier ones."}
+                  <button type="button" disabled={isLoading} onClick={() => setSteps(steps + 1)}>
+                    Load earlier
+                  </button>
+                </p>
+              )}
+            </>
+          )}
+        </Loaded>
+        <ChangePanel>
+          {neighbours.length > 1 && neighbours.some(({ revision }) => String(revision) === change) && (
+            <Neighbours marks={neighbours} />
+          )}
+        </ChangePanel>
+      </div>
+    </>
+  );
+}
+
+function Legend() {
+  return (
+    <p className="legend">
+      <span>
+        <i className="mark person change" /> a person
+      </span>
+      <span>
+        <i className="mark change" /> a controller or node
+      </span>
+      {MARK_TYPES.filter((type) => type !== "change").map((type) => (
+        <span key={type}>
+          <i className={`mark ${type}`} /> {type}
+        </span>
+      ))}
+      <span className="aside">Drag to pan. Ctrl and the wheel zoom.</span>
+    </p>
+  );
+}
+
+/** The other changes that the selected mark stands for. */
+function Neighbours({ marks }: { marks: Mark[] }) {
+  const { change } = useParams();
+  return (
+    <div className="neighbours">
+      <h2>{count(marks.length, "change")} at this mark</h2>
+      {marks.slice(0, NEIGHBOURS_MAX).map(({ revision, type, byPerson, text, key }) => (
+        <button
+          type="button"
+          key={revision}
+          aria-current={String(revision) === change}
+          onClick={() => setParams({ change: revision })}
+        >
+          <i className={`mark ${type}${byPerson ? " person" : ""}`} /> {visible(text)} <small>{keyText(key)}</small>
+        </button>
+      ))}
+      {marks.length > NEIGHBOURS_MAX && <p className="muted">Zoom in to see the others.</p>}
+    </div>
+  );
+}
