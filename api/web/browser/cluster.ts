@@ -1,0 +1,83 @@
+// A real cluster for the browser: `reckon up`, kubectl, and `reckon console` as any user.
+
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+const RECKON = process.env.RECKON_PROGRAM ?? "reckon";
+const KUBECTL = process.env.RECKON_KUBECTL ?? "kubectl";
+
+export class Cluster {
+  readonly folder = mkdtempSync(join(tmpdir(), "reckon-console-"));
+  readonly kubeconfig = join(this.folder, "data/admin.kubeconfig");
+  /** Below the ports that the kernel gives to outgoing connections. */
+  readonly port = 20_000 + Math.floor(Math.random() * 10_000);
+  readonly server = `https://127.0.0.1:${this.port}`;
+  private readonly children: ChildProcess[] = [];
+
+  async start(flags: string[]) {
+    await this.spawn(["up", "--data-dir", join(this.folder, "data"), "--api-port", String(this.port), ...flags], /^ready: /m);
+  }
+
+  async stop() {
+    for (const child of this.children.toReversed()) await stop(child);
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  /** Resolves with the first text of the output that matches. */
+  private spawn(args: string[], ready: RegExp): Promise<{ child: ChildProcess; match: string }> {
+    const child = spawn(RECKON, args, { stdio: ["ignore", "pipe", "pipe"] });
+    this.children.push(child);
+    return new Promise((resolve, reject) => {
+      let output = "";
+      const read = (chunk: Buffer) => {
+        output += chunk;
+        const match = ready.exec(output)?.[0];
+        if (match) resolve({ child, match });
+      };
+      child.stdout.on("data", read);
+      child.stderr.on("data", read);
+      child.on("error", reject).on("exit", () => reject(new Error(`reckon ${args[0]} ended:\n${output}`)));
+    });
+  }
+
+  /** Arguments in a string are separated by spaces. */
+  kubectl(args: string | string[], input?: unknown): string {
+    const own = ["--kubeconfig", this.kubeconfig, "--cache-dir", join(this.folder, "cache")];
+    const words = typeof args === "string" ? args.split(" ") : args;
+    return execFileSync(KUBECTL, [...own, ...words], { input: JSON.stringify(input), encoding: "utf8", stdio: "pipe" }).trim();
+  }
+
+  apply(items: unknown[], user?: string) {
+    this.kubectl(`apply -f -${user ? ` ${as(user)}` : ""}`, { apiVersion: "v1", kind: "List", items });
+  }
+
+  reckon(...args: string[]): string {
+    return execFileSync(RECKON, args, { env: { ...process.env, KUBECONFIG: this.kubeconfig }, encoding: "utf8", stdio: "pipe" });
+  }
+
+  revision(): number {
+    return JSON.parse(this.kubectl("get --raw /reckon/v1/revision")).revision;
+  }
+
+  /** Starts `reckon console`, as the administrator or as a user who has only the rights that a test binds. */
+  async console(user?: string) {
+    const kubeconfig = user ? join(this.folder, `${user}.kubeconfig`) : this.kubeconfig;
+    if (user) writeFileSync(kubeconfig, this.reckon("kubeconfig", "--user", user));
+    const args = ["console", "--kubeconfig", kubeconfig, "--no-browser", "--port", "0"];
+    const { child, match } = await this.spawn(args, /http:\S+(?=\n)/);
+    const { origin, hash } = new URL(match);
+    return { origin, url: (view = "") => `${origin}/console/${view}${hash}`, stop: () => stop(child) };
+  }
+}
+
+/** kubectl's flags for acting as a user with all rights. */
+export const as = (user: string) => `--as ${user} --as-group system:masters`;
+
+async function stop(child: ChildProcess) {
+  if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
+  child.kill("SIGTERM");
+  await once(child, "exit");
+}
