@@ -38,15 +38,17 @@ AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full quick test-release test-release-pgo build build-tests lint exchanges compatibility conformance release release-pgo \
-	package bench-log bench-network clean target packages-build packages-run packages-test packages-conformance packages-release sudo
+	package bench-log bench-network clean target packages-build packages-run packages-test packages-conformance packages-release sudo \
+	test-console bench-console packages-browser
 
 help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
 	@echo "make test              lint, build, and run the tests, end-to-end ones included"
-	@echo "make test-full         the same, and the long suites: 100 seeds, the rolling upgrade, the packages"
+	@echo "make test-full         the same, and the long suites: 100 seeds, the rolling upgrade, the packages, the browser"
+	@echo "make test-console      test the web console in Chromium"
 	@echo "make quick P=PACKAGE   build one package without optimisation and run its tests (ARGS: a filter)"
 	@echo "make build             build the program, target/debug/reckon"
-	@echo "make lint              formatting, clippy, and the linters of the scripts"
+	@echo "make lint              formatting, clippy, and the linters of the scripts and of the console"
 	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
 	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/compatibility.md)"
 	@echo "make release           build the program for production, target/release/reckon"
@@ -55,6 +57,7 @@ help:
 	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
 	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
 	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
+	@echo "make bench-console     measure the console with 10,000 pods and 1,000,000 events"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
 up: $(if $(AGENTLESS),,packages-run) build
@@ -64,12 +67,15 @@ up: $(if $(AGENTLESS),,packages-run) build
 test: packages-run packages-test sudo lint compatibility
 	@$(WITH_TEST_TOOLS) .ci/tests short $(PACKAGES)
 
-test-full: packages-run packages-test sudo lint compatibility
+test-full: packages-run packages-test sudo lint compatibility test-console
 	@$(WITH_ROCKSDB) cargo check --locked
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) cargo test --locked --package reckon-benchmarks
 	@$(WITH_TEST_TOOLS) RECKON_RELEASED=$$(.ci/released) && RECKON_INSTALLED=$$(.ci/installed) && \
 	export RECKON_RELEASED RECKON_INSTALLED && .ci/tests full $(PACKAGES)
+
+test-console: build-tests packages-run packages-test packages-browser sudo
+	@.ci/console tests $(RECKON)
 
 quick: packages-build packages-run packages-test target
 	@$(WITH_TEST_TOOLS) .ci/quick $(P) $(ARGS)
@@ -92,6 +98,7 @@ compatibility: build-tests packages-test sudo
 lint: packages-build packages-test target
 	cargo fmt --all --check
 	@.ci/lint-scripts
+	@.ci/console lint
 	@$(WITH_ROCKSDB) cargo clippy $(PACKAGES) --all-targets --locked -- -D warnings
 	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
 
@@ -133,7 +140,10 @@ bench-log: release-pgo
 bench-network: release packages-run packages-test sudo
 	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(RELEASE) cargo test $(PACKAGES) --locked --test kernel --test e2e -- full_bench_ --nocapture --test-threads 1
 
-packages-build packages-run packages-test packages-conformance packages-release: packages-%:
+bench-console: release packages-test packages-browser sudo
+	@.ci/console benchmark $(RELEASE)
+
+packages-build packages-run packages-test packages-browser packages-conformance packages-release: packages-%:
 	@.ci/packages $*
 
 # Asked for once, at the beginning, and not in the middle of a test.

@@ -16,6 +16,7 @@ mod bad_input;
 mod clients;
 mod cloud_provider;
 mod cluster;
+mod console;
 mod controllers;
 mod custom_resources;
 mod damaged;
