@@ -161,4 +161,11 @@ test("the timeline marks restarts, filters, and zooms by keyboard and by mouse",
   expect(parameter("end")).not.toBeNull();
   await page.getByRole("button", { name: "Live" }).click();
   expect(parameter("end")).toBeNull();
+  await timeline.dragTo(timeline, { sourcePosition: { x: 400, y: 15 }, targetPosition: { x: 600, y: 15 } });
+  await expect.poll(() => Date.now() - Date.parse(parameter("end") ?? "")).toBeGreaterThan(10_000);
+
+  await page.getByRole("button", { name: "Previous act" }).click();
+  await expect(page).toHaveURL(/at=\d+/);
+  await page.getByRole("button", { name: "Next act" }).click();
+  await expect(page.getByText("The present")).toBeVisible();
 });

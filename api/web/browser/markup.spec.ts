@@ -49,7 +49,10 @@ const withAgent = test.extend<object>({ upFlags: ["--servers 1 --agents 1", { sc
 withAgent("markup in a container's live log is not executed", async ({ page, cluster }) => {
   cluster.reckon("demo-image", "shell:1", "--to", join(cluster.folder, "data/images"));
   const command = ["sh", "-c", 'n=0; while :; do n=$((n + 1)); echo "line $n: $0"; sleep 1; done', NAME + SCRIPT];
-  const spec = { terminationGracePeriodSeconds: 0, containers: [{ name: "shell", image: "reckon.local/shell:1", command }] };
+  const spec = {
+    terminationGracePeriodSeconds: 0,
+    containers: [{ name: "shell", image: "reckon.local/shell:1", imagePullPolicy: "Never", command }],
+  };
   cluster.apply([{ apiVersion: "v1", kind: "Pod", metadata: { name: "talker" }, spec }]);
   cluster.kubectl("wait pod/talker --for condition=Ready --timeout 90s");
   await page.goto((await cluster.console()).url("object?resource=pods&namespace=default&name=talker&tab=logs"));

@@ -14,6 +14,7 @@ test("screenshots", async ({ page, cluster }) => {
     await sleep(3000);
     cluster.kubectl(`-n shop ${as(user)} ${command}`);
   };
+  const began = Date.now();
   const sizes = Object.entries({ web: 8, cart: 4, search: 12, payments: 3, mailer: 2 });
   const workloads = sizes.map(([name, replicas]) => deployment("shop", name, replicas));
   cluster.apply([namespace("shop"), configMap("shop", "prices", { tea: "3", coffee: "4" }), ...workloads], "alice");
@@ -35,7 +36,7 @@ test("screenshots", async ({ page, cluster }) => {
   const pod = (selector: string) => `object?resource=pods&namespace=shop&name=${pods(selector).split("/").at(-1)}`;
   const web = "object?resource=apps/deployments&namespace=shop&name=web";
   const pending = pod("--field-selector status.phase=Pending");
-  const range = `ns=shop&span=45000&end=${new Date().toISOString()}`;
+  const range = `ns=shop&span=${Date.now() - began + 2000}&end=${new Date().toISOString()}`;
   const views = {
     timeline: `timeline?${range}&change=${bad}&at=${bad}`,
     "timeline-nodes": `timeline?${range}&lanes=node`,

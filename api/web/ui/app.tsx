@@ -117,7 +117,9 @@ function Console({ user, canSignOut }: { user: string; canSignOut: boolean }) {
 function NamespaceField() {
   const { data } = useGet<Table>("/api/v1/namespaces", { includeObject: "None", limit: 1000 }, true, { accept: TABLE });
   const names = data?.rows?.map(({ cells }) => String(cells[0])) ?? [];
-  return <TextField label="Namespace" name="ns" placeholder="all" suggestions={names} />;
+  // A link to a diff or a restore may name an object's own namespace, which this field then replaces.
+  const clears = useView() === "object" ? [] : ["namespace"];
+  return <TextField label="Namespace" name="ns" placeholder="all" suggestions={names} clears={clears} />;
 }
 
 function ThemeSelect() {

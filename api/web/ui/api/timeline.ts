@@ -2,7 +2,7 @@
 
 import { useQuery } from "@tanstack/react-query";
 import { useEffect } from "react";
-import { iso } from "../format";
+import { iso, MINUTE } from "../format";
 import { serverNow } from "../state/live";
 import type { Range } from "../state/range";
 import type { Query } from "./client";
@@ -41,7 +41,7 @@ function withOlder(known: Marks | undefined, page: ChangePage): Marks {
 function bounds({ start, end, follows, oldest }: Range): Query {
   const step = 2 ** Math.ceil(Math.log2((end - start) / 8));
   const [since, until] = [Math.floor(start / step) * step, Math.ceil(end / step) * step];
-  return { since: since > (oldest ?? 0) ? iso(since) : "", until: follows || until > serverNow() ? "" : iso(until) };
+  return { since: since > (oldest ?? 0) ? iso(since) : "", until: follows ? "" : iso(until) };
 }
 
 /** Stops after `limit` changes. */
@@ -54,14 +54,21 @@ export function useMarks(filter: Query, range: Range, limit: number) {
     if (known.rest && known.read < limit) {
       return withOlder(known, await changePage({ ...search, continue: known.rest }, signal));
     }
-    if (search.until) return known;
     const page = await changePage({ ...search, since: known.revision + 1 }, signal);
     // More has happened than a page holds, or than is kept. Starting again leaves no gap.
     if (page.continue || known.marks.length > 2 * limit) return withOlder(undefined, await changePage(search, signal));
     if (page.items.length > 0) known = { ...known, marks: [...marksIn(page), ...known.marks] };
     return { ...known, revision: Math.max(known.revision, page.revision) };
   };
-  const query = useQuery({ queryKey, queryFn, enabled: range.isKnown, structuralSharing: false, ...caching(!search.until) });
+  const isLive = range.follows || Date.parse(String(search.until)) > serverNow() - MINUTE;
+  const query = useQuery({
+    queryKey,
+    queryFn,
+    enabled: range.isKnown,
+    structuralSharing: false,
+    ...caching(isLive),
+    staleTime: 0,
+  });
   const { data, isPlaceholderData, isError, refetch } = query;
   const isLoadingOlder = !!data?.rest && data.read < limit && !isPlaceholderData && !isError;
   useEffect(() => {

@@ -34,7 +34,8 @@ const COLUMNS: Column<Change>[] = [
 ];
 
 export function ChangeTable({ changes, empty }: { changes: Change[]; empty: string }) {
-  const selected = Number(useParams().change);
-  const isSelected = (change: Change) => change.changeRevision === selected;
-  return <DataTable label="Changes" rows={changes} columns={COLUMNS} empty={empty} isSelected={isSelected} />;
+  const { change: selected, ns } = useParams();
+  const columns = COLUMNS.filter(({ title }) => !ns || title !== "Namespace");
+  const isSelected = (change: Change) => change.changeRevision === Number(selected);
+  return <DataTable label="Changes" rows={changes} columns={columns} empty={empty} isSelected={isSelected} />;
 }

@@ -13,9 +13,14 @@ const DIFF_TIMEOUT_MS = 2000;
 const WORD_DIFF_CHARS_MAX = 500;
 const FIELDS_MAX = 50;
 
-export function toYaml(value: unknown): string {
-  return value === null || value === undefined ? "" : visible(stringify(value, { lineWidth: 0, aliasDuplicateObjects: false }));
+export function toYaml(value: unknown, sortMapEntries = false): string {
+  return value === null || value === undefined
+    ? ""
+    : visible(stringify(value, { lineWidth: 0, sortMapEntries, aliasDuplicateObjects: false }));
 }
+
+/** Sorted, because writers reorder fields, and without `metadata.generation`, which differs whenever anything else does. */
+const comparable = (object: unknown) => toYaml(object, true).replace(/^(metadata:\n(?: .*\n)*?) {2}generation: \d+\n/m, "$1");
 
 interface Line {
   number: number;
@@ -56,7 +61,7 @@ function Side({ row, side }: { row: Row; side: "left" | "right" }) {
   const byWord = isChanged && left && right && left.text.length + right.text.length < WORD_DIFF_CHARS_MAX;
   const words = byWord ? diffWordsWithSpace(left.text, right.text) : [{ value: line?.text, added: false, removed: false }];
   const own = words.filter((word) => !(side === "left" ? word.added : word.removed));
-  const className = !isChanged ? "" : !line ? "absent" : side === "left" ? "removed" : "added";
+  const className = !isChanged ? "same" : !line ? "absent" : side === "left" ? "removed" : "added";
   return (
     <>
       <td className={`number ${className}`}>{line?.number}</td>
@@ -74,8 +79,9 @@ interface Props {
 }
 
 export function SideBySide({ before, after, titles }: Props) {
-  const rows = useMemo(() => rowsOf(toYaml(before), toYaml(after)), [before, after]);
+  const rows = useMemo(() => rowsOf(comparable(before), comparable(after)), [before, after]);
   if (!rows) return <Notice title="These versions are too large to compare here. Use 'reckon diff'." />;
+  if (rows.length === 0) return <Notice title="It was changed, and then changed back" />;
   return (
     <table className="side-by-side">
       <colgroup>

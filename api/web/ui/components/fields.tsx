@@ -61,11 +61,9 @@ export function TextField({ label, name, placeholder, suggestions, isMoment, cle
   );
 }
 
-export function KindField({ placeholder = "all" }: { placeholder?: string }) {
+export function KindField() {
   const suggestions = useKinds().data?.map(resourceOf) ?? [];
-  return (
-    <TextField label="Kind" name="resource" placeholder={placeholder} suggestions={suggestions} clears={["name", "namespace"]} />
-  );
+  return <TextField label="Kind" name="resource" placeholder="all" suggestions={suggestions} clears={["name", "namespace"]} />;
 }
 
 /** `options` are values with their labels; the first is the default. */

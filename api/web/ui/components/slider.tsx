@@ -62,6 +62,7 @@ export function Slider() {
           aria-label="Moment"
           aria-valuetext={moment ? `${clock(moment)} UTC` : "the present"}
           max={STEPS}
+          step={end - start < STEPS ? STEPS / 10 : 1}
           value={dragged ?? (moment ? Math.round(scale(moment)) : STEPS)}
           onChange={({ target }) => move(target.valueAsNumber)}
         />

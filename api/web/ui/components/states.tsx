@@ -27,7 +27,8 @@ const TITLES: Record<number, string> = {
 export function Failure({ error, title }: { error: Error; title?: string }) {
   const { ns } = useParams();
   const code = codeOf(error);
-  const needsNamespace = code === 403 && !ns && error.message.includes("cluster scope");
+  const needsNamespace =
+    code === 403 && !ns && error.message.includes("cluster scope") && !/^nodes|reckon\.dev/.test(error.message);
   return (
     <Notice title={title ?? TITLES[code ?? -1] ?? "The request failed"}>
       <p>{error.message}</p>

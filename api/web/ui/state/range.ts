@@ -23,10 +23,11 @@ export interface Range {
   isKnown: boolean;
 }
 
+/** The time of the first change that a search finds; 0 if it finds none. */
 function useTimeOf(query: Record<string, string>, enabled: boolean) {
   return useQuery({
     queryKey: ["time", query],
-    queryFn: async ({ signal }) => Date.parse((await firstChange({ ...query, unfold: true }, signal))?.time ?? ""),
+    queryFn: async ({ signal }) => Date.parse((await firstChange({ ...query, unfold: true }, signal))?.time ?? "") || 0,
     enabled,
     ...caching(false),
   });

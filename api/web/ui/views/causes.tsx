@@ -40,7 +40,7 @@ async function load(revision: string, signal: AbortSignal) {
       ...item,
       parent: item.parent ?? causes[0]?.revision,
       key: item.changes[0]?.key,
-      others: item.changeCount - 1,
+      others: item.changeCount - 1 - item.changes.slice(1).filter(({ key }) => key.resource === "events").length,
     }),
   );
   return { root: root?.revision ?? 0, steps: [...causes, ...effects], isCut: !!cut, isRooted: why?.complete ?? true };

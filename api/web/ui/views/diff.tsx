@@ -100,7 +100,8 @@ function Differences({ from }: { from: string }) {
 }
 
 function Item({ item, from, to, isAlone }: { item: Difference; from: number; to: number; isAlone: boolean }) {
-  const [isOpen, setOpen] = useState(isAlone || item.change === "updated");
+  const [chosen, setOpen] = useState<boolean>();
+  const isOpen = chosen ?? (isAlone || item.change === "updated");
   const { key } = item;
   return (
     <section className="card difference">

@@ -190,7 +190,12 @@ function LatestActs() {
         <Link to="history">Latest acts</Link>
       </h2>
       <Loaded query={query} what="history">
-        {({ items }) => <ChangeTable changes={items} empty={`Nobody changed anything in the last ${duration(span)}`} />}
+        {({ items }) => (
+          <ChangeTable
+            changes={items}
+            empty={`Nobody changed anything that you may read in the ${duration(span)} before this moment`}
+          />
+        )}
       </Loaded>
     </section>
   );

@@ -56,7 +56,7 @@ export function Restore() {
     <>
       <div className="toolbar">
         <h1>Restore</h1>
-        <KindField placeholder="the whole namespace" />
+        <KindField />
         <TextField label="Name" name="name" />
         <TextField label="To (the slider)" name="at" placeholder="revision, time or 10m" isMoment clears={["end"]} />
       </div>

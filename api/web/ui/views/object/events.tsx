@@ -20,7 +20,7 @@ const COLUMNS: Column<KubeObject>[] = [
   },
   { title: "Reason", value: ({ reason = "" }) => visible(reason) },
   { title: "Count", value: ({ count = 1 }) => count },
-  { title: "Message", value: ({ message = "" }) => visible(message), className: "long" },
+  { title: "Message", value: ({ message = "" }) => visible(message), className: "wrapped" },
 ];
 
 export function Events({ kind, of }: { kind: Kind; of: Key }) {
