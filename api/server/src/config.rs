@@ -3,7 +3,6 @@
 pub mod audit;
 mod authentication;
 mod authorization;
-mod console;
 mod encryption;
 mod security;
 mod signing;
@@ -11,7 +10,6 @@ mod signing;
 pub use apiserver::service_accounts::TokenSettings;
 pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
 pub use authorization::AuthorizationConfig;
-pub use console::Pages;
 pub use encryption::EncryptionConfig;
 pub use security::SecurityConfig;
 pub use signing::SigningConfig;

@@ -10,6 +10,7 @@ pub mod authority;
 mod bootstrap;
 pub mod checkpoint;
 pub mod config;
+pub mod console;
 pub mod controller_loop;
 mod credentials;
 mod encryption;

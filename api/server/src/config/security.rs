@@ -9,7 +9,7 @@ pub struct SecurityConfig {
     pub authentication: super::AuthenticationConfig,
     pub authorization: super::AuthorizationConfig,
     /// The web console, with the way in which it signs users in. None serves no console.
-    pub console: Option<std::sync::Arc<dyn super::Pages>>,
+    pub console: Option<std::sync::Arc<dyn crate::console::Pages>>,
     pub service_accounts: super::TokenSettings,
     pub encryption: super::EncryptionConfig,
 }

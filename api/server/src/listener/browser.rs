@@ -3,7 +3,7 @@
 //! The console sends its token in a header, which another site cannot do. But a browser adds a client certificate, or the cookie of a
 //! proxy in front of the server, to any site's requests. Those requests are refused here.
 
-use crate::config::Pages;
+use crate::console::Pages;
 use apiserver::request::Caller;
 use apiserver::response::Body;
 use bytes::Bytes;

@@ -6,7 +6,7 @@ use super::connection::Client;
 use super::{Drain, Listener, browser};
 use crate::agents::{AgentIdentity, Hub};
 use crate::authority::SERVERS_GROUP;
-use crate::config::Pages;
+use crate::console::Pages;
 use crate::log::{self, Log};
 use crate::revocation::Connections;
 use apiserver::Api;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Response};
-use server::config::Pages;
+use server::console::Pages;
 use url::Url;
 use web::{Provider, Site};
 
