@@ -1,9 +1,10 @@
-//! The subresources that connect a client to a pod: `exec`, `attach`, `portforward`, and `proxy` of pods and services.
+//! The subresources that connect a client to a pod or a node: `exec`, `attach`, `portforward`, and `proxy` of pods, services and nodes.
 //!
 //! The request is validated here and then sent on through a tunnel to the pod's node (`forward`). The streaming protocols themselves
 //! are the agent's business.
 
 pub(super) mod forward;
+mod node;
 mod proxy;
 
 use super::{log, read, review};
@@ -55,7 +56,8 @@ fn route(catalog: &Catalog, path: &ResourcePath) -> Option<(Target, Subresource)
         namespace: path.namespace.clone(),
         name: path.name.clone(),
     };
-    let named = !target.namespace.is_empty() && !target.name.is_empty();
+    // A node is not reached through a namespace, in which a Role could grant the access.
+    let named = target.namespace.is_empty() != kind.namespaced && !target.name.is_empty();
     (named && (subresource == Subresource::Proxy || !path.too_long))
         .then_some((target, subresource))
 }
@@ -86,7 +88,7 @@ async fn stream(
         return Err(StatusError::bad_request("Upgrade request required"));
     }
     let tunnel = open(call, to).await?;
-    let response = forward::send(tunnel, request, "/").await?;
+    let response = forward::send("the pod", tunnel, request, "/").await?;
     let code = response.status().as_u16();
     if code == 101 {
         return Ok(Reply::relayed(response));

@@ -47,14 +47,15 @@ pub(super) fn host(request: &Request<Body>) -> &str {
     authority.or_else(header).unwrap_or("localhost")
 }
 
-/// `path` includes the query.
+/// `name` is the backend's in errors. `path` includes the query.
 pub(super) async fn send(
+    name: &'static str,
     tunnel: Tunnel,
     request: Request<Body>,
     path: &str,
 ) -> Result<Response<Body>, StatusError> {
     let backend = Backend {
-        name: "the pod",
+        name,
         io: Box::new(tunnel.io),
         permit: Some(tunnel.permit),
         headers: HeaderMap::new(),

@@ -1,8 +1,8 @@
-//! `…/pods/[scheme:]name[:port]/proxy/PATH`, and the same for services: finds the pod and its port, and passes the request on.
+//! `…/pods/[scheme:]name[:port]/proxy/PATH`, and the same for services and nodes: finds the backend and passes the request on.
 //!
-//! Only pods are ever reached: an endpoint of a service counts only if it refers to a pod that has the endpoint's address.
+//! A service leads only to pods: an endpoint counts only if it refers to a pod that has the endpoint's address.
 
-use super::{forward, invalid_port, open, port_number, tunnel_request};
+use super::{forward, invalid_port, node, open, port_number, tunnel_request};
 use crate::handlers::{read, review};
 use crate::request::{RequestContext, Target, query};
 use crate::response::{self, Body, Reply};
@@ -16,7 +16,9 @@ use serde_json::{Value, json};
 use types::json::{items, text};
 
 /// The slashes of `/api/v1/namespaces/NAMESPACE/pods/NAME/proxy`.
-const PREFIX_SLASHES: usize = 7;
+const NAMESPACED_PREFIX_SLASHES: usize = 7;
+/// The slashes of `/api/v1/nodes/NAME/proxy`.
+const NODE_PREFIX_SLASHES: usize = 5;
 
 pub(super) async fn serve(
     call: &RequestContext,
@@ -24,7 +26,8 @@ pub(super) async fn serve(
     mut request: Request<Body>,
 ) -> Result<Reply, StatusError> {
     let uri = request.uri().clone();
-    let (prefix, path) = split_path(uri.path()).ok_or_else(StatusError::no_such_path)?;
+    let is_node = !target.kind.namespaced;
+    let (prefix, path) = split_path(uri.path(), is_node).ok_or_else(StatusError::no_such_path)?;
     let path = &admit(call, &target, path).await?;
     let query = uri.query().map(|query| format!("?{query}"));
     let query = query.unwrap_or_default();
@@ -37,14 +40,15 @@ pub(super) async fn serve(
     })?;
     target.name = name.to_owned();
     let object = read::find(call, &target, None).await?.to_value();
-    let (pod, port) = match target.kind.plural.as_str() {
-        "services" => service_endpoint(call, &target, &id, service_port(&object, port)?)?,
-        _ => {
-            let port = pod_port(&object, port)?;
-            (object, port)
+    let to_pod = |pod: &Value, port: u32| tunnel_request(pod, To::PodPort(PodPort { port, tls }));
+    let to = match target.kind.plural.as_str() {
+        "nodes" => node::tunnel_request(name, port, tls)?,
+        "services" => {
+            let (pod, port) = service_endpoint(call, &target, &id, service_port(&object, port)?)?;
+            to_pod(&pod, port)?
         }
+        _ => to_pod(&object, pod_port(&object, port)?)?,
     };
-    let to = tunnel_request(&pod, To::PodPort(PodPort { port, tls }))?;
 
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     if path.is_empty() && reads && !forward::is_upgrade(request.headers()) {
@@ -64,7 +68,11 @@ pub(super) async fn serve(
         forward::set(request.headers_mut(), HeaderName::from_static(name), value);
     }
     let path = format!("{}{query}", if path.is_empty() { "/" } else { path });
-    let mut response = forward::send(open(call, to).await?, request, &path).await?;
+    let (backend, tunnel) = match is_node {
+        true => ("the node", node::open(call, to).await?),
+        false => ("the pod", open(call, to).await?),
+    };
+    let mut response = forward::send(backend, tunnel, request, &path).await?;
     let location = response.headers().get(header::LOCATION);
     let location = location.and_then(|location| location.to_str().ok());
     if let Some(location) = location.and_then(|location| through_proxy(location, &host, prefix)) {
@@ -73,7 +81,7 @@ pub(super) async fn serve(
     Ok(Reply::relayed(response))
 }
 
-/// Admits the connection, and returns the path to ask the pod for.
+/// Admits the connection, and returns the path to ask the backend for.
 async fn admit(call: &RequestContext, target: &Target, path: &str) -> Result<String, StatusError> {
     let (_, version, kind) =
         (Subresource::Proxy.other_kind(&target.kind.kind)).ok_or_else(StatusError::no_such_path)?;
@@ -93,8 +101,12 @@ async fn admit(call: &RequestContext, target: &Target, path: &str) -> Result<Str
 }
 
 /// The path up to `proxy`, and the rest, both still percent-encoded.
-fn split_path(path: &str) -> Option<(&str, &str)> {
-    let rest = path.match_indices('/').nth(PREFIX_SLASHES);
+fn split_path(path: &str, is_node: bool) -> Option<(&str, &str)> {
+    let slashes = match is_node {
+        true => NODE_PREFIX_SLASHES,
+        false => NAMESPACED_PREFIX_SLASHES,
+    };
+    let rest = path.match_indices('/').nth(slashes);
     let at = rest.map_or(path.len(), |(at, _)| at);
     path.starts_with("/api/").then(|| path.split_at(at))
 }

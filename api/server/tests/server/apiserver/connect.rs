@@ -173,6 +173,45 @@ async fn invalid_requests_are_refused_with_their_cause() {
     assert_eq!(status["message"], "Upgrade request required");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_node_proxy_is_authorized_and_reaches_the_agent_from_any_server() {
+    let servers = cluster(3).await;
+    let server = &servers[0];
+    let mut agent = Agent::connect(server, "n1", true).await;
+    create(server, "/api/v1/nodes", json!({"metadata": {"name": "n2"}})).await;
+    let rows = r#"
+        nodes/none/proxy/metrics => 404 nodes "none" not found
+        nodes/n2/proxy/metrics => 503 the agent of node "n2" is not connected
+        nodes/n1:http/proxy/ => 400 invalid port "http": must be between 1 and 65535
+        nodes/ftp:n1:21/proxy/ => 400 invalid node request "ftp:n1:21": expected [http|https:]name[:port]
+        namespaces/default/nodes/n1/proxy/pods => 404 the server could not find the requested resource"#;
+    for row in rows.trim().lines() {
+        let (path, expected) = row.trim().split_once(" => ").unwrap();
+        let answer = upgrade(server, "GET", &format!("/api/v1/{path}")).await;
+        assert_eq!(answer, expected, "{path}");
+    }
+    let path = "/api/v1/nodes/n1/proxy/metrics";
+    let (code, status) = server.post_as(Some(("jane", "dev")), path, json!({})).await;
+    let message = status["message"].as_str().unwrap();
+    assert!(code == 403 && message.contains("nodes/proxy"), "{status}");
+
+    // The answer of an agent that predates the node proxy.
+    for server in &servers {
+        let (answer, ()) = tokio::join!(upgrade(server, "GET", path), async {
+            let kind = Some(agent_message::Kind::StreamData(StreamData {
+                id: agent.asked().await.id,
+                end: true,
+                error: Some("pod \"\" not found on this node".to_owned()),
+                error_code: 404,
+                ..StreamData::default()
+            }));
+            agent.up.unbounded_send(AgentMessage { kind }).unwrap();
+        });
+        let is_explained = answer.ends_with("without the node proxy; upgrade it");
+        assert!(answer.starts_with("501 ") && is_explained, "{answer}");
+    }
+}
+
 /// A server that does not know the method.
 struct PreviousRelease;
 

@@ -1,0 +1,72 @@
+//! Where `nodes/NAME[:PORT]/proxy` leads: to the agent's own endpoints, or to another port of the node's address.
+
+use super::{invalid_port, port_number};
+use crate::handlers::log;
+use crate::node_streams::Tunnel;
+use crate::request::RequestContext;
+use agent_protocol::proto::tunnel_request::Target;
+use agent_protocol::proto::{NodeApi, PodPort, TunnelRequest};
+use kinds::error::StatusError;
+
+/// Clients name it to reach the kubelet. An agent does not listen on it.
+const KUBELET_PORT: &str = "10250";
+
+pub(super) fn tunnel_request(
+    node: &str,
+    port: &str,
+    tls: bool,
+) -> Result<TunnelRequest, StatusError> {
+    let target = match port {
+        "" | KUBELET_PORT => Target::NodeApi(NodeApi {}),
+        _ => Target::NodePort(PodPort {
+            port: port_number(port).ok_or_else(|| invalid_port(port))?,
+            tls,
+        }),
+    };
+    Ok(TunnelRequest {
+        node_name: node.to_owned(),
+        target: Some(target),
+        ..TunnelRequest::default()
+    })
+}
+
+pub(super) async fn open(
+    call: &RequestContext,
+    request: TunnelRequest,
+) -> Result<Tunnel, StatusError> {
+    let node = request.node_name.clone();
+    let opened = call.api.node_streams().tunnel(request).await;
+    opened.map_err(|error| match error.code {
+        // An earlier release drops the target that it does not know, and looks for a pod without a name.
+        404 => log::refusal(
+            501,
+            format!(
+                "the agent of node {node:?}, or the server that it is connected to, runs a version without the node proxy; upgrade it"
+            ),
+        ),
+        code => log::refusal(code, error.message),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kubelets_port_leads_to_the_agent() {
+        let other = Target::NodePort(PodPort {
+            port: 9100,
+            tls: true,
+        });
+        for (port, expected) in [
+            ("", Ok(Target::NodeApi(NodeApi {}))),
+            ("10250", Ok(Target::NodeApi(NodeApi {}))),
+            ("9100", Ok(other)),
+            ("0", Err(400)),
+            ("metrics", Err(400)),
+        ] {
+            let found = tunnel_request("n1", port, true).map_err(|error| error.code);
+            assert_eq!(found.map(|to| to.target.unwrap()), expected, "{port}");
+        }
+    }
+}
