@@ -26,7 +26,7 @@ fn helm_kube_rs_and_python_work() {
 }
 
 /// The path that `script` printed into `variable`. CI may not skip a client.
-fn tool(variable: &str, script: &str) -> Option<String> {
+pub fn tool(variable: &str, script: &str) -> Option<String> {
     let path = std::env::var(variable).ok().filter(|path| !path.is_empty());
     if path.is_none() {
         assert!(
