@@ -72,7 +72,8 @@ test-full: packages-run packages-test sudo lint compatibility test-console
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) cargo test --locked --package reckon-benchmarks
 	@$(WITH_TEST_TOOLS) RECKON_RELEASED=$$(.ci/released) && RECKON_INSTALLED=$$(.ci/installed) && \
-	export RECKON_RELEASED RECKON_INSTALLED && .ci/tests full $(PACKAGES)
+	RECKON_TRAEFIK=$$(.ci/traefik) && RECKON_PROMETHEUS=$$(.ci/debian-program prometheus prometheus) && \
+	export RECKON_RELEASED RECKON_INSTALLED RECKON_TRAEFIK RECKON_PROMETHEUS && .ci/tests full $(PACKAGES)
 
 test-console: build-tests packages-run packages-test packages-browser sudo
 	@.ci/console tests $(RECKON)
@@ -99,6 +100,7 @@ lint: packages-build packages-test target
 	cargo fmt --all --check
 	@.ci/lint-scripts
 	@.ci/console lint
+	@.ci/alerts
 	@$(WITH_ROCKSDB) cargo clippy $(PACKAGES) --all-targets --locked -- -D warnings
 	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
 

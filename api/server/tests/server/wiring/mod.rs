@@ -1,6 +1,7 @@
 //! Tests of api/server itself.
 
 mod agent_reports;
+mod alerts;
 mod default_objects;
 mod join;
 mod join_tokens;
