@@ -103,9 +103,14 @@ pub(super) async fn current(monitor: &Arc<Monitor>) -> Arc<Disks> {
         if age.is_some_and(|age| age < MAX_AGE) {
             return;
         }
+        let images = monitor.context.runtime.image_filesystem().await;
         let monitor = monitor.clone();
         let measuring = tokio::task::spawn_blocking(move || {
-            let disks = measure(&monitor.context, &monitor.views());
+            let mut disks = measure(&monitor.context, &monitor.views());
+            disks.images = images.ok().flatten().and_then(|images| {
+                let whole = FileSystem::of(&images.mountpoint)?;
+                Some(whole.share(images.used_bytes, Some(images.inodes_used)))
+            });
             *lock(&monitor.disks.latest) = Some((Instant::now(), Arc::new(disks)));
             drop(turn);
         });

@@ -37,7 +37,11 @@ fn full_traefik_routes_by_ingress_and_by_gateway() {
     }
 
     // Traefik copies its Service's address into the status.
-    let address = published(&cluster, "ingress/web", ".status.loadBalancer.ingress[0].ip");
+    let address = published(
+        &cluster,
+        "ingress/web",
+        ".status.loadBalancer.ingress[0].ip",
+    );
     wait_for_answer(&address, "ingress.example.com", "1 200");
     wait_for_answer(&address, "gateway.example.com", "404 page not found 404");
     if definitions.is_some() {

@@ -35,7 +35,10 @@ fn full_prometheus_discovers_and_scrapes_the_cluster() {
     the_node_proxy_needs_its_permission(&cluster);
     for (query, expected) in [
         (r#"sum(up{job="reckon"})"#, "3"),
-        (r#"sum(up{job=~"nodes|node-resources",instance="agent-1"})"#, "2"),
+        (
+            r#"sum(up{job=~"nodes|node-resources",instance="agent-1"})"#,
+            "2",
+        ),
         (r#"sum(up{job="pods",namespace="monitoring"})"#, "1"),
         ("sum(reckon_raft_leads)", "1"),
         ("kubelet_running_pods", "1"),
