@@ -2,9 +2,16 @@
 //!
 //! The scheduler checks the same, but it can be bypassed (`nodeName`, static pods) or lose a race.
 
+mod fit;
+mod preemption;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use serde::Deserialize;
+use serde_json::Value;
 use types::pod::Pod;
 use types::resources::Resources;
 
@@ -48,6 +55,8 @@ struct State {
     checks: Vec<Check>,
     /// As the agent reports it.
     allocatable: Resources,
+    /// The stored Node, once a server has sent it.
+    node: Option<Value>,
     /// The pods that hold resources, by uid, with the requests that they were granted.
     admitted: BTreeMap<String, Arc<Pod>>,
 }
@@ -55,6 +64,50 @@ struct State {
 impl Admission {
     pub fn add_check(&self, check: Check) {
         self.lock().checks.push(check);
+    }
+
+    /// `list`: the `allocatable` of the status that the agent reports.
+    pub(crate) fn set_allocatable(&self, list: &Value) {
+        self.lock().allocatable = Resources::deserialize(list).unwrap_or_default();
+    }
+
+    /// Returns the Node that it replaces.
+    pub(crate) fn set_node(&self, node: Option<Value>) -> Option<Value> {
+        std::mem::replace(&mut self.lock().node, node)
+    }
+
+    /// Admits a new pod. It may start once the returned pods, which it preempts, have stopped.
+    pub(crate) fn admit(&self, pod: &Pod) -> Result<Vec<Arc<Pod>>, Rejection> {
+        let mut state = self.lock();
+        state.admitted.remove(&pod.metadata.uid);
+        state.checks.iter().try_for_each(|check| check(pod))?;
+        fit::check_os(pod)?;
+        let shortages = state.shortages(pod);
+        if let Some(first) = shortages.first().filter(|_| !is_critical(pod)) {
+            return Err(first.rejection());
+        }
+        state.check_placement(pod)?;
+        let victims = match shortages.is_empty() {
+            true => Vec::new(),
+            false => preemption::victims(pod, state.admitted.values(), &shortages)?,
+        };
+        for victim in &victims {
+            state.admitted.remove(&victim.metadata.uid);
+        }
+        let uid = pod.metadata.uid.clone();
+        state.admitted.insert(uid, Arc::new(pod.clone()));
+        Ok(victims)
+    }
+
+    /// Counts a pod that an earlier run of the agent has admitted.
+    pub(crate) fn adopt(&self, pod: Pod) {
+        let uid = pod.metadata.uid.clone();
+        self.lock().admitted.insert(uid, Arc::new(pod));
+    }
+
+    /// Releases the resources of all pods whose uid does not pass.
+    pub(crate) fn retain(&self, is_active: impl Fn(&str) -> bool) {
+        self.lock().admitted.retain(|uid, _| is_active(uid));
     }
 
     /// The admitted pods that have not ended.
@@ -83,13 +136,16 @@ impl Admission {
                 ));
             }
             if requested > capacity.saturating_sub(used) {
-                deferred.get_or_insert(format!(
-                    "Node didn't have enough resource: {name}, requested: {requested}, used: {used}, capacity: {capacity}"
-                ));
+                deferred.get_or_insert(fit::Shortage {
+                    resource: name.to_owned(),
+                    requested,
+                    used,
+                    capacity,
+                });
             }
         }
-        if let Some(message) = deferred {
-            return Fit::Deferred(message);
+        if let Some(shortage) = deferred {
+            return Fit::Deferred(shortage.rejection().message);
         }
         state.admitted.insert(uid.clone(), Arc::new(pod.clone()));
         Fit::Fits
@@ -104,10 +160,17 @@ impl State {
     fn used_without(&self, uid: &str) -> Resources {
         let mut used = Resources::default();
         for (_, pod) in self.admitted.iter().filter(|(other, _)| *other != uid) {
-            used.add(&pod.spec.requests());
+            used.add(&demand(pod));
         }
         used
     }
+}
+
+/// A pod's requests, and one of the node's `pods`.
+fn demand(pod: &Pod) -> Resources {
+    let mut demand = pod.spec.requests();
+    demand.0.insert("pods".into(), 1);
+    demand
 }
 
 /// Whether the pod comes from a manifest on this node.

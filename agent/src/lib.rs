@@ -18,7 +18,9 @@ pub mod resources;
 mod run;
 pub mod runtime;
 pub mod session;
+pub mod shutdown;
 pub mod simulated;
+pub mod static_pods;
 pub mod streaming;
 pub mod tokens;
 pub mod unverified_tls;
@@ -27,7 +29,7 @@ pub mod volumes;
 use std::sync::Arc;
 
 pub use cloud::CloudConfig;
-pub use run::{AgentConfig, AgentError, StopMode, preflight, run};
+pub use run::{AgentConfig, AgentError, NodeConfig, StopMode, preflight, run};
 pub use session::dial::{Connection, Credentials, DialError, Dialer, TonicDialer};
 pub use simulated::{SimulatedConfig, run_simulated, run_simulated_node};
 

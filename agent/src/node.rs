@@ -12,6 +12,13 @@ use crate::resources::NodeResources;
 use crate::resources::pressure::{Pressure, Pressures};
 use crate::{CloudConfig, Timestamp, rfc3339};
 
+/// The API and the scheduler keep pods and resizes that need one of these from a node that does not declare it (KEP-5328). Sorted.
+const DECLARED_FEATURES: [&str; 3] = [
+    "InPlacePodLevelResourcesVerticalScaling",
+    "InPlacePodVerticalScalingInitContainers",
+    "RestartAllContainersOnContainerExits",
+];
+
 /// What of a node does not change while the agent runs.
 #[derive(Debug, Clone)]
 pub struct Machine {
@@ -40,6 +47,11 @@ impl Machine {
             labels: Vec::new(),
             cloud: CloudConfig::default(),
         }
+    }
+
+    /// `containerd`, `cri-o`.
+    pub fn runtime_name(&self) -> &str {
+        self.runtime_version.split("://").next().unwrap_or_default()
     }
 
     /// The whole object, as Hello carries it.
@@ -80,6 +92,7 @@ impl Machine {
                 {"type": "InternalIP", "address": self.ip},
                 {"type": "Hostname", "address": self.name},
             ],
+            "declaredFeatures": DECLARED_FEATURES,
             "daemonEndpoints": {"kubeletEndpoint": {"Port": 0}},
             "nodeInfo": {
                 "machineID": line("/etc/machine-id"),

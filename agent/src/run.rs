@@ -3,8 +3,10 @@
 
 mod background;
 mod configz;
+mod node_config;
 mod node_loop;
 mod resources;
+mod service;
 mod stop;
 
 use std::collections::BTreeMap;
@@ -21,11 +23,11 @@ use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::images::{self, ImageError, Importer};
+use crate::images::{self, ImageError};
 use crate::monitoring::{self, Monitor};
 use crate::network::NodeNetwork;
 use crate::network::cni::Names;
-use crate::network::config::{NetworkConfig, PodNetworkMode};
+use crate::network::config::NetworkConfig;
 use crate::node::{Health, Machine};
 use crate::objects::Objects;
 use crate::pods::worker::NodeContext;
@@ -33,7 +35,7 @@ use crate::resources::NodeResources;
 use crate::resources::config::{CgroupDriver, ResourcesConfig};
 use crate::runtime::configs::NodeFacts;
 use crate::runtime::containerd::{self, Containerd, ContainerdError};
-use crate::runtime::cri::CriRuntime;
+use crate::runtime::external::EndpointError;
 use crate::runtime::features::NodeFeatures;
 use crate::runtime::{ContainerRuntime, RuntimeError};
 use crate::session::Seen;
@@ -43,7 +45,9 @@ use crate::session::link::{self, LinkConfig};
 use crate::session::outbox::Outbox;
 use crate::volumes::LocalVolumes;
 use crate::{CloudConfig, WallClock};
+pub use node_config::NodeConfig;
 use node_loop::NodeLoop;
+use service::{Choice, RuntimeService};
 
 /// Commands that wait for the agent: a snapshot of a full node with its objects. Past it its link, and so its server, waits.
 const COMMAND_QUEUE: usize = 1024;
@@ -69,6 +73,7 @@ pub struct AgentConfig {
     /// Labels for the node beside the usual ones.
     pub labels: Vec<(String, String)>,
     pub cloud: CloudConfig,
+    pub node: NodeConfig,
     /// Spreads waits; any number.
     pub seed: u64,
     pub wall_clock: WallClock,
@@ -100,6 +105,7 @@ impl AgentConfig {
             resources: ResourcesConfig::default(),
             labels: Vec::new(),
             cloud: CloudConfig::default(),
+            node: NodeConfig::default(),
             seed: u64::from(std::process::id()),
             wall_clock,
             stop_grace: Duration::from_secs(10),
@@ -123,6 +129,8 @@ pub enum StopMode {
 pub enum AgentError {
     #[error(transparent)]
     Containerd(#[from] ContainerdError),
+    #[error(transparent)]
+    Endpoint(#[from] EndpointError),
     #[error(transparent)]
     Image(#[from] ImageError),
     #[error("{0} is in use by another agent; stop that agent or choose another data directory")]
@@ -150,11 +158,8 @@ pub async fn run(
     dialer: Arc<dyn Dialer>,
     shutdown: impl Future<Output = StopMode> + Send,
 ) -> Result<(), AgentError> {
-    let mut installed = containerd::find_installed()?;
-    if let PodNetworkMode::Cni { bin_dir, .. } = &config.network.mode {
-        installed.cni_bin = bin_dir.clone();
-    }
-    let agent = Agent::prepare(config, installed).await?;
+    let choice = Choice::of(&config)?;
+    let agent = Agent::prepare(config, choice).await?;
     agent.run(dialer, shutdown).await
 }
 
@@ -163,17 +168,14 @@ struct Agent {
     /// Held while the agent runs.
     _lock: fs::File,
     network: Arc<NodeNetwork>,
-    containerd: Arc<Containerd>,
+    service: Arc<RuntimeService>,
     context: Arc<NodeContext>,
     machine: Machine,
 }
 
 impl Agent {
     /// Brings up what the node stands on.
-    async fn prepare(
-        mut config: AgentConfig,
-        installed: containerd::Installed,
-    ) -> Result<Self, AgentError> {
+    async fn prepare(mut config: AgentConfig, choice: Choice) -> Result<Self, AgentError> {
         let io = |path: &Path| {
             let path = path.to_owned();
             move |error| AgentError::Io { path, error }
@@ -202,10 +204,6 @@ impl Agent {
         let logs_dir = std::path::absolute(&logs_dir).map_err(io(&logs_dir))?;
         crate::runtime::logs::files::prepare(&logs_dir, &data.join("logs"))
             .map_err(io(&logs_dir))?;
-        let pause = data.join("pause.tar");
-        if !pause.exists() {
-            images::build_pause(&pause)?;
-        }
         let names = Names::derive(&config.cluster, &config.node_name);
         let node_ip = *config.node_ip.get_or_insert_with(crate::node::own_address);
         let network = NodeNetwork::open(
@@ -217,37 +215,31 @@ impl Agent {
         )
         .await
         .map_err(AgentError::Network)?;
-        let containerd = Containerd::start(
-            installed,
-            &data.join("containerd"),
-            &names.id(),
-            &network.cni_config_dir(),
-            config.resources.cgroup_driver == Some(CgroupDriver::Systemd),
-            images::PAUSE_IMAGE,
-            &containerd::registries_dir(config.registries_dir.as_deref(), &data)?,
-        )
-        .await?;
-        let runtime: Arc<dyn ContainerRuntime> = Arc::new(CriRuntime::new(&containerd.socket()));
-        let record = data.join("containerd").join("imported.json");
-        let mut importer = Importer::new(
-            config.images_dir.clone(),
-            containerd.ctr().to_owned(),
-            containerd.socket(),
-            containerd.snapshotter(),
-            record,
-        )
-        .for_containerd(containerd.major_version());
-        if runtime.image(images::PAUSE_IMAGE).await?.is_none() {
-            importer.import(&pause).await?;
-        }
-        importer.scan().await;
+        let service = match choice {
+            Choice::External(socket) => {
+                RuntimeService::external(socket, &config, &names, &network).await?
+            }
+            Choice::Own(installed) => RuntimeService::Own(
+                Containerd::start(
+                    installed,
+                    &data.join("containerd"),
+                    &names.id(),
+                    &network.cni_config_dir(),
+                    config.resources.cgroup_driver == Some(CgroupDriver::Systemd),
+                    images::PAUSE_IMAGE,
+                    &containerd::registries_dir(config.registries_dir.as_deref(), &data)?,
+                )
+                .await?,
+            ),
+        };
+        let runtime: Arc<dyn ContainerRuntime> = Arc::new(service.client(&names));
+        let importer = service.import_images(&config, &*runtime).await?;
         let node_resources = resources::open(&config, &*runtime, &names.cgroup_parent()).await?;
         let machine = Self::machine(&config, node_resources.clone(), runtime.version().await?);
-        let features =
-            NodeFeatures::detect(&runtime.status().await?, containerd.snapshotter(), &data);
+        let features = NodeFeatures::detect(&runtime.status().await?, service.snapshotter(), &data);
         let context = Arc::new(NodeContext {
             runtime,
-            runtime_name: "containerd".to_owned(),
+            runtime_name: machine.runtime_name().to_owned(),
             archives: tokio::sync::Mutex::new(importer),
             admission: Default::default(),
             outbox: Outbox::default(),
@@ -271,7 +263,7 @@ impl Agent {
             config,
             _lock: lock,
             network: Arc::new(network),
-            containerd: Arc::new(containerd),
+            service: Arc::new(service),
             context,
             machine,
         })
@@ -309,7 +301,7 @@ impl Agent {
                 seen: recall(&self.config.data_dir),
                 jitter: Jitter::of(self.config.seed, &self.config.node_name),
             },
-            dialer,
+            dialer.clone(),
             self.context.outbox.clone(),
             commands,
             outgoing,
@@ -335,12 +327,13 @@ impl Agent {
         let (listed, looks) = mpsc::channel(1);
         tasks.spawn(background::list(
             self.context.clone(),
-            self.containerd.clone(),
+            self.service.clone(),
             listed,
         ));
+        let local = node.spawn_local(&mut tasks, &self.config, dialer);
         let mode = tokio::select! {
             mode = shutdown => mode,
-            () = node.run(received, looks) => StopMode::LeavePods,
+            () = node.run(received, looks, local) => StopMode::LeavePods,
         };
         // From here on nothing is reported: what the servers know of the pods stays as it was.
         tasks.shutdown().await;
@@ -348,7 +341,7 @@ impl Agent {
             let pods = node.halt(self.config.stop_grace).await;
             stop::remove_all(
                 &self.context,
-                &self.containerd,
+                self.service.own(),
                 &self.network,
                 &self.config.data_dir,
                 pods,

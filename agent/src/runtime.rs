@@ -6,6 +6,7 @@
 pub mod configs;
 pub mod containerd;
 pub mod cri;
+pub mod external;
 #[cfg(test)]
 pub mod fake;
 pub mod features;

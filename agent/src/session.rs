@@ -373,6 +373,10 @@ impl Session {
     }
 
     fn removed(&mut self, removed: proto::PodRemoved) -> Option<Command> {
+        // The answer to the status of a static pod that has no mirror pod.
+        if crate::admission::is_static_uid(&removed.uid) {
+            return None;
+        }
         let key = (removed.namespace.clone(), removed.name.clone());
         match self.pods.get(&key) {
             // Another pod has taken the name since: what is gone is the one before.

@@ -21,7 +21,9 @@ pub struct Importer {
     dir: PathBuf,
     ctr: PathBuf,
     socket: PathBuf,
-    snapshotter: &'static str,
+    snapshotter: String,
+    /// `ctr` works only with containerd.
+    is_containerd: bool,
     /// From containerd 2 on, `ctr` must be told to import by itself; the transfer service unpacks only for overlayfs.
     needs_local_flag: bool,
     /// Below containerd's root, so that it goes with the images.
@@ -35,7 +37,7 @@ impl Importer {
         dir: PathBuf,
         ctr: PathBuf,
         socket: PathBuf,
-        snapshotter: &'static str,
+        snapshotter: &str,
         record: PathBuf,
     ) -> Self {
         let done = fs::read(&record)
@@ -46,7 +48,8 @@ impl Importer {
             dir,
             ctr,
             socket,
-            snapshotter,
+            snapshotter: snapshotter.to_owned(),
+            is_containerd: true,
             needs_local_flag: false,
             record,
             done,
@@ -55,6 +58,12 @@ impl Importer {
 
     pub fn for_containerd(mut self, major_version: u32) -> Self {
         self.needs_local_flag = major_version >= 2;
+        self
+    }
+
+    /// Each archive is then reported as an error.
+    pub fn for_other_runtime(mut self) -> Self {
+        self.is_containerd = false;
         self
     }
 
@@ -113,6 +122,11 @@ impl Importer {
             path: path.to_owned(),
             reason,
         };
+        if !self.is_containerd {
+            let reason =
+                "the runtime is not containerd; load the image with the runtime's own tools";
+            return Err(failed(reason.to_owned()));
+        }
         let archive = fs::File::open(path).map_err(|error| failed(error.to_string()))?;
         let (reader, writer) = io::pipe().map_err(|error| failed(error.to_string()))?;
         let feed = tokio::task::spawn_blocking(move || decompress(archive, writer));
@@ -125,7 +139,7 @@ impl Importer {
                 "images",
                 "import",
                 "--snapshotter",
-                self.snapshotter,
+                &self.snapshotter,
             ])
             .args(self.needs_local_flag.then_some("--local"))
             .arg("-")

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use super::service::RuntimeService;
 use crate::node::Health;
 use crate::pods::worker::NodeContext;
 use crate::runtime::PodSummary;
-use crate::runtime::containerd::Containerd;
 use crate::runtime::logs;
 use crate::runtime::observed::State;
 
@@ -22,11 +22,11 @@ const IMPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The runtime's pods and whether it can take more, or why it does not answer.
 pub(super) type RuntimeSnapshot = Result<(BTreeMap<String, PodSummary>, Health), String>;
 
-async fn look(context: &NodeContext, containerd: &Containerd) -> RuntimeSnapshot {
-    containerd
-        .ensure_running()
-        .await
-        .map_err(|error| error.to_string())?;
+async fn look(context: &NodeContext, service: &RuntimeService) -> RuntimeSnapshot {
+    if let Some(containerd) = service.own() {
+        let running = containerd.ensure_running().await;
+        running.map_err(|error| error.to_string())?;
+    }
     let held = context
         .runtime
         .list()
@@ -48,11 +48,11 @@ pub(super) async fn health(context: &NodeContext) -> Health {
 /// Until nobody looks any more.
 pub(super) async fn list(
     context: Arc<NodeContext>,
-    containerd: Arc<Containerd>,
+    service: Arc<RuntimeService>,
     looks: mpsc::Sender<RuntimeSnapshot>,
 ) {
     loop {
-        if looks.send(look(&context, &containerd).await).await.is_err() {
+        if looks.send(look(&context, &service).await).await.is_err() {
             return;
         }
         sleep(LIST_INTERVAL).await;

@@ -1,6 +1,11 @@
 //! The agent's main loop: hands the session's commands to the pod workers, reacts to changes in the runtime, and reports the node's
 //! status. Slow work belongs to a worker or a background task, so the loop never waits for the runtime.
 
+mod intake;
+mod local;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -8,10 +13,12 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use types::json::text;
 use types::pod::Pod;
 
 use super::Pods;
 use super::background::RuntimeSnapshot;
+use crate::admission::is_static_uid;
 use crate::images;
 use crate::monitoring::Monitor;
 use crate::node::{Health, Machine, without_heartbeat};
@@ -21,6 +28,7 @@ use crate::runtime::PodSummary;
 use crate::session::{Command, ObjectKey};
 use crate::streaming::Streams;
 use crate::volumes::Orders;
+use local::LocalEvent;
 
 const NODE_STATUS_INTERVAL: Duration = Duration::from_secs(10);
 /// An unchanged node status is repeated this often (the kubelet's nodeStatusReportFrequency).
@@ -49,6 +57,14 @@ pub(super) struct NodeLoop {
     /// A snapshot was complete: what is not assigned may be removed.
     complete: bool,
     held: BTreeMap<String, PodSummary>,
+    /// The runtime has answered once, so `held` is known.
+    is_listed: bool,
+    /// A session is open, and has not named all pods yet.
+    in_snapshot: bool,
+    /// By uid.
+    waiting: BTreeMap<String, intake::Waiting>,
+    statics: local::StaticPods,
+    is_shutting_down: bool,
 }
 
 /// An agent that is dropped acts no more: its pods run on without it.
@@ -83,6 +99,11 @@ impl NodeLoop {
             revived: BTreeMap::new(),
             complete: false,
             held: BTreeMap::new(),
+            is_listed: false,
+            in_snapshot: false,
+            waiting: BTreeMap::new(),
+            statics: local::StaticPods::default(),
+            is_shutting_down: false,
         }
     }
 
@@ -91,7 +112,10 @@ impl NodeLoop {
         &mut self,
         mut commands: mpsc::Receiver<Command>,
         mut looks: mpsc::Receiver<RuntimeSnapshot>,
+        mut local: mpsc::Receiver<LocalEvent>,
     ) {
+        // Admission learns the node's allocatable resources from it.
+        self.report();
         let mut report = interval(NODE_STATUS_INTERVAL);
         report.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let runtime = self.context.runtime.clone();
@@ -104,6 +128,7 @@ impl NodeLoop {
                     Some(command) => self.handle(command),
                     None => return,
                 },
+                Some(event) = local.recv() => self.handle_local(event),
                 Some(look) = looks.recv() => self.looked(look),
                 _ = report.tick() => self.report(),
                 Ok(()) = pressures.changed() => self.report(),
@@ -124,9 +149,16 @@ impl NodeLoop {
                 tracing::info!(epoch, cluster_id, "session opened");
                 // The snapshot repeats the orders that still stand.
                 self.volume_orders = Orders::default();
+                self.in_snapshot = true;
+                // A server of an earlier release would never update it.
+                self.context.admission.set_node(None);
             }
             Command::Assign { pod, revision } => self.assign(&pod, revision),
-            Command::Remove { uid, .. } => self.remove(&uid),
+            Command::Remove { uid, .. } => {
+                self.remove(&uid);
+                self.sync_mirrors();
+            }
+            Command::Object { key, object } if key.resource == "nodes" => self.take_node(object),
             Command::Object { key, object } => {
                 if self.context.objects.set(key.clone(), object.as_ref()) > MAX_OBJECTS {
                     self.drop_objects(Some(&key));
@@ -141,7 +173,11 @@ impl NodeLoop {
                 let (volumes, outbox) = (&self.context.local_volumes, &self.context.outbox);
                 self.volume_orders.start(volumes, order, outbox);
             }
-            Command::Complete { uids } => {
+            Command::Complete { mut uids } => {
+                let statics = self.pods.keys().chain(self.waiting.keys());
+                uids.extend(statics.filter(|uid| is_static_uid(uid)).cloned());
+                self.waiting.retain(|uid, _| uids.contains(uid));
+                self.statics.mirrors.retain(|uid, _| uids.contains(uid));
                 self.context.outbox.keep_only(&uids);
                 self.gone.retain(|uid| uids.contains(uid));
                 let unnamed: Vec<String> = self
@@ -152,10 +188,16 @@ impl NodeLoop {
                     .collect();
                 unnamed.iter().for_each(|uid| self.remove(uid));
                 self.complete = true;
+                self.in_snapshot = false;
+                self.admit_waiting();
+                self.sync_mirrors();
                 // Not with each pod that goes: an object may come before the pod that names it.
                 self.drop_objects(None);
             }
-            Command::Stream(command) => self.streams.handle(command),
+            Command::Stream(command) => {
+                let command = self.to_static_pod(command);
+                self.streams.handle(command);
+            }
             Command::StatusRejected { uid, reason } => {
                 tracing::warn!(uid, reason, "the server rejected a status report")
             }
@@ -168,6 +210,11 @@ impl NodeLoop {
             .pods
             .values()
             .flat_map(|(handle, _)| self.context.objects.needed_by(&handle.pod()))
+            .chain(
+                self.waiting
+                    .values()
+                    .flat_map(|one| self.context.objects.needed_by(&one.pod)),
+            )
             .collect();
         self.context
             .objects
@@ -184,6 +231,9 @@ impl NodeLoop {
                 return;
             }
         };
+        if self.take_mirror(&pod) {
+            return;
+        }
         let uid = pod.metadata.uid.clone();
         if self.gone.contains(&uid) {
             if pod.is_deleted() {
@@ -203,10 +253,11 @@ impl NodeLoop {
                 self.revived.insert(uid, (pod, revision));
             }
             Some((handle, task)) if !task.is_finished() => handle.changed(pod, revision),
-            _ => {
-                let worker = worker::spawn(self.context.clone(), pod, revision);
-                self.pods.insert(uid, worker);
-            }
+            _ => self.take_in(
+                pod,
+                revision,
+                text(&object["metadata"]["creationTimestamp"]),
+            ),
         }
     }
 
@@ -214,6 +265,8 @@ impl NodeLoop {
         self.context.outbox.forget(uid);
         self.gone.remove(uid);
         self.revived.remove(uid);
+        self.waiting.remove(uid);
+        self.statics.mirrors.remove(uid);
         if let Some((handle, _)) = self.pods.get(uid) {
             handle.removed();
         }
@@ -225,18 +278,7 @@ impl NodeLoop {
             self.compare(held);
             health
         });
-        let changed = {
-            let mut held = self
-                .health
-                .lock()
-                .expect("no holder of this lock can panic: it only moves values");
-            let changed = held.is_ok() != health.is_ok();
-            *held = health;
-            changed
-        };
-        if changed {
-            self.report();
-        }
+        self.set_health(health);
         let finished: Vec<String> = self
             .pods
             .iter()
@@ -249,8 +291,7 @@ impl NodeLoop {
             };
             if let Some((pod, revision)) = self.revived.remove(&uid) {
                 self.context.outbox.forget(&uid);
-                let worker = worker::spawn(self.context.clone(), pod, revision);
-                self.pods.insert(uid, worker);
+                self.take_in(pod, revision, "");
                 continue;
             }
             if handle.is_removed() {
@@ -265,6 +306,27 @@ impl NodeLoop {
             let worker = handle.again(self.context.clone());
             self.pods.insert(uid, worker);
         }
+        self.admit_waiting();
+        self.sync_mirrors();
+    }
+
+    fn set_health(&mut self, health: Health) {
+        let health = match self.is_shutting_down {
+            true => Err("node is shutting down".to_owned()),
+            false => health,
+        };
+        let changed = {
+            let mut held = self
+                .health
+                .lock()
+                .expect("no holder of this lock can panic: it only moves values");
+            let changed = held.is_ok() != health.is_ok();
+            *held = health;
+            changed
+        };
+        if changed {
+            self.report();
+        }
     }
 
     fn compare(&mut self, held: BTreeMap<String, PodSummary>) {
@@ -275,9 +337,20 @@ impl NodeLoop {
                 handle.wake();
             }
         }
-        for (uid, orphan) in held.iter().filter(|_| self.complete) {
+        self.held = held;
+        self.is_listed = true;
+        self.remove_orphans();
+    }
+
+    fn remove_orphans(&mut self) {
+        for (uid, orphan) in &self.held {
+            let is_unwanted = match (is_static_uid(uid), &self.statics.wanted) {
+                (true, Some(wanted)) => wanted.iter().all(|pod| pod.uid != *uid),
+                (true, None) => false,
+                (false, _) => self.complete && !self.waiting.contains_key(uid),
+            };
             // What a worker has just removed may still be in this look: then the next worker finds nothing.
-            if !self.pods.contains_key(uid) && !self.gone.contains(uid) {
+            if is_unwanted && !self.pods.contains_key(uid) && !self.gone.contains(uid) {
                 tracing::info!(
                     pod = orphan.name,
                     uid,
@@ -288,7 +361,6 @@ impl NodeLoop {
                 self.pods.insert(uid.clone(), (handle, task));
             }
         }
-        self.held = held;
     }
 
     fn report(&mut self) {
@@ -299,6 +371,9 @@ impl NodeLoop {
         if !self.images.is_empty() {
             status["images"] = self.images.clone().into();
         }
+        self.context
+            .admission
+            .set_allocatable(&status["allocatable"]);
         let stale = self
             .status_sent
             .is_none_or(|sent| sent.elapsed() >= NODE_STATUS_REPEAT);
@@ -314,6 +389,8 @@ impl NodeLoop {
     /// Stops all pods without a word about them, each within `grace`. Gives the workers to wait for.
     pub async fn halt(&mut self, grace: Duration) -> Pods {
         self.complete = true;
+        self.waiting.clear();
+        self.statics.wanted = Some(Vec::new());
         // Pods that the runtime still has from former runs go too.
         match self.context.runtime.list().await {
             Ok(held) => self.compare(held),

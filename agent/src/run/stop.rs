@@ -17,7 +17,7 @@ const HALT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn remove_all(
     context: &NodeContext,
-    containerd: &Containerd,
+    containerd: Option<&Containerd>,
     network: &NodeNetwork,
     data_dir: &Path,
     pods: Pods,
@@ -31,7 +31,9 @@ pub(super) async fn remove_all(
         tracing::warn!("pods did not stop in time; removing their containers by force");
     }
     remove_what_is_left(context).await;
-    containerd.stop().await?;
+    if let Some(containerd) = containerd {
+        containerd.stop().await?;
+    }
     network.remove().await;
     let (cgroups, data_dir) = (context.facts.resources.cgroups.clone(), data_dir.to_owned());
     let removed = tokio::task::spawn_blocking(move || {

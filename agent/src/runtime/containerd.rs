@@ -55,6 +55,15 @@ pub enum ContainerdError {
     Version(String),
 }
 
+/// The directory of the socket. The arguments are those of [`Containerd::start`].
+pub fn run_dir(dir: &Path, name: &str) -> PathBuf {
+    if dir.join("containerd.sock").as_os_str().len() <= LONGEST_SOCKET {
+        dir.to_owned()
+    } else {
+        Path::new("/run/reckon").join(name)
+    }
+}
+
 pub struct Containerd {
     installed: Installed,
     dir: PathBuf,
@@ -80,11 +89,7 @@ impl Containerd {
         };
         fs::create_dir_all(dir).map_err(io(dir))?;
         let dir = dir.canonicalize().map_err(io(dir))?;
-        let run_dir = if dir.join("containerd.sock").as_os_str().len() <= LONGEST_SOCKET {
-            dir.clone()
-        } else {
-            Path::new("/run/reckon").join(name)
-        };
+        let run_dir = run_dir(&dir, name);
         fs::create_dir_all(&run_dir).map_err(io(&run_dir))?;
         // The metadata and the bundles hold the containers' environments, and so Secrets.
         let (root, state) = (dir.join("root"), dir.join("state"));

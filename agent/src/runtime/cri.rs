@@ -1,6 +1,7 @@
 //! Implements `ContainerRuntime` over CRI v1 on a unix socket. Every call has a timeout.
 
 mod responses;
+mod shared;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -34,6 +35,8 @@ const MAX_MESSAGE_BYTES: usize = 32 << 20;
 pub struct CriRuntime {
     runtime: RuntimeServiceClient<Channel>,
     images: ImageServiceClient<Channel>,
+    /// The label of this agent's sandboxes and containers. Empty if the runtime has no others.
+    owner: HashMap<String, String>,
 }
 
 impl CriRuntime {
@@ -52,6 +55,7 @@ impl CriRuntime {
                 .max_decoding_message_size(MAX_MESSAGE_BYTES)
                 .max_encoding_message_size(MAX_MESSAGE_BYTES),
             images: ImageServiceClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES),
+            owner: HashMap::new(),
         }
     }
 
@@ -141,6 +145,7 @@ impl CriRuntime {
         &self,
         labels: HashMap<String, String>,
     ) -> Result<(Vec<cri::PodSandbox>, Vec<cri::Container>), RuntimeError> {
+        let labels = self.with_owner(labels);
         let sandboxes = cri::ListPodSandboxRequest {
             filter: Some(cri::PodSandboxFilter {
                 label_selector: labels.clone(),
@@ -217,7 +222,11 @@ impl ContainerRuntime for CriRuntime {
     }
 
     async fn container_stats(&self) -> Result<Vec<ContainerStats>, RuntimeError> {
-        let request = within(cri::ListContainerStatsRequest::default(), CALL_TIMEOUT);
+        let filter = Some(cri::ContainerStatsFilter {
+            label_selector: self.owner.clone(),
+            ..Default::default()
+        });
+        let request = within(cri::ListContainerStatsRequest { filter }, CALL_TIMEOUT);
         let answer = self.runtime.clone().list_container_stats(request).await;
         let stats = answer.map_err(error)?.into_inner().stats.into_iter();
         Ok(stats.filter_map(responses::container_stats).collect())
@@ -263,7 +272,10 @@ impl ContainerRuntime for CriRuntime {
 
     async fn run_sandbox(&self, config: PodSandboxConfig) -> Result<String, RuntimeError> {
         let request = cri::RunPodSandboxRequest {
-            config: Some(config),
+            config: Some(PodSandboxConfig {
+                labels: self.with_owner(config.labels),
+                ..config
+            }),
             runtime_handler: String::new(),
         };
         let answer = self
@@ -307,7 +319,10 @@ impl ContainerRuntime for CriRuntime {
     ) -> Result<String, RuntimeError> {
         let request = cri::CreateContainerRequest {
             pod_sandbox_id: sandbox_id.to_owned(),
-            config: Some(config),
+            config: Some(ContainerConfig {
+                labels: self.with_owner(config.labels),
+                ..config
+            }),
             sandbox_config: Some(sandbox),
         };
         let answer = self

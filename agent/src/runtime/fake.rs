@@ -144,7 +144,11 @@ impl ContainerRuntime for FakeRuntime {
 
     async fn run_sandbox(&self, config: PodSandboxConfig) -> Result<String, RuntimeError> {
         let metadata = config.metadata.unwrap();
-        let id = format!("sandbox-{}", metadata.attempt);
+        let mut id = format!("sandbox-{}", metadata.attempt);
+        let is_other = |(uid, _): &(String, Sandbox)| *uid != metadata.uid;
+        if self.inner.lock().unwrap().sandboxes.iter().any(is_other) {
+            id = format!("{}-{id}", metadata.uid);
+        }
         self.call(format!("run {id}"));
         let sandbox = Sandbox {
             id: id.clone(),

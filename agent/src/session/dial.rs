@@ -18,8 +18,8 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 
 use crate::proto::agents_client::AgentsClient;
 use crate::proto::{
-    AgentMessage, ClusterUpdate, ServerMessage, Token, TokenKeys, TokenKeysRequest, TokenRequest,
-    TunnelFrame, WatchClusterRequest,
+    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage, Token,
+    TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame, WatchClusterRequest,
 };
 
 /// Messages that wait to be sent on one session. Past it the sender waits.
@@ -78,6 +78,14 @@ pub trait Dialer: Send + Sync {
 
     /// The same for `ListTokenKeys`.
     async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
+        Ok(None)
+    }
+
+    /// The same for `WriteMirrorPod`.
+    async fn write_mirror_pod(
+        &self,
+        _request: MirrorPodRequest,
+    ) -> Result<Option<MirrorPodResponse>, DialError> {
         Ok(None)
     }
 
@@ -248,6 +256,13 @@ impl Dialer for TonicDialer {
     async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
         let mut client = self.session_client().await?;
         unary(client.list_token_keys(TokenKeysRequest {}).await)
+    }
+
+    async fn write_mirror_pod(
+        &self,
+        request: MirrorPodRequest,
+    ) -> Result<Option<MirrorPodResponse>, DialError> {
+        unary(self.session_client().await?.write_mirror_pod(request).await)
     }
 
     fn servers(&self, configured: &[String]) -> Vec<String> {

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)] // A test's own helpers: a panic is their way to fail.
 
 mod daemon;
+mod endpoint;
 mod isolation;
 mod limits;
 mod node;
@@ -52,6 +53,7 @@ impl Running {
             },
             labels: vec![],
             cloud: agent::CloudConfig::default(),
+            node: Default::default(),
             seed: 1,
             wall_clock,
             stop_grace: Duration::from_secs(3),

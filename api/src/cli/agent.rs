@@ -5,6 +5,7 @@ mod cluster_name;
 mod credentials;
 mod logs;
 mod network;
+mod node;
 mod resources;
 mod rotation;
 
@@ -96,6 +97,8 @@ pub struct Args {
     network: network::Flags,
     #[command(flatten)]
     cloud: cloud::Flags,
+    #[command(flatten)]
+    node: node::Flags,
     /// Run this many simulated nodes instead of a real one. They report pods as running but start no containers
     #[arg(long, value_name = "N", conflicts_with = "remove")]
     simulated: Option<u32>,
@@ -147,6 +150,7 @@ async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
 
 async fn real(args: Args) -> Result<ExitCode> {
     let resources = args.resources.to_config().map_err(anyhow::Error::msg)?;
+    let node_config = args.node.to_config()?;
     let mut stop = Box::pin(super::shutdown_signal()?);
     let mut removal =
         signal(SignalKind::user_defined1()).context("failed to install the signal handlers")?;
@@ -179,6 +183,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         cloud: args
             .cloud
             .to_config(args.node_ip, args.network.uses_cloud_routes()),
+        node: node_config,
         // Agents of one cluster must not move in step.
         seed: u64::from(std::process::id()),
         wall_clock: wall_clock(),

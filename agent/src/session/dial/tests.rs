@@ -39,6 +39,13 @@ impl Agents for Greeter {
         Err(Status::unimplemented("not part of this test"))
     }
 
+    async fn write_mirror_pod(
+        &self,
+        _: Request<crate::proto::MirrorPodRequest>,
+    ) -> Result<Response<crate::proto::MirrorPodResponse>, Status> {
+        Err(Status::unimplemented("not part of this test"))
+    }
+
     async fn list_token_keys(
         &self,
         _: Request<TokenKeysRequest>,

@@ -7,12 +7,14 @@
 mod cluster_watch;
 mod identity;
 mod outbound;
+mod own_node;
 mod pods;
 mod report;
 mod route;
 mod service;
 mod session;
 mod session_liveness;
+mod static_pod;
 mod streams;
 mod tokens;
 mod usage;
@@ -21,6 +23,7 @@ mod volumes;
 pub use identity::AgentIdentity;
 pub use outbound::outbound;
 pub use session::SessionEnd;
+pub use static_pod::validate_static_pod;
 
 pub use session_liveness::METHOD_SESSION_LIVENESS;
 pub use streams::METHOD_LOGS;

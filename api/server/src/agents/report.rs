@@ -1,10 +1,11 @@
 //! Turns an agent's reports into proposals, in its name and under its session's epoch.
 //!
-//! An agent writes only its own Node (`node`, `labels`), the pods bound to it (`pod`), the state of its volumes (`volume`), and Events
+//! An agent writes only its own Node (`node`, `labels`), the pods bound to it (`pod`, `mirror`), the state of its volumes (`volume`), and Events
 //! about them (`event`), as Kubernetes' NodeRestriction has it. `validate` checks what it says, and `queue` holds what waits to be written.
 
 mod event;
 mod labels;
+mod mirror;
 mod node;
 mod pod;
 mod queue;

@@ -3,6 +3,7 @@
 //! One task follows the fold for all sessions of this server, so a thousand nodes cost one reading of each event and not a thousand.
 
 use super::outbound::message;
+use super::own_node::{self, NODES};
 use super::pods::{PODS, Placed, referable};
 use super::volumes::{self, CLAIMS, VOLUMES};
 use agent_protocol::proto::{
@@ -29,6 +30,7 @@ const FOLLOW_AGAIN: Duration = Duration::from_millis(500);
 pub(super) struct Follow {
     pub node: String,
     pub epoch: u64,
+    pub wants_own_node: bool,
     pub sender: mpsc::Sender<ServerMessage>,
     /// Set to true to end the session.
     pub end: watch::Sender<bool>,
@@ -37,6 +39,7 @@ pub(super) struct Follow {
 /// One session that is followed.
 struct Session {
     epoch: u64,
+    wants_own_node: bool,
     sender: mpsc::Sender<ServerMessage>,
     end: watch::Sender<bool>,
     /// It knows everything up to here.
@@ -103,6 +106,7 @@ impl Router {
         let node = follow.node.clone();
         let session = Session {
             epoch: follow.epoch,
+            wants_own_node: follow.wants_own_node,
             sender: follow.sender,
             end: follow.end,
             since: view.revision,
@@ -110,6 +114,12 @@ impl Router {
             refers: BTreeMap::new(),
         };
         self.sessions.insert(node.clone(), session);
+        if follow.wants_own_node {
+            let stored = view
+                .get(&Key::node_object(node.as_str()))
+                .map(AsRef::as_ref);
+            self.send(&node, own_node::message(&node, stored, view.revision));
+        }
         for order in volumes::orders_of(view, &node) {
             self.send(&node, Kind::VolumeOrder(order));
         }
@@ -130,6 +140,9 @@ impl Router {
     fn fold(&mut self, replica: &Replica, folded: &Folded) {
         if self.sessions.is_empty() {
             return;
+        }
+        if &*folded.key.resource == NODES {
+            self.fold_node(folded);
         }
         if &*folded.key.resource == PODS {
             let before = folded.before.as_deref().map(Placed::of);
@@ -166,6 +179,17 @@ impl Router {
             {
                 self.send(&node, Kind::VolumeOrder(order));
             }
+        }
+    }
+
+    fn fold_node(&mut self, folded: &Folded) {
+        let (node, revision) = (folded.key.name.as_str(), folded.revision);
+        let is_wanted = (self.sessions.get(node)).is_some_and(|session| session.wants_own_node);
+        if is_wanted && self.knows_before(node, revision) && own_node::has_changed(folded) {
+            self.send(
+                node,
+                own_node::message(node, folded.after.as_deref(), revision),
+            );
         }
     }
 

@@ -6,8 +6,8 @@ use super::outbound::outbound;
 use super::session::SessionEnd;
 use agent_protocol::proto::agents_server::{Agents, AgentsServer};
 use agent_protocol::proto::{
-    AgentMessage, ClusterUpdate, ServerMessage, Token, TokenKeys, TokenKeysRequest, TokenRequest,
-    TunnelFrame, WatchClusterRequest, tunnel_frame,
+    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage, Token,
+    TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame, WatchClusterRequest, tunnel_frame,
 };
 use agent_protocol::tunnel::until_error;
 use apiserver::service_accounts::ServiceAccounts;
@@ -77,6 +77,15 @@ impl Agents for Hub {
         let (accounts, identity) = (self.service_accounts()?, identity(&request)?);
         let token = super::tokens::issue(accounts, &identity, request.get_ref()).await?;
         Ok(Response::new(token))
+    }
+
+    async fn write_mirror_pod(
+        &self,
+        request: Request<MirrorPodRequest>,
+    ) -> Result<Response<MirrorPodResponse>, Status> {
+        self.write_mirror(&identity(&request)?, request.get_ref())
+            .await?;
+        Ok(Response::new(MirrorPodResponse {}))
     }
 
     async fn list_token_keys(

@@ -210,6 +210,7 @@ impl Hub {
         let follow = Follow {
             node: node.to_owned(),
             epoch,
+            wants_own_node: hello.wants_own_node,
             sender: outbound.clone(),
             end,
         };

@@ -58,7 +58,7 @@ pub(super) fn pods(view: &View, reports: &[Usage], selects: Selects, now: Time) 
             let key = Key::new("pods", pod.namespace.as_str(), pod.name.as_str());
             let object = view
                 .get(&key)
-                .filter(|object| pod.uid.parse() == Ok(object.uid()));
+                .filter(|object| pod.uid.parse() == Ok(object.uid()) || mirrors(object, &pod.uid));
             if let Some(subject) = object.and_then(|object| Subject::read(object))
                 && subject.spec.node_name == report.node_name
                 && selects(&key, &subject)
@@ -70,6 +70,11 @@ pub(super) fn pods(view: &View, reports: &[Usage], selects: Selects, now: Time) 
         }
     }
     found.into_values().collect()
+}
+
+/// A node reports a static pod under its own uid.
+fn mirrors(pod: &Object, uid: &str) -> bool {
+    pod.to_value()["metadata"]["annotations"][types::pod::MIRROR_ANNOTATION] == uid
 }
 
 fn head(kind: &str, key: &Key, subject: Subject, report: &Usage, now: Time) -> Value {

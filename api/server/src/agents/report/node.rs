@@ -1,6 +1,7 @@
 //! What an agent writes of its own Node: the object itself when there is none, some labels, and the status.
 
 mod cloud;
+mod extended;
 
 use super::{ReportError, Writer, labels, validate};
 use crate::agents::pods::{PODS, Placed};

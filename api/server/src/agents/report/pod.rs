@@ -11,8 +11,12 @@ use types::deletion::{self, DeleteOptions};
 use types::write::Operation;
 
 impl Writer {
+    /// A mirror pod also answers to the uid of its static pod.
     fn is_own(&self, pod: &Object, uid: &str) -> bool {
-        pod.uid().to_string() == uid && Placed::of(pod).node == self.node
+        match pod.uid().to_string() == uid {
+            true => Placed::of(pod).node == self.node,
+            false => self.mirrored_uid(pod).as_deref() == Some(uid),
+        }
     }
 
     /// Whether this pod exists and is bound to the agent's node.

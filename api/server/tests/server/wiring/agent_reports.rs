@@ -1,5 +1,7 @@
 //! What a session may write, and for which nodes a certificate may open one. The tests play the agents.
 
+mod mirror_pods;
+
 use crate::harness::webhook::{MUTATING, Mock, VALIDATING, add, deny, on, unreachable, when};
 use crate::harness::{Server, deep_managed_fields, server};
 use agent_protocol::proto::{

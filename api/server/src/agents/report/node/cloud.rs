@@ -67,11 +67,17 @@ impl Cloud {
     }
 }
 
-/// The reported status, with the stored addresses if it has none, and with the stored conditions that are not the agent's.
+/// The reported status, with the stored addresses if it has none, and with the stored resources, volumes and conditions that are not the agent's.
 pub(super) fn merge_status(stored: &Value, reported: &Value) -> Value {
     let mut status = reported.clone();
     if let (None, Some(addresses)) = (reported.get("addresses"), stored.get("addresses")) {
         status["addresses"] = addresses.clone();
+    }
+    super::extended::keep(stored, &mut status);
+    // The attach and detach controller writes it.
+    match stored.get("volumesAttached") {
+        Some(attached) => status["volumesAttached"] = attached.clone(),
+        None => _ = ensure_map(&mut status).shift_remove("volumesAttached"),
     }
     for condition in items(&stored["conditions"]) {
         let name = text(&condition["type"]);
