@@ -38,7 +38,7 @@ AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full quick test-release test-release-pgo build build-tests lint exchanges compatibility conformance release release-pgo \
-	package bench-log bench-network clean target packages-build packages-run packages-test packages-conformance packages-release sudo \
+	package bench-log bench-network bench-node clean target packages-build packages-run packages-test packages-conformance packages-release sudo \
 	test-console bench-console packages-browser
 
 help:
@@ -58,6 +58,7 @@ help:
 	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
 	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
 	@echo "make bench-console     measure the console with 10,000 pods and 1,000,000 events"
+	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
 up: $(if $(AGENTLESS),,packages-run) build
@@ -140,7 +141,11 @@ bench-log: release-pgo
 	RECKON_ETCD=$$etcd $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE_PGO) $(BENCH)
 
 bench-network: release packages-run packages-test sudo
-	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(RELEASE) cargo test $(PACKAGES) --locked --test kernel --test e2e -- full_bench_ --nocapture --test-threads 1
+	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(RELEASE) cargo test $(PACKAGES) --locked --test kernel --test e2e -- full_bench_ --skip full_bench_node --nocapture --test-threads 1
+
+bench-node: release packages-run packages-test sudo
+	@$(WITH_TEST_TOOLS) RECKON_KUBELET=$${RECKON_KUBELET-$$(.ci/kubelet)} RECKON_PROGRAM=$(RELEASE) \
+	cargo test $(PACKAGES) --locked --test e2e -- full_bench_node --nocapture
 
 bench-console: release packages-test packages-browser sudo
 	@.ci/console benchmark $(RELEASE)

@@ -216,6 +216,13 @@ impl Host {
         assert!(was_running, "{name} had already ended on {}", self.name);
     }
 
+    /// Kills a process if it still runs, and never panics.
+    pub fn kill(&self, name: &str) {
+        if let Some(daemon) = self.daemons().get_mut(name) {
+            daemon.end("KILL");
+        }
+    }
+
     pub fn log(&self, name: &str) -> String {
         fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default()
     }
