@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use thiserror::Error;
-use types::pod::{Container, EnvSource, Pod, ResourceFieldRef};
+use types::json::go_quote;
+use types::pod::{Container, EnvSource, FileKeyRef, Pod, ResourceFieldRef};
 use types::quantity::Quantity;
+use types::resources::ResourceList;
 
 use crate::objects::{Missing, Objects, Source};
 
@@ -16,7 +18,26 @@ pub struct Downward<'a> {
     /// The node's allocatable processor time in thousandths, and memory in bytes: the limits of a container without.
     pub allocatable_cpu_milli: i64,
     pub allocatable_memory: i64,
+    /// Ephemeral storage, in bytes.
+    pub allocatable_storage: i64,
 }
+
+#[cfg(test)]
+impl<'a> Downward<'a> {
+    pub fn for_tests(pod: &'a Pod) -> Self {
+        Downward {
+            pod,
+            pod_ips: &[],
+            host_ip: "192.0.2.1",
+            allocatable_cpu_milli: 4000,
+            allocatable_memory: 1 << 30,
+            allocatable_storage: 5 << 30,
+        }
+    }
+}
+
+/// Reads a `fileKeyRef`. `None` leaves the variable unset.
+pub type ReadFile<'a> = &'a dyn Fn(&FileKeyRef) -> Result<Option<String>, String>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum EnvError {
@@ -26,6 +47,8 @@ pub enum EnvError {
     Field(String),
     #[error("unsupported container resource: {0}")]
     Resource(String),
+    #[error("{0}")]
+    File(String),
 }
 
 /// The whole environment in order: the Service variables, `envFrom`, `env`. A later variable replaces an earlier one of the same name.
@@ -34,6 +57,7 @@ pub fn environment(
     service_variables: Vec<(String, String)>,
     downward: &Downward<'_>,
     objects: &Objects,
+    read_file: ReadFile<'_>,
 ) -> Result<Vec<(String, String)>, EnvError> {
     let namespace = &downward.pod.metadata.namespace;
     let mut names: Vec<String> = Vec::new();
@@ -73,6 +97,10 @@ pub fn environment(
     for variable in &container.env {
         let value = match &variable.value_from {
             None => Some(expand(&variable.value, &|name| values.get(name).cloned())),
+            Some(EnvSource {
+                file_key_ref: Some(file),
+                ..
+            }) => read_file(file).map_err(EnvError::File)?,
             Some(source) => from_source(source, container, downward, objects)?,
         };
         if let Some(value) = value {
@@ -183,12 +211,12 @@ pub fn field_value(path: &str, downward: &Downward<'_>) -> Result<String, EnvErr
 /// `key="value"`, a line each, values quoted as Go quotes them.
 fn lines(map: &BTreeMap<String, String>) -> String {
     map.iter()
-        .map(|(key, value)| format!("{key}={value:?}"))
+        .map(|(key, value)| format!("{key}={}", go_quote(value)))
         .collect::<Vec<_>>()
         .join("\n")
 }
 
-/// A request or limit in units of its divisor, rounded up. A missing limit is the node's.
+/// A request or limit in units of its divisor, rounded up. A missing limit is the pod's, or else the node's.
 pub fn resource_value(
     reference: &ResourceFieldRef,
     container: Option<&Container>,
@@ -201,9 +229,19 @@ pub fn resource_value(
     }
     .ok_or_else(unsupported)?;
     let (list, resource) = reference.resource.split_once('.').ok_or_else(unsupported)?;
-    let held = match list {
-        "limits" => container.resources.limits.get(resource),
-        "requests" => container.resources.requests.get(resource),
+    let milli_of = |list: &ResourceList| list.get(resource).map(Quantity::milli_value);
+    let limit_of = |list: &ResourceList| milli_of(list).filter(|milli| *milli > 0);
+    let allocatable = match resource {
+        "cpu" => downward.allocatable_cpu_milli,
+        "memory" => downward.allocatable_memory.saturating_mul(1000),
+        "ephemeral-storage" => downward.allocatable_storage.saturating_mul(1000),
+        _ => 0,
+    };
+    let milli = match list {
+        "limits" => limit_of(&container.resources.limits)
+            .or_else(|| limit_of(&downward.pod.spec.resources.limits))
+            .unwrap_or(allocatable),
+        "requests" => milli_of(&container.resources.requests).unwrap_or(0),
         _ => return Err(unsupported()),
     };
     let divisor = reference
@@ -212,177 +250,11 @@ pub fn resource_value(
         .map(Quantity::milli_value)
         .filter(|divisor| *divisor > 0)
         .unwrap_or(1000);
-    let milli = match (held.map(Quantity::milli_value), list, resource) {
-        (Some(milli), _, _) => milli,
-        (None, "limits", "cpu") => downward.allocatable_cpu_milli,
-        (None, "limits", "memory") => downward.allocatable_memory.saturating_mul(1000),
-        (None, _, _) => 0,
-    };
-    Ok(((milli + divisor - 1) / divisor).to_string())
+    Ok(milli
+        .unsigned_abs()
+        .div_ceil(divisor.unsigned_abs())
+        .to_string())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::session::ObjectKey;
-    use serde_json::json;
-
-    fn pod() -> Pod {
-        Pod::parse(&json!({
-            "metadata": {"name": "p", "namespace": "d", "uid": "u", "labels": {"app": "web", "tier": "a\"b"},
-                "annotations": {"x/y": "z"}},
-            "spec": {"nodeName": "n1", "containers": [{
-                "name": "c",
-                "resources": {"limits": {"cpu": "1500m"}, "requests": {"memory": "64Mi"}},
-                "envFrom": [{"prefix": "M_", "configMapRef": {"name": "m"}}, {"secretRef": {"name": "nope", "optional": true}}],
-                "env": [
-                    {"name": "A", "value": "1"},
-                    {"name": "B", "value": "$(A)-$(M_k)-$(NOPE)-$$(A)-$"},
-                    {"name": "M_k", "value": "own"},
-                    {"name": "C", "value": "$(M_k)"},
-                    {"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
-                    {"name": "APP", "valueFrom": {"fieldRef": {"fieldPath": "metadata.labels['app']"}}},
-                    {"name": "CPU", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu"}}},
-                    {"name": "CPU_M", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu", "divisor": "1m"}}},
-                    {"name": "MEM", "valueFrom": {"resourceFieldRef": {"resource": "requests.memory", "divisor": "1Mi"}}},
-                    {"name": "LIMIT", "valueFrom": {"resourceFieldRef": {"resource": "limits.memory"}}},
-                    {"name": "GONE", "valueFrom": {"configMapKeyRef": {"name": "m", "key": "none", "optional": true}}},
-                    {"name": "S", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}},
-                ],
-            }]},
-        }))
-        .unwrap()
-    }
-
-    fn objects() -> Objects {
-        let objects = Objects::default();
-        let key = |resource: &str, name: &str| ObjectKey {
-            resource: resource.into(),
-            namespace: "d".into(),
-            name: name.into(),
-        };
-        objects.set(key("configmaps", "m"), Some(&json!({"data": {"k": "v"}})));
-        objects.set(
-            key("secrets", "s"),
-            Some(&json!({"data": {"k": "c2VjcmV0"}})),
-        );
-        objects.set(key("secrets", "nope"), None);
-        objects
-    }
-
-    #[test]
-    fn the_environment_in_order() {
-        let pod = pod();
-        let ips = ["10.1.2.3".to_owned()];
-        let downward = Downward {
-            pod: &pod,
-            pod_ips: &ips,
-            host_ip: "192.0.2.1",
-            allocatable_cpu_milli: 4000,
-            allocatable_memory: 1024,
-        };
-        let found = environment(&pod.spec.containers[0], vec![], &downward, &objects()).unwrap();
-        let found: Vec<String> = found
-            .into_iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        assert_eq!(
-            found,
-            [
-                "M_k=own",
-                "A=1",
-                "B=1-v-$(NOPE)-$(A)-$",
-                "C=own",
-                "IP=10.1.2.3",
-                "APP=web",
-                "CPU=2",
-                "CPU_M=1500",
-                "MEM=64",
-                "LIMIT=1024",
-                "S=secret",
-            ]
-        );
-        assert_eq!(
-            field_value("metadata.labels", &downward).unwrap(),
-            "app=\"web\"\ntier=\"a\\\"b\""
-        );
-        assert_eq!(
-            field_value("spec.hatch", &downward),
-            Err(EnvError::Field("spec.hatch".into()))
-        );
-    }
-
-    #[test]
-    fn service_variables_can_be_referred_to_and_overridden() {
-        let pod = pod();
-        let downward = Downward {
-            pod: &pod,
-            pod_ips: &[],
-            host_ip: "",
-            allocatable_cpu_milli: 0,
-            allocatable_memory: 0,
-        };
-        let container: Container = serde_json::from_value(json!({"name": "c", "env": [
-            {"name": "URL", "value": "redis://$(DB_SERVICE_HOST):$(DB_SERVICE_PORT)"},
-            {"name": "DB_SERVICE_PORT", "value": "1"},
-        ]}))
-        .unwrap();
-        let pair = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
-        let services = [
-            ("DB_SERVICE_HOST", "10.96.0.7"),
-            ("DB_SERVICE_PORT", "6379"),
-        ];
-        assert_eq!(
-            environment(
-                &container,
-                services.map(pair).to_vec(),
-                &downward,
-                &objects()
-            )
-            .unwrap(),
-            [
-                ("DB_SERVICE_HOST", "10.96.0.7"),
-                ("DB_SERVICE_PORT", "1"),
-                ("URL", "redis://10.96.0.7:6379"),
-            ]
-            .map(pair)
-        );
-    }
-
-    #[test]
-    fn what_is_missing_has_kubernetes_words() {
-        let pod = pod();
-        let downward = Downward {
-            pod: &pod,
-            pod_ips: &[],
-            host_ip: "",
-            allocatable_cpu_milli: 0,
-            allocatable_memory: 0,
-        };
-        let error = |source: serde_json::Value| {
-            let container: Container = serde_json::from_value(
-                json!({"name": "c", "env": [{"name": "X", "valueFrom": source}]}),
-            )
-            .unwrap();
-            environment(&container, vec![], &downward, &objects())
-                .unwrap_err()
-                .to_string()
-        };
-        for (source, expected) in [
-            (
-                json!({"secretKeyRef": {"name": "s", "key": "none"}}),
-                "couldn't find key none in secret d/s",
-            ),
-            (
-                json!({"secretKeyRef": {"name": "nope", "key": "k"}}),
-                "secret \"nope\" not found",
-            ),
-            (
-                json!({"configMapKeyRef": {"name": "later", "key": "k"}}),
-                "configmap \"later\" has not arrived yet",
-            ),
-        ] {
-            assert_eq!(error(source), expected);
-        }
-    }
-}
+mod tests;

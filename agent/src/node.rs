@@ -28,6 +28,8 @@ pub struct Machine {
     pub pods: u32,
     pub pod_cidr: String,
     pub runtime_version: String,
+    /// Fields of the status that describe the runtime's features.
+    pub runtime_features: Value,
     pub labels: Vec<(String, String)>,
     pub cloud: CloudConfig,
 }
@@ -44,6 +46,7 @@ impl Machine {
             pods,
             pod_cidr: String::new(),
             runtime_version: String::new(),
+            runtime_features: Value::Null,
             labels: Vec::new(),
             cloud: CloudConfig::default(),
         }
@@ -107,6 +110,9 @@ impl Machine {
                 "architecture": architecture(),
             },
         });
+        for (field, value) in types::json::entries(&self.runtime_features) {
+            status[field] = value.clone();
+        }
         self.cloud.trim(&mut status);
         status
     }

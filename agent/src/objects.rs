@@ -1,4 +1,4 @@
-//! The ConfigMaps, Secrets, claims and PersistentVolumes received from the server, for `env` and `volumes`. The node loop bounds their number.
+//! The ConfigMaps, Secrets, claims, PersistentVolumes and RuntimeClasses received from the server, for `env` and `volumes`. The node loop bounds their number.
 //!
 //! A pod waits for an object that has not arrived yet. It fails on one that does not exist, unless the reference is optional.
 
@@ -50,6 +50,7 @@ pub enum Missing {
 
 const CLAIMS: &str = "persistentvolumeclaims";
 const VOLUMES: &str = "persistentvolumes";
+pub const RUNTIME_CLASSES: &str = "node.k8s.io/runtimeclasses";
 
 #[derive(Clone)]
 enum Held {
@@ -74,7 +75,9 @@ impl Objects {
     pub fn set(&self, key: ObjectKey, object: Option<&Value>) -> usize {
         let data = match (object, key.resource.as_str()) {
             (None, _) => Held::Absent,
-            (Some(object), CLAIMS | VOLUMES) => Held::Whole(Arc::new(object.clone())),
+            (Some(object), CLAIMS | VOLUMES | RUNTIME_CLASSES) => {
+                Held::Whole(Arc::new(object.clone()))
+            }
             (Some(object), resource) => Held::Data(Arc::new(read(resource, object))),
         };
         let mut held = self
@@ -101,6 +104,11 @@ impl Objects {
         self.whole("persistentvolume", object_key(VOLUMES, "", name))
     }
 
+    pub fn runtime_class(&self, name: &str) -> Result<Arc<Value>, Missing> {
+        let key = object_key(RUNTIME_CLASSES, "", name);
+        self.whole("runtimeclass.node.k8s.io", key)
+    }
+
     fn whole(&self, word: &'static str, key: ObjectKey) -> Result<Arc<Value>, Missing> {
         match self.held(&key) {
             None => Err(Missing::NotYet(word, key.name)),
@@ -120,6 +128,8 @@ impl Objects {
     /// All that a pod needs: its references, its claims, and the volumes that those name.
     pub fn needed_by(&self, pod: &Pod) -> Vec<ObjectKey> {
         let (namespace, mut keys) = (&pod.metadata.namespace, references(pod));
+        let class = &pod.spec.runtime_class_name;
+        keys.extend((!class.is_empty()).then(|| object_key(RUNTIME_CLASSES, "", class)));
         let volumes = pod.spec.volumes.iter();
         for name in volumes.filter_map(|volume| volume.claim_name(&pod.metadata.name)) {
             keys.push(object_key(CLAIMS, namespace, &name));

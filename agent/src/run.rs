@@ -37,13 +37,14 @@ use crate::runtime::configs::NodeFacts;
 use crate::runtime::containerd::{self, Containerd, ContainerdError};
 use crate::runtime::external::EndpointError;
 use crate::runtime::features::NodeFeatures;
+use crate::runtime::options::SecurityOptions;
 use crate::runtime::{ContainerRuntime, RuntimeError};
 use crate::session::Seen;
 use crate::session::dial::Dialer;
 use crate::session::jitter::Jitter;
 use crate::session::link::{self, LinkConfig};
 use crate::session::outbox::Outbox;
-use crate::volumes::LocalVolumes;
+use crate::volumes::{Ctr, ImageSupport, LocalVolumes};
 use crate::{CloudConfig, WallClock};
 pub use node_config::NodeConfig;
 use node_loop::NodeLoop;
@@ -83,6 +84,7 @@ pub struct AgentConfig {
     pub registries_dir: Option<PathBuf>,
     pub logs: crate::runtime::logs::LogConfig,
     pub network: NetworkConfig,
+    pub security: SecurityOptions,
 }
 
 impl AgentConfig {
@@ -112,6 +114,7 @@ impl AgentConfig {
             registries_dir: None,
             logs: Default::default(),
             network: NetworkConfig::default(),
+            security: SecurityOptions::default(),
         }
     }
 }
@@ -228,6 +231,7 @@ impl Agent {
                     config.resources.cgroup_driver == Some(CgroupDriver::Systemd),
                     images::PAUSE_IMAGE,
                     &containerd::registries_dir(config.registries_dir.as_deref(), &data)?,
+                    &config.security.runtime_handlers,
                 )
                 .await?,
             ),
@@ -235,8 +239,21 @@ impl Agent {
         let runtime: Arc<dyn ContainerRuntime> = Arc::new(service.client(&names));
         let importer = service.import_images(&config, &*runtime).await?;
         let node_resources = resources::open(&config, &*runtime, &names.cgroup_parent()).await?;
-        let machine = Self::machine(&config, node_resources.clone(), runtime.version().await?);
-        let features = NodeFeatures::detect(&runtime.status().await?, service.snapshotter(), &data);
+        let mut machine = Self::machine(&config, node_resources.clone(), runtime.version().await?);
+        let image_volumes = match service.own() {
+            Some(containerd) => ImageSupport::Ctr(Ctr {
+                program: containerd.ctr().to_owned(),
+                socket: containerd.socket(),
+                snapshotter: containerd.snapshotter().to_owned(),
+            }),
+            None => ImageSupport::of_version(&machine.runtime_version),
+        };
+        let features = NodeFeatures {
+            image_volumes,
+            options: config.security.clone(),
+            ..NodeFeatures::detect(&runtime.status().await?, service.snapshotter(), &data)
+        };
+        machine.runtime_features = features.node_status();
         let context = Arc::new(NodeContext {
             runtime,
             runtime_name: machine.runtime_name().to_owned(),
@@ -253,6 +270,7 @@ impl Agent {
             host_ip: machine.ip.clone(),
             allocatable_cpu_milli: node_resources.allocatable().get("cpu"),
             allocatable_memory: node_resources.allocatable().get("memory"),
+            allocatable_storage: node_resources.allocatable().get("ephemeral-storage"),
             pods_dir: data.join("pods"),
             local_volumes: LocalVolumes::new(&data),
             logs_dir,

@@ -10,8 +10,11 @@ pub mod external;
 #[cfg(test)]
 pub mod fake;
 pub mod features;
+pub mod isolation;
 pub mod logs;
 pub mod observed;
+pub mod options;
+pub mod sysctls;
 pub mod unsupported;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,8 +88,15 @@ pub struct Image {
 pub struct RuntimeStatus {
     /// Why the runtime or its network cannot take pods.
     pub not_ready: Option<String>,
-    pub recursive_read_only_mounts: bool,
+    /// By name; the default one has the empty name. Older runtimes report none.
+    pub handlers: BTreeMap<String, HandlerFeatures>,
     pub supplemental_groups_policy: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HandlerFeatures {
+    pub recursive_read_only_mounts: bool,
+    pub user_namespaces: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -151,7 +161,12 @@ pub trait ContainerRuntime: Send + Sync {
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError>;
     /// All of one pod.
     async fn observe(&self, uid: &str) -> Result<Observed, RuntimeError>;
-    async fn run_sandbox(&self, config: PodSandboxConfig) -> Result<String, RuntimeError>;
+    /// `handler` is a RuntimeClass's, or empty for the default.
+    async fn run_sandbox(
+        &self,
+        config: PodSandboxConfig,
+        handler: &str,
+    ) -> Result<String, RuntimeError>;
     async fn stop_sandbox(&self, id: &str) -> Result<(), RuntimeError>;
     async fn remove_sandbox(&self, id: &str) -> Result<(), RuntimeError>;
     async fn create_container(

@@ -1,37 +1,46 @@
-//! Sets up a pod's volumes (emptyDir, hostPath, configMap, secret, projected, downwardAPI, claims), /etc/hosts and the termination message.
+//! Sets up a pod's volumes (emptyDir, hostPath, configMap, secret, projected, downwardAPI, image, NFS, claims), /etc/hosts and the termination message.
 //!
 //! Each pod has one directory, under a parent that only root can enter; cleanup unmounts and removes it. These functions block on the
 //! disk, so call them off the async threads.
 
 pub mod atomic;
 mod claims;
+mod command;
 mod container_mounts;
 mod disk_usage;
+mod empty_dir;
+mod env_file;
+mod file_system;
 pub mod hosts;
+mod image;
 mod local;
 mod mount_table;
 mod ownership;
+mod prepared;
 mod sources;
 mod sub_path;
 mod token_files;
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{FileTypeExt, PermissionsExt, chown};
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
-use types::pod::{EmptyDir, HostPath, Volume};
-use types::quantity::Quantity;
+use types::pod::{HostPath, Volume};
 
 use crate::env::{Downward, EnvError};
 use crate::objects::{Missing, Objects};
 use crate::tokens::PodTokens;
-pub use claims::prepare_claims;
-pub use container_mounts::{MountSupport, mounts};
+pub use claims::{bound_volume, prepare_claims};
+pub use container_mounts::{MountSupport, devices, mounts};
 pub use disk_usage::{DiskUsage, disk_usage};
+pub use env_file::env_file_value;
+pub use image::{Ctr, ImageSupport};
 pub use local::{LocalVolumes, Orders};
-pub use mount_table::{mounts_below, unmount_below};
+pub use mount_table::{is_mount_point, mounts_below, unmount_below};
+pub use ownership::apply_fs_group;
+pub use prepared::{Prepared, is_prepared, record_prepared};
 
 #[derive(Debug, Error)]
 pub enum VolumeError {
@@ -49,6 +58,13 @@ pub enum VolumeError {
     Token(String, String),
     #[error("volume mount {0:?} does not match any volume of the pod")]
     NoVolume(String),
+    #[error("volume {0:?} is not mounted")]
+    NotMounted(String),
+    /// The pod asks for something that cannot be done.
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{0} failed: {1}")]
+    Program(String, String),
     #[error("path {0:?} is outside its volume")]
     Escapes(String),
     #[error("{path}: {error}")]
@@ -107,7 +123,7 @@ pub fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700))
 }
 
-/// Makes all volumes of the pod but its claims, or brings them up to date. A volume that fails does not hold up the others; the first error is returned.
+/// Makes the volumes that need no other program, or brings them up to date. A volume that fails does not hold up the others; the first error is returned.
 /// `in_use`: containers may have the volumes mounted.
 pub fn prepare(
     dirs: &PodDirs,
@@ -136,19 +152,18 @@ fn prepare_one(
     in_use: bool,
 ) -> Result<(), VolumeError> {
     let dir = dirs.volume(&volume.name);
-    let fs_group = downward
-        .pod
-        .spec
-        .security_context
-        .fs_group
-        .and_then(|group| u32::try_from(group).ok());
+    let fs_group = ownership::fs_group(downward.pod);
     if let Some(empty) = &volume.empty_dir {
-        return empty_dir(empty, &dir, fs_group);
+        return empty_dir::prepare(empty, &dir, fs_group, downward);
     }
     if let Some(host) = &volume.host_path {
         return host_path(host);
     }
-    if volume.claim_name(&downward.pod.metadata.name).is_some() {
+    if volume.claim_name(&downward.pod.metadata.name).is_some()
+        || volume.nfs.is_some()
+        || volume.image.is_some()
+        || volume.csi.is_some()
+    {
         return Ok(());
     }
     let mut files = sources::files(volume, objects, downward)?
@@ -173,29 +188,6 @@ fn keep_in_memory(dir: &Path, in_use: bool) -> io::Result<()> {
     fs::remove_dir_all(dir)?;
     fs::create_dir(dir)?;
     mount_table::mount_tmpfs(dir, "mode=0755")
-}
-
-fn empty_dir(empty: &EmptyDir, dir: &Path, fs_group: Option<u32>) -> Result<(), VolumeError> {
-    let mut fresh = !dir.exists();
-    fs::create_dir_all(dir).map_err(at(dir))?;
-    if empty.medium == "Memory" && !mount_table::is_own_file_system(dir).map_err(at(dir))? {
-        let size = empty
-            .size_limit
-            .as_ref()
-            .map(Quantity::value)
-            .filter(|bytes| *bytes > 0);
-        let size = size.map_or("50%".to_owned(), |bytes| bytes.to_string());
-        mount_table::mount_tmpfs(dir, &format!("mode=0777,size={size}")).map_err(at(dir))?;
-        fresh = true;
-    }
-    if fresh {
-        let mode = if fs_group.is_some() { 0o2777 } else { 0o777 };
-        if let Some(group) = fs_group {
-            chown(dir, None, Some(group)).map_err(at(dir))?;
-        }
-        fs::set_permissions(dir, fs::Permissions::from_mode(mode)).map_err(at(dir))?;
-    }
-    Ok(())
 }
 
 fn host_path(host: &HostPath) -> Result<(), VolumeError> {
@@ -240,5 +232,4 @@ fn remove_tree(dir: &Path) -> Result<(), VolumeError> {
 }
 
 #[cfg(test)]
-#[path = "volumes/tests.rs"]
 mod tests;

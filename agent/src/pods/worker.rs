@@ -210,13 +210,7 @@ impl Worker {
     }
 
     fn downward<'a>(&'a self, ips: &'a [String]) -> Downward<'a> {
-        Downward {
-            pod: &self.desired.pod,
-            pod_ips: ips,
-            host_ip: &self.context.host_ip,
-            allocatable_cpu_milli: self.context.allocatable_cpu_milli,
-            allocatable_memory: self.context.allocatable_memory,
-        }
+        self.context.downward(&self.desired.pod, ips)
     }
 
     /// Takes over what is wanted now.

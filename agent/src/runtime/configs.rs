@@ -11,6 +11,7 @@ use super::features::NodeFeatures;
 use super::*;
 use crate::runtime::observed::spec_hash;
 use crate::volumes;
+pub use security::check_non_root;
 
 /// What of the node goes into a pod's configuration.
 #[derive(Debug, Clone)]

@@ -82,6 +82,7 @@ impl Containerd {
         systemd_cgroups: bool,
         sandbox_image: &str,
         registries: &Path,
+        handlers: &[super::options::HandlerConfig],
     ) -> Result<Self, ContainerdError> {
         let io = |path: &Path| {
             let path = path.to_owned();
@@ -113,6 +114,7 @@ impl Containerd {
             snapshotter,
             can_lower_oom_score: protect_from_oom_killer(),
             se_linux: features::has_se_linux(),
+            handlers,
         });
         let file = dir.join("config.toml");
         let containerd = Containerd {
@@ -133,6 +135,11 @@ impl Containerd {
             fs::write(&file, text).map_err(io(&file))?;
         }
         containerd.clear_stale_state(&state).map_err(io(&state))?;
+        // Root of a user namespace must reach its root file system. containerd keeps each bundle private.
+        if containerd.installed.major >= 2 {
+            let traversable = std::os::unix::fs::PermissionsExt::from_mode(0o711);
+            fs::set_permissions(&state, traversable).map_err(io(&state))?;
+        }
         containerd.ensure_running().await?;
         Ok(containerd)
     }

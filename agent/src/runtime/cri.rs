@@ -270,13 +270,17 @@ impl ContainerRuntime for CriRuntime {
         })
     }
 
-    async fn run_sandbox(&self, config: PodSandboxConfig) -> Result<String, RuntimeError> {
+    async fn run_sandbox(
+        &self,
+        config: PodSandboxConfig,
+        handler: &str,
+    ) -> Result<String, RuntimeError> {
         let request = cri::RunPodSandboxRequest {
             config: Some(PodSandboxConfig {
                 labels: self.with_owner(config.labels),
                 ..config
             }),
-            runtime_handler: String::new(),
+            runtime_handler: handler.to_owned(),
         };
         let answer = self
             .runtime

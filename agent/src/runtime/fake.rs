@@ -142,7 +142,11 @@ impl ContainerRuntime for FakeRuntime {
         })
     }
 
-    async fn run_sandbox(&self, config: PodSandboxConfig) -> Result<String, RuntimeError> {
+    async fn run_sandbox(
+        &self,
+        config: PodSandboxConfig,
+        _handler: &str,
+    ) -> Result<String, RuntimeError> {
         let metadata = config.metadata.unwrap();
         let mut id = format!("sandbox-{}", metadata.attempt);
         let is_other = |(uid, _): &(String, Sandbox)| *uid != metadata.uid;

@@ -36,8 +36,13 @@ pub fn write_owned(
             fs::remove_dir_all(&target)?;
         }
         fs::create_dir(&target)?;
-        fs::set_permissions(&target, fs::Permissions::from_mode(0o755))?;
+        share_dir(dir, group)?;
+        share_dir(&target, group)?;
         for (path, (content, mode)) in files {
+            for (end, _) in path.match_indices('/') {
+                fs::create_dir_all(target.join(&path[..end]))?;
+                share_dir(&target.join(&path[..end]), group)?;
+            }
             write_file(&target.join(path), content, *mode, group)?;
             if let Some(owner) = owners.get(path) {
                 chown(target.join(path), Some(*owner), None)?;
@@ -79,10 +84,14 @@ fn link_names(dir: &Path, files: &Files) -> io::Result<()> {
     Ok(())
 }
 
+/// Lets every user enter the directory, whatever the agent's umask.
+fn share_dir(dir: &Path, group: Option<u32>) -> io::Result<()> {
+    chown(dir, None, group)?;
+    let mode = if group.is_some() { 0o2755 } else { 0o755 };
+    fs::set_permissions(dir, fs::Permissions::from_mode(mode))
+}
+
 fn write_file(path: &Path, content: &[u8], mode: u32, group: Option<u32>) -> io::Result<()> {
-    if let Some(parent) = path.parent() {
-        fs::create_dir_all(parent)?;
-    }
     let mut file = fs::OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -92,7 +101,7 @@ fn write_file(path: &Path, content: &[u8], mode: u32, group: Option<u32>) -> io:
     let mode = match group {
         Some(group) => {
             chown(path, None, Some(group))?;
-            mode | ((mode & 0o400) >> 3)
+            mode | 0o440
         }
         None => mode,
     };

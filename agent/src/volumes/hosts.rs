@@ -9,6 +9,9 @@ use types::pod::Pod;
 /// The longest DNS label.
 const MAX_LABEL_BYTES: usize = 63;
 
+/// The longest host name that Linux holds.
+const MAX_HOSTNAME_BYTES: usize = 64;
+
 const LOCAL_ENTRIES: &str = "# Kubernetes-managed hosts file.\n\
     127.0.0.1\tlocalhost\n\
     ::1\tlocalhost ip6-localhost ip6-loopback\n\
@@ -73,6 +76,18 @@ pub fn kernel_hostname(pod: &Pod, cluster_domain: &str) -> String {
     fqdn(pod, cluster_domain)
         .filter(|_| pod.spec.set_hostname_as_fqdn)
         .unwrap_or_else(|| hostname(pod))
+}
+
+/// Fails if `setHostnameAsFQDN` gives a name that the kernel would refuse.
+pub fn check_hostname(pod: &Pod, cluster_domain: &str) -> Result<(), String> {
+    let name = kernel_hostname(pod, cluster_domain);
+    if pod.spec.host_network || name.len() <= MAX_HOSTNAME_BYTES {
+        return Ok(());
+    }
+    Err(format!(
+        "failed to construct FQDN from pod hostname and cluster domain, FQDN {name} is too long ({MAX_HOSTNAME_BYTES} characters is the max, {} characters requested)",
+        name.len()
+    ))
 }
 
 /// `hostnameOverride`, else `hostname`, else the pod's name cut to one DNS label.
@@ -147,6 +162,19 @@ mod tests {
             assert_eq!(
                 text,
                 format!("{LOCAL_ENTRIES}10.1.2.3\t{names}\n"),
+                "{spec}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_kernel_host_name_has_at_most_64_bytes() {
+        for (length, as_fqdn, fits) in [(54, true, true), (55, true, false), (55, false, true)] {
+            let name = "a".repeat(length);
+            let spec = json!({"hostname": name, "subdomain": "s", "setHostnameAsFQDN": as_fqdn});
+            assert_eq!(
+                check_hostname(&written(&spec).0, "c").is_ok(),
+                fits,
                 "{spec}"
             );
         }

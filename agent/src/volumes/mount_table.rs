@@ -1,4 +1,4 @@
-//! Mounts on the host: making a tmpfs, and listing and removing what is mounted below a directory.
+//! Mounts on the host: making a tmpfs or a shared mount, and listing and removing what is mounted below a directory.
 
 use std::fs;
 use std::io;
@@ -30,16 +30,55 @@ pub(super) fn mount_tmpfs(dir: &Path, options: &str) -> io::Result<()> {
     }
 }
 
+/// Each mount point, the oldest first, and whether it is shared.
+fn mount_points() -> io::Result<Vec<(PathBuf, bool)>> {
+    let table = fs::read("/proc/self/mountinfo")?;
+    let read = |line: &str| {
+        let mut fields = line.split(' ').take_while(|field| *field != "-");
+        let path = fields.nth(4)?.replace("\\040", " ").replace("\\134", "\\");
+        let is_shared = fields.any(|field| field.starts_with("shared:"));
+        Some((PathBuf::from(path), is_shared))
+    };
+    let table = String::from_utf8_lossy(&table);
+    Ok(table.lines().filter_map(read).collect())
+}
+
+/// It does not touch `path` itself, so a file server that hangs does not block it.
+pub fn is_mount_point(path: &Path) -> io::Result<bool> {
+    let parent = path.parent().and_then(|parent| parent.canonicalize().ok());
+    let Some((parent, name)) = parent.zip(path.file_name()) else {
+        return Ok(false);
+    };
+    let path = parent.join(name);
+    Ok(mount_points()?.iter().any(|(point, _)| *point == path))
+}
+
+/// Makes `dir` a shared mount, unless it is on one.
+pub(super) fn make_shared(dir: &Path) -> io::Result<()> {
+    let dir = dir.canonicalize()?;
+    let above = mount_points()?.into_iter();
+    let above = above.filter(|(point, _)| dir.starts_with(point));
+    let (point, is_shared) = above
+        .max_by_key(|(point, _)| point.components().count())
+        .unwrap_or_default();
+    if is_shared {
+        return Ok(());
+    }
+    let none = None::<&str>;
+    if point != dir {
+        mount(Some(&dir), &dir, none, MsFlags::MS_BIND, none)?;
+    }
+    Ok(mount(none, &dir, none, MsFlags::MS_SHARED, none)?)
+}
+
 /// Mount points below a directory, the deepest first. The directory itself is not among them: it may be a disk of its own.
 pub fn mounts_below(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let Ok(dir) = dir.canonicalize() else {
         return Ok(Vec::new());
     };
-    let table = fs::read("/proc/self/mountinfo")?;
-    let mut found: Vec<PathBuf> = String::from_utf8_lossy(&table)
-        .lines()
-        .filter_map(|line| line.split(' ').nth(4))
-        .map(|path| PathBuf::from(path.replace("\\040", " ").replace("\\134", "\\")))
+    let mut found: Vec<PathBuf> = mount_points()?
+        .into_iter()
+        .map(|(path, _)| path)
         .filter(|path| path.starts_with(&dir) && *path != dir)
         .collect();
     found.sort_by_key(|path| std::cmp::Reverse(path.components().count()));

@@ -9,6 +9,9 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open, openat};
 use nix::sys::stat::Mode;
+use types::pod::Pod;
+
+use super::{VolumeError, at};
 
 /// Bounds the stack and the open descriptors.
 const MAX_DEPTH: usize = 256;
@@ -16,8 +19,19 @@ const FILE_BITS: u32 = 0o660;
 /// With setgid, so that new files get the group too.
 const DIRECTORY_BITS: u32 = 0o2770;
 
-/// `only_on_mismatch` is the `fsGroupChangePolicy` OnRootMismatch.
-pub(super) fn apply(root: &Path, group: u32, only_on_mismatch: bool) -> io::Result<()> {
+pub(super) fn fs_group(pod: &Pod) -> Option<u32> {
+    u32::try_from(pod.spec.security_context.fs_group?).ok()
+}
+
+/// Follows the pod's `fsGroupChangePolicy`. Does nothing if the pod has no `fsGroup`.
+pub fn apply_fs_group(pod: &Pod, root: &Path) -> Result<(), VolumeError> {
+    let only_on_mismatch = pod.spec.security_context.fs_group_change_policy == "OnRootMismatch";
+    fs_group(pod).map_or(Ok(()), |group| {
+        apply(root, group, only_on_mismatch).map_err(at(root))
+    })
+}
+
+fn apply(root: &Path, group: u32, only_on_mismatch: bool) -> io::Result<()> {
     let own = fs::metadata(root)?;
     if only_on_mismatch && own.gid() == group && own.mode() & DIRECTORY_BITS == DIRECTORY_BITS {
         return Ok(());

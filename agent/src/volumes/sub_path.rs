@@ -12,9 +12,21 @@ use nix::sys::stat::{Mode, SFlag, fchmod, fstat, mkdirat};
 
 use super::{VolumeError, at};
 
-/// Bind-mounts `sub_path` of `volume` at `target`, which must not exist. Missing directories are created with the volume's mode.
-pub(super) fn bind(volume: &Path, sub_path: &str, target: &Path) -> Result<(), VolumeError> {
-    let source = open_inside(volume, sub_path)?;
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfMissing {
+    /// As a directory with the volume's mode.
+    Create,
+    Fail,
+}
+
+/// Bind-mounts `sub_path` of `volume` at `target`, which must not exist.
+pub(super) fn bind(
+    volume: &Path,
+    sub_path: &str,
+    target: &Path,
+    if_missing: IfMissing,
+) -> Result<(), VolumeError> {
+    let source = open_inside(volume, sub_path, if_missing)?;
     if file_type(&source).map_err(|error| at(volume)(error.into()))? == SFlag::S_IFDIR {
         fs::create_dir(target).map_err(at(target))?;
     } else {
@@ -31,11 +43,15 @@ pub(super) fn bind(volume: &Path, sub_path: &str, target: &Path) -> Result<(), V
     .map_err(|error| at(target)(error.into()))
 }
 
-pub(super) fn open_inside(volume: &Path, sub_path: &str) -> Result<OwnedFd, VolumeError> {
+pub(super) fn open_inside(
+    volume: &Path,
+    sub_path: &str,
+    if_missing: IfMissing,
+) -> Result<OwnedFd, VolumeError> {
     let escapes = || VolumeError::Escapes(sub_path.to_owned());
     let volume = volume.canonicalize().map_err(at(volume))?;
     let relative = resolve(&volume, Path::new(sub_path)).ok_or_else(escapes)?;
-    match open_without_links(&volume, &relative) {
+    match open_without_links(&volume, &relative, if_missing) {
         Err(Errno::ELOOP) => Err(escapes()),
         other => other.map_err(|error| at(&volume.join(sub_path))(error.into())),
     }
@@ -56,13 +72,17 @@ fn resolve(volume: &Path, sub_path: &Path) -> Option<PathBuf> {
 }
 
 /// Fails with `ELOOP` at a symbolic link.
-fn open_without_links(volume: &Path, relative: &Path) -> Result<OwnedFd, Errno> {
+fn open_without_links(
+    volume: &Path,
+    relative: &Path,
+    if_missing: IfMissing,
+) -> Result<OwnedFd, Errno> {
     let no_links = OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
     let mut current = open(volume, no_links | OFlag::O_PATH, Mode::empty())?;
     let mode = Mode::from_bits_truncate(fstat(&current)?.st_mode);
     for name in relative {
         current = match openat(&current, name, no_links | OFlag::O_PATH, Mode::empty()) {
-            Err(Errno::ENOENT) => {
+            Err(Errno::ENOENT) if if_missing == IfMissing::Create => {
                 mkdirat(&current, name, mode)?;
                 let created = openat(&current, name, no_links | OFlag::O_DIRECTORY, Mode::empty())?;
                 // mkdir applies the umask.
@@ -105,17 +125,17 @@ mod tests {
             "dangling",
             "dangling/new",
         ] {
-            let opened = open_inside(&volume, sub_path);
+            let opened = open_inside(&volume, sub_path, IfMissing::Create);
             assert!(
                 matches!(opened, Err(VolumeError::Escapes(_))),
                 "{sub_path}: {opened:?}"
             );
         }
         // As if the link had replaced a directory after the path was resolved.
-        let swapped = open_without_links(&volume, Path::new("outer/new"));
+        let swapped = open_without_links(&volume, Path::new("outer/new"), IfMissing::Create);
         assert_eq!(swapped.unwrap_err(), Errno::ELOOP);
         assert_eq!(fs::read_dir(&outside).unwrap().count(), 0);
-        open_inside(&volume, "./inner/new").unwrap();
+        open_inside(&volume, "./inner/new", IfMissing::Create).unwrap();
         assert!(volume.join("dir/new").is_dir());
     }
 
@@ -123,7 +143,7 @@ mod tests {
     fn new_directories_get_the_mode_of_the_volume() {
         let volume = tempfile::tempdir().unwrap();
         fs::set_permissions(volume.path(), fs::Permissions::from_mode(0o2777)).unwrap();
-        open_inside(volume.path(), "a/b").unwrap();
+        open_inside(volume.path(), "a/b", IfMissing::Create).unwrap();
         for dir in ["a", "a/b"] {
             let mode = fs::metadata(volume.path().join(dir))
                 .unwrap()

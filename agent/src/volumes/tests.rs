@@ -1,5 +1,7 @@
 //! Volumes in temporary directories.
 
+mod container;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
@@ -9,10 +11,10 @@ use super::*;
 use crate::session::ObjectKey;
 
 /// A temporary directory for a test that mounts. It unmounts before it is removed.
-struct MountRoot(tempfile::TempDir);
+pub(super) struct MountRoot(tempfile::TempDir);
 
 impl MountRoot {
-    fn new() -> Option<Self> {
+    pub fn new() -> Option<Self> {
         if !nix::unistd::geteuid().is_root() {
             eprintln!("skipped: mounting needs root");
             return None;
@@ -20,7 +22,7 @@ impl MountRoot {
         Some(MountRoot(tempfile::tempdir().unwrap()))
     }
 
-    fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         self.0.path()
     }
 }
@@ -52,13 +54,7 @@ fn pod(spec: Value) -> Pod {
 }
 
 fn downward(pod: &Pod) -> Downward<'_> {
-    Downward {
-        pod,
-        pod_ips: &[],
-        host_ip: "",
-        allocatable_cpu_milli: 2000,
-        allocatable_memory: 0,
-    }
+    Downward::for_tests(pod)
 }
 
 fn made(pod: &Pod, objects: &Objects, root: &Path) -> Result<PodDirs, VolumeError> {
@@ -177,7 +173,7 @@ fn what_cannot_be_made_says_why() {
             ),
         ),
         (
-            json!({"name": "v", "nfs": {}}),
+            json!({"name": "v", "fc": {}}),
             "volume \"v\": this kind of volume is not supported".to_owned(),
         ),
     ] {
@@ -254,7 +250,7 @@ fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
         "volumes": [{"name": "e", "emptyDir": {}}, {"name": "m", "configMap": {"name": "m"}}],
     }));
     let dirs = made(&pod, &objects(json!({"k": "v"})), root.path()).unwrap();
-    let expand = |text: &str| text.replace("$(N)", "p");
+    let env = [("N".to_owned(), "p".to_owned())];
     let attempt = |number| {
         mounts(
             &pod,
@@ -262,7 +258,7 @@ fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
             number,
             &dirs,
             &MountSupport::default(),
-            &expand,
+            &env,
         )
     };
     attempt(0).unwrap();
@@ -305,7 +301,7 @@ fn cleaning_up_leaves_the_files_and_mounts_of_a_host_path() {
         0,
         &dirs,
         &MountSupport::default(),
-        &str::to_owned,
+        &[],
     )
     .unwrap();
     let disk = host.join("sub/disk");
@@ -336,16 +332,9 @@ fn mount_options_follow_the_features_of_the_node() {
         let node = MountSupport {
             se_linux: has,
             recursive_read_only_mounts: has,
+            ..MountSupport::default()
         };
-        let found = mounts(
-            &pod,
-            &pod.spec.containers[0],
-            0,
-            &dirs,
-            &node,
-            &str::to_owned,
-        )
-        .unwrap();
+        let found = mounts(&pod, &pod.spec.containers[0], 0, &dirs, &node, &[]).unwrap();
         let options: Vec<_> = found
             .iter()
             .map(|mount| (mount.recursive_read_only, mount.selinux_relabel))
@@ -353,6 +342,14 @@ fn mount_options_follow_the_features_of_the_node() {
         assert_eq!(
             options,
             [(has, false), (false, has), (false, has), (false, has)]
+        );
+        let mode = if has { "Enabled" } else { "Disabled" };
+        assert_eq!(
+            node.statuses(&pod.spec.containers[0]),
+            [
+                json!({"name": "h", "mountPath": "/h", "readOnly": true, "recursiveReadOnly": mode}),
+                json!({"name": "e", "mountPath": "/e"}),
+            ]
         );
     }
 }

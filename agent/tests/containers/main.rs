@@ -60,6 +60,7 @@ impl Running {
             registries_dir: None,
             logs: Default::default(),
             network: Default::default(),
+            security: isolation::options(),
         };
         let dialer = Arc::new(server.clone());
         let shutdown = async move { stopped.await.unwrap_or(StopMode::LeavePods) };

@@ -8,6 +8,7 @@ mod network;
 mod node;
 mod resources;
 mod rotation;
+mod security;
 
 pub use cloud::Provider;
 
@@ -99,6 +100,8 @@ pub struct Args {
     cloud: cloud::Flags,
     #[command(flatten)]
     node: node::Flags,
+    #[command(flatten)]
+    security: security::Flags,
     /// Run this many simulated nodes instead of a real one. They report pods as running but start no containers
     #[arg(long, value_name = "N", conflicts_with = "remove")]
     simulated: Option<u32>,
@@ -191,6 +194,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         registries_dir: args.registries,
         logs: args.logs.into_config(),
         network: args.network.into_config(),
+        security: args.security.into_config(),
     };
     let shutdown = async move {
         if args.remove {

@@ -1,5 +1,6 @@
 //! Carries out the planner's actions. A failure is recorded as a `Problem` with a back-off, for the next plan and for the status.
 
+mod configure;
 mod ephemeral;
 mod image;
 mod network;
@@ -18,10 +19,10 @@ use tokio_util::sync::CancellationToken;
 use types::pod::Pod;
 
 use super::{NodeContext, pod_cgroup};
-use crate::env::Downward;
 use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem};
+use crate::runtime::isolation::Isolation;
 use crate::runtime::logs;
-use crate::runtime::{PodSummary, RuntimeError, configs, unsupported};
+use crate::runtime::{PodSummary, RuntimeError, configs};
 use crate::tokens::{PodTokens, TokenSource};
 use crate::volumes::{self, PodDirs};
 pub(super) use restart_all::read_superseded;
@@ -132,13 +133,7 @@ impl ActionRunner {
         drop(timeout(TOKEN_WAIT, answered).await);
         let tokens = self.tokens.borrow().clone();
         let made = tokio::task::spawn_blocking(move || {
-            let downward = Downward {
-                pod: &pod,
-                pod_ips: &ips,
-                host_ip: &context.host_ip,
-                allocatable_cpu_milli: context.allocatable_cpu_milli,
-                allocatable_memory: context.allocatable_memory,
-            };
+            let downward = context.downward(&pod, &ips);
             volumes::prepare(&dirs, &context.objects, &tokens, &downward, in_use)?;
             volumes::prepare_claims(&dirs, &pod, &context.objects, &context.local_volumes)?;
             // The sandbox of an adopted pod has its address already.
@@ -178,16 +173,12 @@ impl ActionRunner {
     }
 
     async fn run_sandbox(&mut self, attempt: u32) -> Outcome {
-        let config = self.sandbox_config(attempt);
-        let log_directory = config.log_directory.clone();
+        let log_directory = self.log_dir();
         if let Err(error) = std::fs::create_dir_all(&log_directory) {
-            tracing::warn!(log_directory, %error, "failed to create the pod's log directory");
+            tracing::warn!(log_directory = %log_directory.display(), %error, "failed to create the pod's log directory");
         }
-        match self.create_sandbox(config).await {
+        match self.create_sandbox(attempt).await {
             Ok(()) => {
-                for message in unsupported::ignored_fields(&self.pod) {
-                    self.event("Warning", "UnsupportedField", message, "");
-                }
                 self.memory.pod_problem = None;
                 Outcome::All
             }
@@ -207,16 +198,21 @@ impl ActionRunner {
     }
 
     /// Also writes the pod's /etc/hosts, which needs the sandbox's address.
-    async fn create_sandbox(
-        &mut self,
-        config: k8s_cri::v1::PodSandboxConfig,
-    ) -> Result<(), RuntimeError> {
+    async fn create_sandbox(&mut self, attempt: u32) -> Result<(), RuntimeError> {
+        let (objects, facts) = (&self.context.objects, &self.context.facts);
+        let isolation = volumes::hosts::check_hostname(&self.pod, facts.network.cluster_domain())
+            .and_then(|()| Isolation::choose(&self.pod, &self.dirs, objects, &facts.features))
+            .map_err(RuntimeError::Failed)?;
+        let config = self.sandbox_config(attempt);
         let marker = self.dirs.limits_marker();
         std::fs::write(&marker, "")
             .map_err(|error| RuntimeError::Failed(format!("{}: {error}", marker.display())))?;
         let cgroup = pod_cgroup::create(&self.context, &self.pod).await;
         cgroup.map_err(RuntimeError::Failed)?;
-        self.context.runtime.run_sandbox(config).await?;
+        self.context
+            .runtime
+            .run_sandbox(config, &isolation.handler)
+            .await?;
         let observed = self.context.runtime.observe(&self.pod.metadata.uid).await?;
         let newest = observed
             .sandboxes
@@ -233,12 +229,14 @@ impl ActionRunner {
     }
 
     fn sandbox_config(&self, attempt: u32) -> k8s_cri::v1::PodSandboxConfig {
-        configs::sandbox(
+        let mut config = configs::sandbox(
             &self.pod,
             attempt,
             &self.log_dir().to_string_lossy(),
             &self.context.facts,
-        )
+        );
+        Isolation::of_sandbox(&self.dirs).apply_to_sandbox(&mut config);
+        config
     }
 
     fn log_dir(&self) -> std::path::PathBuf {
@@ -255,6 +253,7 @@ impl ActionRunner {
         let dirs = self.dirs.clone();
         let (context, pod) = (self.context.clone(), self.pod.clone());
         let cleaned = tokio::task::spawn_blocking(move || {
+            context.facts.features.image_volumes.release(&dirs)?;
             volumes::clean_up(&dirs)?;
             logs::files::remove(&context.logs_dir, &pod.metadata);
             pod_cgroup::remove(&context, &pod);

@@ -9,6 +9,7 @@ use types::pod::Pod;
 
 use super::Handle;
 use crate::admission::Admission;
+use crate::env::Downward;
 use crate::images::Importer;
 use crate::objects::Objects;
 use crate::runtime::ContainerRuntime;
@@ -34,6 +35,7 @@ pub struct NodeContext {
     pub host_ip: String,
     pub allocatable_cpu_milli: i64,
     pub allocatable_memory: i64,
+    pub allocatable_storage: i64,
     pub pods_dir: PathBuf,
     pub local_volumes: LocalVolumes,
     pub logs_dir: PathBuf,
@@ -45,6 +47,17 @@ pub struct NodeContext {
 impl NodeContext {
     pub fn now(&self) -> Timestamp {
         (self.wall_clock)()
+    }
+
+    pub fn downward<'a>(&'a self, pod: &'a Pod, pod_ips: &'a [String]) -> Downward<'a> {
+        Downward {
+            pod,
+            pod_ips,
+            host_ip: &self.host_ip,
+            allocatable_cpu_milli: self.allocatable_cpu_milli,
+            allocatable_memory: self.allocatable_memory,
+            allocatable_storage: self.allocatable_storage,
+        }
     }
 }
 
@@ -103,6 +116,7 @@ impl NodeContext {
             host_ip: "192.0.2.1".into(),
             allocatable_cpu_milli: 1000,
             allocatable_memory: 1 << 30,
+            allocatable_storage: 1 << 30,
             pods_dir: dir.join("pods"),
             local_volumes: LocalVolumes::new(dir),
             logs_dir: dir.join("logs"),

@@ -11,6 +11,7 @@ use crate::runtime::features::NodeFeatures;
 
 /// The user and group of the sandbox's process, as in Kubernetes' pause image.
 const SANDBOX_ID: i64 = 65535;
+const MAX_USER_ID: i64 = i32::MAX as i64;
 
 /// containerd hides and protects only the paths that the request lists.
 const MASKED_PATHS: [&str; 12] = [
@@ -37,7 +38,7 @@ const READ_ONLY_PATHS: [&str; 5] = [
 
 pub(super) fn sandbox(pod: &Pod, node: &NodeFeatures) -> cri::LinuxSandboxSecurityContext {
     let spec = &pod.spec;
-    let mut containers = spec.containers.iter().chain(&spec.init_containers);
+    let mut containers = spec.all_containers();
     cri::LinuxSandboxSecurityContext {
         namespace_options: Some(namespaces(pod)),
         privileged: containers.any(|container| container.security_context.privileged),
@@ -88,7 +89,10 @@ pub(super) fn container(
         supplemental_groups: groups(pod),
         supplemental_groups_policy: groups_policy(pod).into(),
         no_new_privs: own.allow_privilege_escalation == Some(false) && !own.privileged,
-        seccomp: seccomp.map(|wanted| profile(wanted, in_seccomp_dir)),
+        seccomp: Some(seccomp.map_or_else(
+            || default_seccomp(node),
+            |wanted| profile(wanted, in_seccomp_dir),
+        )),
         apparmor: app_armor.map(|wanted| profile(wanted, str::to_owned)),
         selinux_options: se_linux(
             own.se_linux_options
@@ -114,6 +118,43 @@ pub(super) fn container(
         context.readonly_paths = READ_ONLY_PATHS.map(str::to_owned).to_vec();
     }
     context
+}
+
+/// `runAsNonRoot`: refuses root, and a user name, which might be root's.
+pub fn check_non_root(pod: &Pod, spec: &Container, image: &Image) -> Result<(), String> {
+    let (own, shared) = (&spec.security_context, &pod.spec.security_context);
+    if own.run_as_non_root.or(shared.run_as_non_root) != Some(true) {
+        return Ok(());
+    }
+    let why = match (own.run_as_user.or(shared.run_as_user), image.uid) {
+        (Some(0), _) => "container's runAsUser breaks non-root policy".to_owned(),
+        (Some(_), _) | (None, Some(1..=MAX_USER_ID)) => return Ok(()),
+        (None, None) if !image.username.is_empty() => format!(
+            "container has runAsNonRoot and image has non-numeric user ({}), cannot verify user is non-root",
+            image.username
+        ),
+        (None, None | Some(0)) => {
+            "container has runAsNonRoot and image will run as root".to_owned()
+        }
+        // The runtime would cut it to 32 bits, which may give 0.
+        (None, Some(uid)) => {
+            format!("container has runAsNonRoot and image has an invalid user id ({uid})")
+        }
+    };
+    let (meta, container) = (&pod.metadata, &spec.name);
+    let pod = format!("{}_{}({})", meta.name, meta.namespace, meta.uid);
+    Err(format!("{why} (pod: {pod:?}, container: {container})"))
+}
+
+fn default_seccomp(node: &NodeFeatures) -> cri::SecurityProfile {
+    let kind = match node.options.seccomp_default {
+        true => ProfileType::RuntimeDefault,
+        false => ProfileType::Unconfined,
+    };
+    cri::SecurityProfile {
+        profile_type: kind.into(),
+        localhost_ref: String::new(),
+    }
 }
 
 fn id(value: i64) -> cri::Int64Value {
@@ -169,122 +210,4 @@ fn se_linux(options: Option<&SeLinuxOptions>, node: &NodeFeatures) -> Option<cri
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::{Value, json};
-
-    fn pod(annotations: Value, shared: Value, own: Value) -> Pod {
-        Pod::parse(&json!({
-            "metadata": {"annotations": annotations},
-            "spec": {"securityContext": shared, "containers": [{"name": "c", "securityContext": own}]},
-        }))
-        .unwrap()
-    }
-
-    fn context(pod: &Pod, image: &Image) -> cri::LinuxContainerSecurityContext {
-        let node = NodeFeatures {
-            app_armor: true,
-            se_linux: true,
-            seccomp_dir: "/data/seccomp".into(),
-            ..NodeFeatures::default()
-        };
-        container(pod, &pod.spec.containers[0], image, &node)
-    }
-
-    #[test]
-    fn the_image_supplies_a_missing_user() {
-        let image = |uid, username: &str, gid| Image {
-            uid,
-            username: username.into(),
-            gid,
-            ..Image::default()
-        };
-        for (own, image, expected) in [
-            (json!({}), image(None, "", None), (Some(0), "", None)),
-            (
-                json!({"runAsGroup": 5}),
-                image(None, "", None),
-                (Some(0), "", Some(5)),
-            ),
-            (
-                json!({"runAsGroup": 5}),
-                image(None, "app", Some(8)),
-                (None, "app", Some(5)),
-            ),
-            (
-                json!({}),
-                image(Some(7), "", Some(8)),
-                (Some(7), "", Some(8)),
-            ),
-            (
-                json!({"runAsUser": 6}),
-                image(None, "app", Some(8)),
-                (Some(6), "", None),
-            ),
-        ] {
-            let found = context(&pod(json!({}), json!({}), own), &image);
-            let (user, group) = (
-                found.run_as_user.map(|id| id.value),
-                found.run_as_group.map(|id| id.value),
-            );
-            assert_eq!((user, found.run_as_username.as_str(), group), expected);
-        }
-    }
-
-    #[test]
-    fn app_armor_prefers_the_container_then_the_annotation_then_the_pod() {
-        let annotation = json!({"container.apparmor.security.beta.kubernetes.io/c": "localhost/a"});
-        let field = |kind: &str| json!({"appArmorProfile": {"type": kind}});
-        for (annotations, own, expected) in [
-            (json!({}), json!({}), (ProfileType::RuntimeDefault, "")),
-            (annotation.clone(), json!({}), (ProfileType::Localhost, "a")),
-            (
-                annotation,
-                field("Unconfined"),
-                (ProfileType::Unconfined, ""),
-            ),
-        ] {
-            let pod = pod(annotations, field("RuntimeDefault"), own);
-            let found = context(&pod, &Image::default()).apparmor.unwrap();
-            assert_eq!(
-                (found.profile_type(), found.localhost_ref.as_str()),
-                expected
-            );
-        }
-    }
-
-    #[test]
-    fn pod_settings_reach_the_container() {
-        let shared = json!({
-            "seccompProfile": {"type": "Localhost", "localhostProfile": "a/b.json"},
-            "seLinuxOptions": {"level": "s0:c1,c2"},
-            "supplementalGroupsPolicy": "Strict",
-        });
-        let found = context(&pod(json!({}), shared, json!({})), &Image::default());
-        assert_eq!(
-            found.supplemental_groups_policy(),
-            cri::SupplementalGroupsPolicy::Strict
-        );
-        assert_eq!(
-            found.seccomp.unwrap().localhost_ref,
-            "/data/seccomp/a/b.json"
-        );
-        assert_eq!(found.selinux_options.unwrap().level, "s0:c1,c2");
-    }
-
-    #[test]
-    fn proc_is_masked_unless_asked_otherwise() {
-        for (mode, masked) in [
-            (json!(null), true),
-            (json!("Default"), true),
-            (json!("Unmasked"), false),
-        ] {
-            let found = context(
-                &pod(json!({}), json!({}), json!({"procMount": mode})),
-                &Image::default(),
-            );
-            assert_eq!(found.masked_paths.contains(&"/proc/kcore".into()), masked);
-            assert_eq!(found.readonly_paths.contains(&"/proc/sys".into()), masked);
-        }
-    }
-}
+mod tests;

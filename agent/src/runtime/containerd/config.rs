@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::{Installed, OOM_SCORE_ADJ};
+use crate::runtime::options::{HandlerConfig, RUNC_SHIM};
 
 pub(super) struct Settings<'a> {
     pub installed: &'a Installed,
@@ -17,6 +18,7 @@ pub(super) struct Settings<'a> {
     /// Without CAP_SYS_RESOURCE, runc fails on a container whose OOM score is below its own.
     pub can_lower_oom_score: bool,
     pub se_linux: bool,
+    pub handlers: &'a [HandlerConfig],
 }
 
 pub(super) fn render(settings: &Settings<'_>) -> String {
@@ -58,12 +60,30 @@ pub(super) fn render(settings: &Settings<'_>) -> String {
     let (containerd, cni) = (format!("{runtime}.containerd"), format!("{runtime}.cni"));
     let runc = format!("{containerd}.runtimes.runc");
     config.set(&containerd, "default_runtime_name", toml_string("runc"));
-    config.set(&runc, "runtime_type", toml_string("io.containerd.runc.v2"));
+    config.set(&runc, "runtime_type", toml_string(RUNC_SHIM));
     config.set(
         &format!("{runc}.options"),
         "SystemdCgroup",
         settings.systemd_cgroups,
     );
+    for handler in settings.handlers {
+        let table = format!("{containerd}.runtimes.{}", handler.name);
+        config.set(&table, "runtime_type", toml_string(&handler.runtime_type));
+        if handler.runtime_type == RUNC_SHIM {
+            config.set(
+                &format!("{table}.options"),
+                "SystemdCgroup",
+                settings.systemd_cgroups,
+            );
+        }
+        if let Some(binary) = &handler.binary {
+            config.set(
+                &format!("{table}.options"),
+                "BinaryName",
+                toml_string(binary),
+            );
+        }
+    }
     config.set(&cni, "conf_dir", quote(settings.cni_conf));
     config.set(&cni, "max_conf_num", 1);
     config.set(
@@ -143,12 +163,18 @@ mod tests {
             snapshotter: "native",
             can_lower_oom_score,
             se_linux: true,
+            handlers: &["crun=/bin/crun", "gvisor=io.containerd.runsc.v1"]
+                .map(|it| it.parse().unwrap()),
         });
         toml::from_str(&text).unwrap()
     }
 
     fn runtimes() -> Value {
-        json!({"runc": {"runtime_type": "io.containerd.runc.v2", "options": {"SystemdCgroup": true}}})
+        json!({
+            "runc": {"runtime_type": "io.containerd.runc.v2", "options": {"SystemdCgroup": true}},
+            "crun": {"runtime_type": "io.containerd.runc.v2", "options": {"SystemdCgroup": true, "BinaryName": "/bin/crun"}},
+            "gvisor": {"runtime_type": "io.containerd.runsc.v1"},
+        })
     }
 
     #[test]

@@ -4,8 +4,8 @@ use k8s_cri::v1 as cri;
 use serde_json::Value;
 
 use crate::runtime::{
-    ContainerStats, Image, LABEL_CONTAINER_NAME, LABEL_POD_NAME, LABEL_POD_NAMESPACE,
-    LABEL_POD_UID, RuntimeStatus, WritableLayer,
+    ContainerStats, HandlerFeatures, Image, LABEL_CONTAINER_NAME, LABEL_POD_NAME,
+    LABEL_POD_NAMESPACE, LABEL_POD_UID, RuntimeStatus, WritableLayer,
 };
 
 /// The conditions that every runtime must report, with their subjects in messages.
@@ -49,15 +49,17 @@ pub(super) fn status(response: cri::StatusResponse) -> RuntimeStatus {
             None => Some(format!("{subject} not ready: {kind} is not reported")),
         }
     });
-    let default_handler = response
-        .runtime_handlers
-        .into_iter()
-        .find(|handler| handler.name.is_empty());
+    let handlers = response.runtime_handlers.into_iter().map(|handler| {
+        let features = handler.features.unwrap_or_default();
+        let features = HandlerFeatures {
+            recursive_read_only_mounts: features.recursive_read_only_mounts,
+            user_namespaces: features.user_namespaces,
+        };
+        (handler.name, features)
+    });
     RuntimeStatus {
         not_ready,
-        recursive_read_only_mounts: default_handler
-            .and_then(|handler| handler.features)
-            .is_some_and(|features| features.recursive_read_only_mounts),
+        handlers: handlers.collect(),
         supplemental_groups_policy: response
             .features
             .is_some_and(|features| features.supplemental_groups_policy),
@@ -136,12 +138,12 @@ mod tests {
                 ..Default::default()
             });
             assert_eq!(found.not_ready.as_deref(), expected);
-            assert!(!found.recursive_read_only_mounts && !found.supplemental_groups_policy);
+            assert!(found.handlers.is_empty() && !found.supplemental_groups_policy);
         }
     }
 
     #[test]
-    fn features_come_from_the_default_handler() {
+    fn each_handler_has_its_features() {
         let found = status(cri::StatusResponse {
             runtime_handlers: vec![cri::RuntimeHandler {
                 name: String::new(),
@@ -155,6 +157,8 @@ mod tests {
             }),
             ..Default::default()
         });
-        assert!(found.recursive_read_only_mounts && found.supplemental_groups_policy);
+        let default = found.handlers[""];
+        assert!(default.recursive_read_only_mounts && !default.user_namespaces);
+        assert!(found.supplemental_groups_policy);
     }
 }

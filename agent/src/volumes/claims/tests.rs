@@ -1,5 +1,6 @@
 //! Claims and the directories of built-in volumes, in a temporary data directory.
 
+use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
 use serde_json::json;
@@ -8,7 +9,8 @@ use types::local_volume;
 use super::*;
 use crate::proto::{VolumeAction, VolumeOrder};
 use crate::session::ObjectKey;
-use crate::volumes::{MountSupport, clean_up, mounts};
+use crate::volumes::tests::MountRoot;
+use crate::volumes::{MountSupport, clean_up, devices, mounts, unmount_below};
 
 const ID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
 
@@ -49,8 +51,7 @@ impl Node {
         self
     }
 
-    /// Starts and removes a pod. Returns its container's mount: the host path, and whether it is read-only.
-    fn mount(&self) -> Result<(PathBuf, bool), String> {
+    fn prepare(&self, dirs: &PodDirs) -> Result<Pod, String> {
         let objects = Objects::default();
         let volume_name = text(&self.volume["metadata"]["name"]);
         for (resource, namespace, name, object) in [
@@ -65,10 +66,16 @@ impl Node {
             objects.set(key, Some(object));
         }
         let pod = Pod::parse(&self.pod).unwrap();
+        prepare_claims(dirs, &pod, &objects, &self.local).map_err(|error| error.to_string())?;
+        Ok(pod)
+    }
+
+    /// Starts and removes a pod. Returns its container's mount: the host path, and whether it is read-only.
+    fn mount(&self) -> Result<(PathBuf, bool), String> {
         let dirs = PodDirs::new(&self.data.path().join("pods"), "u");
-        prepare_claims(&dirs, &pod, &objects, &self.local).map_err(|error| error.to_string())?;
+        let pod = self.prepare(&dirs)?;
         let (container, support) = (&pod.spec.containers[0], MountSupport::default());
-        let found = mounts(&pod, container, 0, &dirs, &support, &str::to_owned).unwrap();
+        let found = mounts(&pod, container, 0, &dirs, &support, &[]).unwrap();
         clean_up(&dirs).unwrap();
         Ok((found[0].host_path.clone().into(), found[0].readonly))
     }
@@ -152,8 +159,8 @@ fn a_claim_that_cannot_be_mounted_says_why() {
             "not created for this pod",
         ),
         (
-            |it| it.volume["spec"]["csi"]["driver"] = json!("example.com"),
-            "the source csi is not supported",
+            |it| it.volume["spec"] = json!({"claimRef": {"uid": ID}, "fc": {}}),
+            "the source fc is not supported",
         ),
         (
             |it| it.volume["spec"]["volumeMode"] = json!("Block"),
@@ -214,4 +221,55 @@ fn an_ephemeral_volume_is_given_to_the_fs_group() {
     node.pod["spec"]["securityContext"] = json!({"fsGroup": 70});
     node.mount().unwrap();
     assert_eq!(shown(&file), (70, 0o660));
+}
+
+#[test]
+fn a_volume_with_options_is_mounted_again_after_a_reboot() {
+    let Some(root) = MountRoot::new() else { return };
+    let (disk, dirs) = (root.path().join("disk"), PodDirs::new(root.path(), "u"));
+    fs::create_dir(&disk).unwrap();
+    fs::write(disk.join("file"), "data").unwrap();
+    let mut node = Node::new().with_source("local", json!({"path": disk}));
+    node.volume["spec"]["mountOptions"] = json!(["ro"]);
+    for _ in 0..2 {
+        let pod = node.prepare(&dirs).unwrap();
+        let (container, support) = (&pod.spec.containers[0], MountSupport::default());
+        let mount = || mounts(&pod, container, 0, &dirs, &support, &[]);
+        let file = Path::new(&mount().unwrap()[0].host_path).join("file");
+        assert_eq!(fs::read_to_string(&file).unwrap(), "data");
+        assert!(fs::write(&file, "").is_err());
+        unmount_below(dirs.root()).unwrap();
+        assert!(matches!(mount(), Err(VolumeError::NotMounted(_))));
+    }
+    node.prepare(&dirs).unwrap();
+    clean_up(&dirs).unwrap();
+    assert!(disk.join("file").exists());
+}
+
+#[test]
+fn a_block_volume_is_a_device_and_no_mount() {
+    let Some(root) = MountRoot::new() else { return };
+    let (disk, dirs) = (root.path().join("disk"), PodDirs::new(root.path(), "u"));
+    let mut node = Node::new().with_source("local", json!({"path": disk}));
+    node.volume["spec"]["volumeMode"] = json!("Block");
+    node.pod["spec"]["containers"][0]["volumeDevices"] =
+        json!([{"name": "v", "devicePath": "/dev/x"}]);
+    let refused = node.prepare(&dirs).unwrap_err();
+    assert!(refused.contains("is not a block device"), "{refused}");
+    // Device number 0 belongs to no driver.
+    let (kind, mode) = (
+        nix::sys::stat::SFlag::S_IFBLK,
+        nix::sys::stat::Mode::S_IRUSR,
+    );
+    nix::sys::stat::mknod(&disk, kind, mode, 0).unwrap();
+    let pod = node.prepare(&dirs).unwrap();
+    let container = &pod.spec.containers[0];
+    let expected = k8s_cri::v1::Device {
+        container_path: "/dev/x".into(),
+        host_path: disk.to_str().unwrap().into(),
+        permissions: "mrw".into(),
+    };
+    assert_eq!(devices(container, &dirs).unwrap(), [expected]);
+    let refused = mounts(&pod, container, 0, &dirs, &MountSupport::default(), &[]).unwrap_err();
+    assert!(refused.to_string().contains("has volumeMode Block"));
 }

@@ -8,17 +8,21 @@ use types::pod::{Fields, Pod, Reference};
 pub(super) const PODS: &str = "pods";
 const CONFIG_MAPS: &str = "configmaps";
 const SECRETS: &str = "secrets";
+const RUNTIME_CLASSES: &str = "node.k8s.io/runtimeclasses";
 
 /// The resources whose objects pods refer to.
 pub(super) fn referable(resource: &str) -> bool {
-    matches!(resource, CONFIG_MAPS | SECRETS | CLAIMS | VOLUMES)
+    matches!(
+        resource,
+        CONFIG_MAPS | SECRETS | CLAIMS | VOLUMES | RUNTIME_CLASSES
+    )
 }
 
 /// A pod as the hub knows it.
 pub(super) struct Placed {
     /// Empty: not bound.
     pub node: String,
-    /// ConfigMaps, Secrets and claims of its volumes and environment.
+    /// ConfigMaps, Secrets and claims of its volumes and environment, and its RuntimeClass.
     pub refers: BTreeSet<Key>,
 }
 
@@ -40,8 +44,10 @@ impl Placed {
             let name = volume.claim_name(&object.key.name)?;
             Some(Key::new(CLAIMS, object.key.namespace.clone(), name))
         });
+        let class = &spec.runtime_class_name;
+        let class = (!class.is_empty()).then(|| Key::new(RUNTIME_CLASSES, "", class.as_str()));
         Self {
-            refers: refers.chain(claims).collect(),
+            refers: refers.chain(claims).chain(class).collect(),
             node: spec.node_name,
         }
     }
@@ -56,7 +62,7 @@ mod tests {
     #[test]
     fn finds_what_a_pod_refers_to() {
         let pod = json!({"metadata": {"name": "p", "namespace": "n"}, "spec": {
-            "nodeName": "n1",
+            "nodeName": "n1", "runtimeClassName": "gvisor",
             "volumes": [
                 {"name": "a", "configMap": {"name": "cm-volume"}},
                 {"name": "b", "secret": {"secretName": "secret-volume"}},
@@ -93,6 +99,7 @@ mod tests {
                 "configmaps/n/cm-key",
                 "configmaps/n/cm-projected",
                 "configmaps/n/cm-volume",
+                &Key::new(RUNTIME_CLASSES, "", "gvisor").to_string(),
                 "persistentvolumeclaims/n/data",
                 "persistentvolumeclaims/n/p-f",
                 "secrets/n/secret-from",
