@@ -4,10 +4,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use agent::images;
+use agent::runtime::options::SecurityOptions;
 use serde_json::{Value, json};
 
 use crate::node::{Node, with_node};
-use crate::{container, is_running};
+use crate::{IMAGE, container};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_are_isolated_from_the_host() {
@@ -19,8 +20,19 @@ async fn pods_are_isolated_from_the_host() {
         the_image_supplies_the_user(node).await;
         seccomp_profiles_and_safe_sysctls_apply(node).await;
         unenforceable_fields_block_the_pod(node).await;
+        a_runtime_class_chooses_the_handler(node).await;
+        images_and_env_files_are_sources(node).await;
     })
     .await;
+}
+
+/// The flags of every test's agent.
+pub fn options() -> SecurityOptions {
+    SecurityOptions {
+        allowed_unsafe_sysctls: vec!["kernel.msg*".parse().unwrap()],
+        seccomp_default: false,
+        runtime_handlers: vec!["second=io.containerd.runc.v2".parse().unwrap()],
+    }
 }
 
 fn with(mut object: Value, key: &str, value: Value) -> Value {
@@ -176,51 +188,92 @@ async fn seccomp_profiles_and_safe_sysctls_apply(node: &mut Node) {
     let profile = json!({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO"}]});
     fs::create_dir_all(node.data("seccomp/own")).unwrap();
     fs::write(node.data("seccomp/own/no-mkdir.json"), profile.to_string()).unwrap();
-    let script = "cat /proc/sys/net/ipv4/ip_unprivileged_port_start; mkdir /tmp/d 2>/dev/null || echo denied";
+    let script = "cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/sys/kernel/msgmax; mkdir /tmp/d 2>/dev/null || echo denied";
     node.run_once(
         "confined",
         json!({
             "securityContext": {
                 "seccompProfile": {"type": "Localhost", "localhostProfile": "own/no-mkdir.json"},
-                "sysctls": [{"name": "net/ipv4/ip_unprivileged_port_start", "value": "81"}],
+                "sysctls": [{"name": "net/ipv4/ip_unprivileged_port_start", "value": "81"}, {"name": "kernel.msgmax", "value": "9000"}],
             },
             "containers": [container("c", script)],
         }),
     );
-    assert_eq!(node.output("confined").await, "81\ndenied\n");
+    assert_eq!(node.output("confined").await, "81\n9000\ndenied\n");
 }
 
 async fn unenforceable_fields_block_the_pod(node: &mut Node) {
     let spec = json!({"containers": [container("c", "exec sleep 1000")], "terminationGracePeriodSeconds": 0});
-    for (name, key, value, field) in [
-        ("host-users", "hostUsers", json!(false), "spec.hostUsers"),
-        (
-            "class",
-            "runtimeClassName",
-            json!("gvisor"),
-            "spec.runtimeClassName",
-        ),
-        (
-            "sysctl",
-            "securityContext",
-            json!({"sysctls": [{"name": "net.core.somaxconn", "value": "1024"}]}),
-            "spec.securityContext.sysctls[0]",
-        ),
-    ] {
-        let uid = node.server.create(name, with(spec.clone(), key, value));
-        let message = node.waiting(name, "CreateContainerConfigError").await;
-        assert!(message.contains(field), "{message}");
-        node.event(name, "UnsupportedField", field).await;
-        node.server.delete(&uid, 0);
-        node.server.until_gone(&uid).await;
-        let never_started =
-            |status: &Value| status["phase"] == "Pending" && status["podIP"].is_null();
-        assert!(node.server.history(&uid).iter().all(never_started));
-    }
-    let mut spec = spec;
-    spec["containers"][0]["readinessProbe"] = json!({"grpc": {"port": 1}});
-    let uid = node.server.create("ignored", spec);
-    node.server.until(&uid, "running", is_running).await;
-    node.event("ignored", "UnsupportedField", "readinessProbe.grpc")
+    let uid = node
+        .server
+        .create("host-users", with(spec.clone(), "hostUsers", json!(false)));
+    let message = node
+        .waiting("host-users", "CreateContainerConfigError")
         .await;
+    assert!(message.contains("spec.hostUsers"), "{message}");
+    node.event("host-users", "UnsupportedField", "spec.hostUsers")
+        .await;
+    node.server.delete(&uid, 0);
+    node.server.until_gone(&uid).await;
+    let never_started = |status: &Value| status["phase"] == "Pending" && status["podIP"].is_null();
+    assert!(node.server.history(&uid).iter().all(never_started));
+
+    let context = json!({"sysctls": [{"name": "net.core.somaxconn", "value": "1024"}]});
+    let uid = node
+        .server
+        .create("sysctl", with(spec, "securityContext", context));
+    let failed = |status: &Value| status["phase"] == "Failed";
+    let status = node.server.until(&uid, "rejected", failed).await;
+    assert_eq!(status["reason"], "SysctlForbidden");
+}
+
+async fn a_runtime_class_chooses_the_handler(node: &mut Node) {
+    for handler in ["second", "missing"] {
+        let class = Some(json!({"handler": handler}));
+        node.server
+            .object(agent::objects::RUNTIME_CLASSES, handler, class);
+        node.run_once(
+            handler,
+            json!({"runtimeClassName": handler, "containers": [container("c", "echo ran")]}),
+        );
+    }
+    assert_eq!(node.output("second").await, "ran\n");
+    node.event(
+        "missing",
+        "FailedCreatePodSandBox",
+        "no runtime for \"missing\"",
+    )
+    .await;
+}
+
+async fn images_and_env_files_are_sources(node: &mut Node) {
+    let mounts = json!([
+        {"name": "work", "mountPath": "/work"},
+        {"name": "image", "mountPath": "/image"},
+        {"name": "image", "mountPath": "/part", "subPath": "etc"},
+    ]);
+    let writer = with(
+        container("i", "echo \"K='from a file'\" > /work/env"),
+        "volumeMounts",
+        mounts.clone(),
+    );
+    let script = "echo $V; cmp /image/etc/group /part/group && ! touch /image/new /part/new 2>/dev/null && echo read-only";
+    let source = json!({"fileKeyRef": {"volumeName": "work", "path": "env", "key": "K"}});
+    let reader = with(
+        container("c", script),
+        "env",
+        json!([{"name": "V", "valueFrom": source}]),
+    );
+    node.run_once(
+        "sources",
+        json!({
+            "initContainers": [writer],
+            "containers": [with(reader, "volumeMounts", mounts)],
+            "volumes": [{"name": "work", "emptyDir": {}}, {"name": "image", "image": {"reference": IMAGE}}],
+        }),
+    );
+    assert_eq!(node.output("sources").await, "from a file\nread-only\n");
+    node.server.delete("sources-uid", 0);
+    node.server.until_gone("sources-uid").await;
+    assert!(!node.data("pods/sources-uid").exists());
 }

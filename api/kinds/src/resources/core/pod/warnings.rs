@@ -89,7 +89,6 @@ fn of_spec(spec: &Value, path: &str) -> Vec<String> {
 }
 
 fn of_container(container: &Value, path: &str, warnings: &mut Vec<String>) {
-    unsupported::of_container(container, path, warnings);
     for kind in ["limits", "requests"] {
         for (name, amount) in entries(&container["resources"][kind]) {
             let fractional =

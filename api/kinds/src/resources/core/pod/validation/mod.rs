@@ -1,5 +1,6 @@
 //! What a pod may say (Kubernetes: `ValidatePodSpec` and what it calls), a file for each part of it.
 
+mod combinations;
 mod container;
 mod handler;
 mod scheduling;
@@ -94,6 +95,7 @@ fn spec(spec: &Value, path: &str, is_pod: bool, found: &mut Findings) {
     identity(spec, path, found);
     times(spec, path, found);
     host_aliases(&spec["hostAliases"], path, found);
+    combinations::of_pod(spec, path, found);
 }
 
 fn identity(spec: &Value, path: &str, found: &mut Findings) {
