@@ -325,7 +325,10 @@ fn assigned(pod: &Value, revision: u64) -> Down {
 fn object_message(resource: &str, name: &str, object: Option<&Value>, revision: u64) -> Down {
     Down::Object(proto::Object {
         resource: resource.into(),
-        namespace: "default".into(),
+        namespace: match resource {
+            agent::objects::RUNTIME_CLASSES => String::new(),
+            _ => "default".into(),
+        },
         name: name.into(),
         json: object.map(|object| object.to_string().into_bytes()),
         revision,

@@ -115,6 +115,9 @@ fn containers_mount_claims() {
     let mut cluster = with_agent(&[]);
     let mut all = pod("all");
     all["spec"]["securityContext"] = json!({"runAsUser": 70, "fsGroup": 71});
+    // It starts only if the server sends its node the class.
+    let class = json!({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "plain"}, "handler": "runc"});
+    all["spec"]["runtimeClassName"] = json!("plain");
     all["spec"]["volumes"] = json!([
         {"name": "data", "persistentVolumeClaim": {"claimName": "all"}},
         {"name": "disk", "persistentVolumeClaim": {"claimName": "disk", "readOnly": true}},
@@ -134,8 +137,8 @@ fn containers_mount_claims() {
             "hostPath",
             json!({"path": host, "type": "DirectoryOrCreate"}),
         ),
-        &provided("nfs", "nfs", json!({"server": "nfs.invalid", "path": "/"})),
-        &[claim("all"), all, pod("nfs"), shared, pod("shared")],
+        &provided("fc", "fc", json!({"wwids": ["1"]})),
+        &[class, claim("all"), all, pod("fc"), shared, pod("shared")],
     ];
     apply(&cluster, &objects.concat());
 
@@ -143,7 +146,7 @@ fn containers_mount_claims() {
     assert_eq!(shell(&cluster, "all", script), "71\n71\nprovided1\n");
     fs::write(host.join("file"), "host").unwrap();
     assert_eq!(shell(&cluster, "all", "cat /host/file"), "host");
-    wait_for_event(&cluster, "nfs", "the source nfs is not supported");
+    wait_for_event(&cluster, "fc", "the source fc is not supported");
     wait_for_event(&cluster, "shared", "ReadWriteMany and ReadOnlyMany are not");
 
     let (kept, scratch) = (
