@@ -23,6 +23,7 @@ use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use crate::admission::Rejection;
 use crate::images::{self, ImageError};
 use crate::monitoring::{self, Monitor};
 use crate::network::NodeNetwork;
@@ -38,7 +39,7 @@ use crate::runtime::containerd::{self, Containerd, ContainerdError};
 use crate::runtime::external::EndpointError;
 use crate::runtime::features::NodeFeatures;
 use crate::runtime::options::SecurityOptions;
-use crate::runtime::{ContainerRuntime, RuntimeError};
+use crate::runtime::{ContainerRuntime, RuntimeError, unsupported};
 use crate::session::Seen;
 use crate::session::dial::Dialer;
 use crate::session::jitter::Jitter;
@@ -277,6 +278,11 @@ impl Agent {
             wall_clock: config.wall_clock.clone(),
             views: Mutex::default(),
         });
+        let features = context.facts.features.clone();
+        context.admission.add_check(Box::new(move |pod| {
+            let rejection = unsupported::rejection(pod, &features);
+            rejection.map_or(Ok(()), |(reason, why)| Err(Rejection::new(reason, why)))
+        }));
         Ok(Agent {
             config,
             _lock: lock,
