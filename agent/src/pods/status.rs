@@ -19,6 +19,7 @@ pub struct Host<'a> {
     pub ip: &'a str,
     /// The scheme of container IDs.
     pub runtime: &'a str,
+    pub mounts: crate::volumes::MountSupport,
 }
 
 /// The inputs of one status.

@@ -103,6 +103,7 @@ impl CriRuntime {
             exit_code: status.exit_code,
             reason: status.reason,
             message: status.message,
+            user: status.user.and_then(responses::user),
             id: status.id,
         }))
     }

@@ -225,6 +225,7 @@ impl ContainerRuntime for FakeRuntime {
             started_at: None,
             finished_at: None,
             exit_code: 0,
+            user: None,
             reason: String::new(),
             message: String::new(),
         };

@@ -41,6 +41,8 @@ pub struct Container {
     pub exit_code: i32,
     pub reason: String,
     pub message: String,
+    /// `user` of its status, if the runtime reports it.
+    pub user: Option<serde_json::Value>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,6 +15,11 @@ use crate::runtime::observed::spec_hash;
 const HOST: Host<'static> = Host {
     ip: "192.0.2.1",
     runtime: "containerd",
+    mounts: crate::volumes::MountSupport {
+        recursive_read_only_mounts: false,
+        se_linux: false,
+        runtime_mounts_images: false,
+    },
 };
 
 fn now() -> Timestamp {
@@ -69,6 +74,7 @@ pub(crate) fn observed(pod: &Pod, text: &str) -> Observed {
             sandbox_id: sandbox.into(),
             attempt: attempt.parse().unwrap(),
             state: kind,
+            user: None,
             spec_hash: pod.container(name).map(spec_hash).unwrap_or_default(),
             backoff_s: backoff.parse().unwrap(),
             image: "i".into(),

@@ -45,8 +45,14 @@ impl Report<'_> {
             "imageID": latest.map_or("", |latest| latest.image_id.as_str()),
             "started": latest.is_some_and(|latest| input.is_started(spec, latest)),
         });
+        if !spec.volume_mounts.is_empty() {
+            status["volumeMounts"] = self.host.mounts.statuses(spec).into();
+        }
         if let Some(latest) = latest {
             status["containerID"] = self.container_id(latest);
+            if let Some(user) = &latest.user {
+                status["user"] = user.clone();
+            }
             if !spec.resources.requests.is_empty() {
                 status["allocatedResources"] = resize::list_json(&spec.resources.requests);
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{View, Worker};
 use crate::pods::status::{self, Host};
+use crate::runtime::isolation::Isolation;
 use crate::{Timestamp, proto};
 
 impl Worker {
@@ -11,9 +12,11 @@ impl Worker {
     pub(super) fn report(&mut self, now: Timestamp) {
         let stands = self.last_status_stands();
         if !stands {
+            let handler = Isolation::of_sandbox(&self.dirs).handler;
             let host = Host {
                 ip: &self.context.host_ip,
                 runtime: &self.context.runtime_name,
+                mounts: self.context.facts.features.mount_support(&handler),
             };
             let mut status = status::pod_status(&self.input(now), host, &self.reported);
             if status["podIP"].is_null() && !self.reported["podIP"].is_null() && self.memory.ended {

@@ -66,6 +66,15 @@ pub(super) fn status(response: cri::StatusResponse) -> RuntimeStatus {
     }
 }
 
+pub(super) fn user(user: cri::ContainerUser) -> Option<Value> {
+    let user = user.linux?;
+    let mut linux = serde_json::json!({"uid": user.uid, "gid": user.gid});
+    if !user.supplemental_groups.is_empty() {
+        linux["supplementalGroups"] = user.supplemental_groups.into();
+    }
+    Some(serde_json::json!({"linux": linux}))
+}
+
 pub(super) fn image(response: cri::ImageStatusResponse) -> Option<Image> {
     let image = response.image?;
     // CRI has no field for the group in `USER user:group`; containerd's verbose information has it.
