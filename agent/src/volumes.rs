@@ -40,7 +40,7 @@ pub use image::{Ctr, ImageSupport};
 pub use local::{LocalVolumes, Orders};
 pub use mount_table::{is_mount_point, mounts_below, unmount_below};
 pub use ownership::apply_fs_group;
-pub use prepared::{Prepared, is_prepared, record_prepared};
+pub use prepared::{Prepared, is_prepared, prepared_dir, record_prepared};
 
 #[derive(Debug, Error)]
 pub enum VolumeError {

@@ -14,7 +14,7 @@ use super::{Monitor, lock};
 use crate::Timestamp;
 use crate::pods::worker::{NodeContext, View};
 use crate::runtime::logs;
-use crate::volumes::{PodDirs, disk_usage};
+use crate::volumes::{PodDirs, disk_usage, prepared_dir};
 
 /// A measurement is reused for this long.
 const MAX_AGE: Duration = Duration::from_secs(30);
@@ -140,7 +140,7 @@ fn measure_pod(context: &NodeContext, view: &View) -> PodDisks {
     let volumes = spec.volumes.iter().filter_map(|volume| {
         let claim = volume.claim_name(&meta.name);
         let usage = match &claim {
-            Some(_) => return None,
+            Some(_) => FileSystem::of(&prepared_dir(&dirs, &volume.name)?)?,
             // A walk would read the whole of a remote file system or an image.
             None if volume.nfs.is_some() || volume.csi.is_some() || volume.image.is_some() => {
                 return None;

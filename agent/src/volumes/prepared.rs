@@ -44,6 +44,12 @@ fn read(dirs: &PodDirs, volume_name: &str) -> Option<Prepared> {
     (!prepared.is_mount || is_mount_point(&prepared.path).unwrap_or(false)).then_some(prepared)
 }
 
+/// The host directory of a prepared volume. None for a block device.
+pub fn prepared_dir(dirs: &PodDirs, volume_name: &str) -> Option<PathBuf> {
+    let prepared = read(dirs, volume_name)?;
+    (!prepared.is_block).then_some(prepared.path)
+}
+
 pub fn is_prepared(dirs: &PodDirs, volume_name: &str) -> bool {
     read(dirs, volume_name).is_some()
 }
