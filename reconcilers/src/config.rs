@@ -115,6 +115,8 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(controllers::storage_protection::Protection::Claims),
         Box::new(controllers::storage_protection::Protection::Volumes),
         Box::new(controllers::storage_protection::Protection::AttributesClasses),
+        Box::new(controllers::attach_detach::AttachDetach),
+        Box::new(controllers::attach_detach::AttachedVolumes),
         // Local volumes.
         Box::new(controllers::local_volume::LocalProvisioner),
         Box::new(controllers::local_volume::LocalReclaimer),

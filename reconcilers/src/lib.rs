@@ -12,6 +12,7 @@ mod storage;
 mod world;
 
 pub use config::{Config, all, all_indexes};
+pub use controllers::attach_detach::attachment_name;
 pub use controllers::autoscaler;
 pub use controllers::node_lease::monitors_heartbeats;
 pub use controllers::served_kinds::ServedKind;

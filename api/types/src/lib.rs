@@ -4,6 +4,7 @@
 
 pub mod conditions;
 pub mod cron;
+pub mod csi;
 pub mod decode;
 pub mod definition;
 pub mod deletion;

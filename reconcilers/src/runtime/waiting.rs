@@ -97,6 +97,8 @@ pub enum Waiting {
     AddressesInUse { left: usize, example: String },
     /// A volume of the built-in provisioner cannot be created, used or deleted.
     LocalVolume { why: String },
+    /// A CSI volume is not yet attached to a node, or not yet detached from one.
+    Attachment { why: String },
     /// A grace period that ends at `until`.
     Grace { until: Time },
     /// The key's object cannot be decoded as its kind.
@@ -151,6 +153,7 @@ impl Waiting {
             Self::TopologyHints { .. } => "TopologyHints",
             Self::AddressesInUse { .. } => "AddressesInUse",
             Self::LocalVolume { .. } => "LocalVolume",
+            Self::Attachment { .. } => "Attachment",
             Self::Grace { .. } => "Grace",
             Self::Unreadable { .. } => "Unreadable",
             Self::Broken { .. } => "Broken",
@@ -261,7 +264,7 @@ impl fmt::Display for Waiting {
                     "{left} cluster IPs of the range are in use, such as {example}"
                 )
             }
-            Self::LocalVolume { why } => f.write_str(why),
+            Self::LocalVolume { why } | Self::Attachment { why } => f.write_str(why),
             Self::Grace { until } => write!(f, "until {until}"),
             Self::Unreadable { why } => write!(f, "failed to decode the object: {why}"),
             Self::Broken { why } => write!(f, "the controller panicked: {why}"),

@@ -24,6 +24,10 @@ impl AccessModes {
         self.0 & other.0 == other.0
     }
 
+    pub fn allows_many_nodes(self) -> bool {
+        self.0 & (READ_ONLY_MANY | MANY) != 0
+    }
+
     pub fn count(self) -> u32 {
         self.0.count_ones()
     }

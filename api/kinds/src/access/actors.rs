@@ -7,7 +7,8 @@ use types::scheduler_config::DEFAULT_SCHEDULER;
 const AUTHENTICATED: &str = "system:authenticated";
 
 /// The reconcilers whose service account in Kubernetes has another name.
-const ACCOUNTS: [(&str, &str); 15] = [
+const ACCOUNTS: [(&str, &str); 16] = [
+    ("attached-volumes-controller", "attachdetach-controller"),
     ("daemonset-controller", "daemon-set-controller"),
     ("endpoint-cleanup-controller", "endpoint-controller"),
     (
