@@ -1,8 +1,18 @@
-//! Compiles `agent.proto` with protox, so that this crate's own protocol needs no `protoc`.
+//! Compiles the protocols with protox, so that this crate needs no `protoc`.
+
+const FILES: [&str; 5] = [
+    "agent.proto",
+    "storage.proto",
+    "plugins/csi.proto",
+    "plugins/devices.proto",
+    "plugins/registration.proto",
+];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=agent.proto");
-    let files = protox::compile(["agent.proto"], ["."])?;
+    for file in FILES {
+        println!("cargo:rerun-if-changed={file}");
+    }
+    let files = protox::compile(FILES, ["."])?;
     tonic_prost_build::configure()
         .build_client(true)
         .build_server(true)

@@ -1,5 +1,6 @@
 //! The gRPC protocol between agents and servers. `agent.proto` documents the messages and their order.
 
+pub mod plugins;
 pub mod tunnel;
 
 /// The messages, and the client and server of `reckon.agent.v1.Agents`.

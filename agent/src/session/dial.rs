@@ -18,8 +18,9 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 
 use crate::proto::agents_client::AgentsClient;
 use crate::proto::{
-    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage, Token,
-    TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame, WatchClusterRequest,
+    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage,
+    StorageRequest, StorageResponse, Token, TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame,
+    WatchClusterRequest,
 };
 
 /// Messages that wait to be sent on one session. Past it the sender waits.
@@ -73,6 +74,14 @@ pub trait Dialer: Send + Sync {
 
     /// Calls `IssueToken` on the server that was dialled last. `None`: that server does not have the call.
     async fn issue_token(&self, _request: TokenRequest) -> Result<Option<Token>, DialError> {
+        Ok(None)
+    }
+
+    /// The same for `Storage`.
+    async fn storage(
+        &self,
+        _request: StorageRequest,
+    ) -> Result<Option<StorageResponse>, DialError> {
         Ok(None)
     }
 
@@ -251,6 +260,12 @@ impl Dialer for TonicDialer {
 
     async fn issue_token(&self, request: TokenRequest) -> Result<Option<Token>, DialError> {
         unary(self.session_client().await?.issue_token(request).await)
+    }
+
+    async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
+        let client = self.session_client().await?;
+        let mut client = client.max_decoding_message_size(MAX_MESSAGE_BYTES);
+        unary(client.storage(request).await)
     }
 
     async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {

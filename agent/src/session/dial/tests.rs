@@ -35,6 +35,13 @@ impl Agents for Greeter {
         Err(Status::unimplemented("not part of this test"))
     }
 
+    async fn storage(
+        &self,
+        _: Request<crate::proto::StorageRequest>,
+    ) -> Result<Response<crate::proto::StorageResponse>, Status> {
+        Err(Status::unimplemented("not part of this test"))
+    }
+
     async fn issue_token(&self, _: Request<TokenRequest>) -> Result<Response<Token>, Status> {
         Err(Status::unimplemented("not part of this test"))
     }

@@ -15,6 +15,7 @@ mod service;
 mod session;
 mod session_liveness;
 mod static_pod;
+mod storage;
 mod streams;
 mod tokens;
 mod usage;

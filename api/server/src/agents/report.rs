@@ -3,7 +3,9 @@
 //! An agent writes only its own Node (`node`, `labels`), the pods bound to it (`pod`, `mirror`), the state of its volumes (`volume`), and Events
 //! about them (`event`), as Kubernetes' NodeRestriction has it. `validate` checks what it says, and `queue` holds what waits to be written.
 
+mod csi_drivers;
 mod event;
+mod expansion;
 mod labels;
 mod mirror;
 mod node;

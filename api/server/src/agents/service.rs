@@ -6,8 +6,9 @@ use super::outbound::outbound;
 use super::session::SessionEnd;
 use agent_protocol::proto::agents_server::{Agents, AgentsServer};
 use agent_protocol::proto::{
-    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage, Token,
-    TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame, WatchClusterRequest, tunnel_frame,
+    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage,
+    StorageRequest, StorageResponse, Token, TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame,
+    WatchClusterRequest, tunnel_frame,
 };
 use agent_protocol::tunnel::until_error;
 use apiserver::service_accounts::ServiceAccounts;
@@ -71,6 +72,15 @@ impl Agents for Hub {
         let updates =
             super::cluster_watch::open(self.replica(), &identity, request.get_ref()).await?;
         Ok(Response::new(updates))
+    }
+
+    async fn storage(
+        &self,
+        request: Request<StorageRequest>,
+    ) -> Result<Response<StorageResponse>, Status> {
+        let identity = identity(&request)?;
+        let response = self.serve_storage(&identity, request.into_inner()).await;
+        response.map(Response::new)
     }
 
     async fn issue_token(&self, request: Request<TokenRequest>) -> Result<Response<Token>, Status> {

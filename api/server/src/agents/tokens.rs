@@ -1,4 +1,4 @@
-//! Serves `IssueToken` and `ListTokenKeys`. An agent gets only the tokens that the pods of its node project.
+//! Serves `IssueToken` and `ListTokenKeys`. An agent gets only the tokens that the pods of its node project, or their CSI drivers ask for.
 
 use super::AgentIdentity;
 use agent_protocol::proto::{Token, TokenKeys, TokenRequest};
@@ -29,7 +29,9 @@ pub(super) async fn issue(
     let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
     let key = Key::new("pods", request.namespace.as_str(), request.pod.as_str());
     let pod = view.get(&key).map_or(Value::Null, |pod| pod.to_value());
-    let mut spec = token_spec(node, &pod, request).map_err(Status::permission_denied)?;
+    let of_drivers = super::storage::token_requests(&view, &pod);
+    let mut spec =
+        token_spec(node, &pod, &of_drivers, request).map_err(Status::permission_denied)?;
     admit(accounts.registry(), node, &mut spec)
         .await
         .map_err(status)?;
@@ -117,13 +119,19 @@ fn status(error: StatusError) -> Status {
     }
 }
 
-fn token_spec(node: &str, pod: &Value, request: &TokenRequest) -> Result<TokenSpec, &'static str> {
+fn token_spec(
+    node: &str,
+    pod: &Value,
+    of_drivers: &[Value],
+    request: &TokenRequest,
+) -> Result<TokenSpec, &'static str> {
     if pod["spec"]["nodeName"] != node || pod["metadata"]["uid"] != *request.uid {
         return Err("this node has no such pod");
     }
     let volumes = items(&pod["spec"]["volumes"]).iter();
     let sources = volumes.flat_map(|volume| items(&volume["projected"]["sources"]));
-    let mut tokens = sources.filter_map(|source| source.get("serviceAccountToken"));
+    let projected = sources.filter_map(|source| source.get("serviceAccountToken"));
+    let mut tokens = projected.chain(of_drivers);
     let is_asked = |token: &Value| {
         let expiration_s = token["expirationSeconds"].as_i64().unwrap_or(DEFAULT_S);
         text(&token["audience"]) == request.audience && expiration_s == request.expiration_seconds
@@ -160,6 +168,7 @@ mod tests {
         let pod = json!({"metadata": {"uid": "u"}, "spec": spec});
         for (node, pod, uid, audience, seconds, is_granted) in [
             ("n1", &pod, "u", "vault", 600, true),
+            ("n1", &pod, "u", "driver", 3_600, true),
             ("n2", &pod, "u", "vault", 600, false),
             ("n1", &Value::Null, "", "vault", 600, false),
             ("n1", &pod, "", "vault", 600, false),
@@ -173,7 +182,8 @@ mod tests {
                 expiration_seconds: seconds,
                 ..TokenRequest::default()
             };
-            let account = token_spec(node, pod, &request).map(|spec| spec.account);
+            let of_drivers = [json!({"audience": "driver"})];
+            let account = token_spec(node, pod, &of_drivers, &request).map(|spec| spec.account);
             let expected = is_granted.then_some("robot");
             assert_eq!(account.ok().as_deref(), expected, "{node} {request:?}");
         }
