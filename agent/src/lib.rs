@@ -5,6 +5,8 @@
 
 pub mod admission;
 mod cloud;
+pub mod csi;
+pub mod devices;
 pub mod env;
 mod eviction;
 mod garbage;
@@ -13,6 +15,7 @@ pub mod monitoring;
 pub mod network;
 pub mod node;
 pub mod objects;
+pub mod plugins;
 pub mod pods;
 pub mod resources;
 mod run;
@@ -20,9 +23,11 @@ pub mod runtime;
 pub mod session;
 pub mod shutdown;
 pub mod simulated;
+mod state_file;
 pub mod static_pods;
 pub mod streaming;
 pub mod tokens;
+mod unix_grpc;
 pub mod unverified_tls;
 pub mod volumes;
 

@@ -5,6 +5,7 @@ mod background;
 mod configz;
 mod node_config;
 mod node_loop;
+mod plugin_upkeep;
 mod resources;
 mod service;
 mod stop;
@@ -31,6 +32,7 @@ use crate::network::cni::Names;
 use crate::network::config::NetworkConfig;
 use crate::node::{Health, Machine};
 use crate::objects::Objects;
+use crate::plugins::Plugins;
 use crate::pods::worker::NodeContext;
 use crate::resources::NodeResources;
 use crate::resources::config::{CgroupDriver, ResourcesConfig};
@@ -63,6 +65,8 @@ pub struct AgentConfig {
     pub cluster: String,
     /// Everything the agent keeps is below it.
     pub data_dir: PathBuf,
+    /// Where plugins register and CSI volumes are mounted. `None`: `kubelet/` in the data directory.
+    pub root_dir: Option<PathBuf>,
     /// Archives in it are imported.
     pub images_dir: PathBuf,
     /// Tried in turn: `https://127.0.0.1:6443`.
@@ -102,6 +106,7 @@ impl AgentConfig {
             cluster: cluster.to_owned(),
             images_dir: data_dir.join("images"),
             data_dir,
+            root_dir: None,
             servers,
             node_ip: None,
             pods: 110,
@@ -208,6 +213,8 @@ impl Agent {
         let logs_dir = std::path::absolute(&logs_dir).map_err(io(&logs_dir))?;
         crate::runtime::logs::files::prepare(&logs_dir, &data.join("logs"))
             .map_err(io(&logs_dir))?;
+        let plugins = Plugins::open(config.root_dir.as_deref(), &data, &config.node_name).await;
+        let plugins = plugins.map_err(|(path, error)| AgentError::Io { path, error })?;
         let names = Names::derive(&config.cluster, &config.node_name);
         let node_ip = *config.node_ip.get_or_insert_with(crate::node::own_address);
         let network = NodeNetwork::open(
@@ -274,6 +281,7 @@ impl Agent {
             allocatable_storage: node_resources.allocatable().get("ephemeral-storage"),
             pods_dir: data.join("pods"),
             local_volumes: LocalVolumes::new(&data),
+            plugins,
             logs_dir,
             wall_clock: config.wall_clock.clone(),
             views: Mutex::default(),
@@ -313,6 +321,9 @@ impl Agent {
         let mut tasks = JoinSet::new();
         resources::start(&self.config, &self.context, &mut tasks).await;
         let (opened, sessions) = watch::channel(Seen::default());
+        let (plugins, clock) = (&self.context.plugins, self.config.wall_clock.clone());
+        plugins.spawn(&mut tasks, dialer.clone(), clock, sessions.clone());
+        tasks.spawn(plugin_upkeep::run(self.context.clone()));
         self.network.spawn(&mut tasks, dialer.clone(), sessions);
         self.context.tokens.connect(dialer.clone());
         let context = self.context.clone();
@@ -381,7 +392,7 @@ impl Agent {
         status: &Arc<Mutex<Value>>,
     ) -> link::DescribeNode {
         let machine = self.machine.clone();
-        let network = self.network.clone();
+        let (network, context) = (self.network.clone(), self.context.clone());
         let (health, status, clock) = (
             health.clone(),
             status.clone(),
@@ -391,7 +402,8 @@ impl Agent {
             const MOVES: &str = "no holder of this lock can panic: it only moves values";
             let before = status.lock().expect(MOVES).clone();
             let health = health.lock().expect(MOVES).clone();
-            let now = machine.status(&health, clock(), &before);
+            let mut now = machine.status(&health, clock(), &before);
+            context.plugins.add_to_status(&mut now);
             *status.lock().expect(MOVES) = now.clone();
             let mut machine = machine.clone();
             machine.pod_cidr = network.pod_cidr().unwrap_or_default();

@@ -118,7 +118,7 @@ impl NodeLoop {
         self.report();
         let mut report = interval(NODE_STATUS_INTERVAL);
         report.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let runtime = self.context.runtime.clone();
+        let (context, runtime) = (self.context.clone(), self.context.runtime.clone());
         let list_images = |delay| Box::pin(images::report::list_after(delay, runtime.clone()));
         let mut pressures = self.context.facts.resources.pressures.subscribe();
         let mut listing = list_images(Duration::ZERO);
@@ -131,6 +131,7 @@ impl NodeLoop {
                 Some(event) = local.recv() => self.handle_local(event),
                 Some(look) = looks.recv() => self.looked(look),
                 _ = report.tick() => self.report(),
+                () = context.plugins.changed() => self.report(),
                 Ok(()) = pressures.changed() => self.report(),
                 listed = &mut listing => {
                     listing = list_images(NODE_STATUS_INTERVAL);
@@ -179,6 +180,7 @@ impl NodeLoop {
                 self.waiting.retain(|uid, _| uids.contains(uid));
                 self.statics.mirrors.retain(|uid, _| uids.contains(uid));
                 self.context.outbox.keep_only(&uids);
+                self.context.plugins.set_assigned(&uids);
                 self.gone.retain(|uid| uids.contains(uid));
                 let unnamed: Vec<String> = self
                     .pods
@@ -368,6 +370,7 @@ impl NodeLoop {
         let health = self.health.lock().expect(MOVES).clone();
         let mut held = self.status.lock().expect(MOVES);
         let mut status = self.machine.status(&health, self.context.now(), &held);
+        self.context.plugins.add_to_status(&mut status);
         if !self.images.is_empty() {
             status["images"] = self.images.clone().into();
         }

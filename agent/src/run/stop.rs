@@ -31,6 +31,7 @@ pub(super) async fn remove_all(
         tracing::warn!("pods did not stop in time; removing their containers by force");
     }
     remove_what_is_left(context).await;
+    context.plugins.unmount_all();
     if let Some(containerd) = containerd {
         containerd.stop().await?;
     }

@@ -42,6 +42,7 @@ impl Running {
             node_name: "node-1".into(),
             cluster: format!("test-{}", std::process::id()),
             data_dir: dir.join("agent"),
+            root_dir: None,
             images_dir: dir.join("images"),
             servers: vec!["in-process".into()],
             node_ip: None,

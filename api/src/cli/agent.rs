@@ -6,6 +6,7 @@ mod credentials;
 mod logs;
 mod network;
 mod node;
+mod plugins;
 mod resources;
 mod rotation;
 mod security;
@@ -95,6 +96,8 @@ pub struct Args {
     #[command(flatten)]
     logs: logs::Flags,
     #[command(flatten)]
+    plugins: plugins::Flags,
+    #[command(flatten)]
     network: network::Flags,
     #[command(flatten)]
     cloud: cloud::Flags,
@@ -178,6 +181,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         cluster,
         images_dir: args.images.unwrap_or_else(|| args.data_dir.join("images")),
         data_dir: args.data_dir,
+        root_dir: args.plugins.root_dir,
         servers: node.servers,
         node_ip: args.node_ip,
         pods: args.max_pods,

@@ -42,6 +42,9 @@ pub struct Args {
     /// Leave the nodes' initialization and the load balancers to a cloud-controller-manager. Implies --no-load-balancer
     #[arg(long, value_name = "PROVIDER")]
     cloud_provider: Option<super::agent::Provider>,
+    /// The directory in which CSI drivers and device plugins find the first agent. Their usual manifests expect /var/lib/kubelet
+    #[arg(long, value_name = "DIR")]
+    root_dir: Option<PathBuf>,
     /// Do not restart servers and agents that exit
     #[arg(long)]
     no_restart: bool,
@@ -61,6 +64,7 @@ pub fn run(mut args: Args) -> Result<ExitCode> {
         cluster_cidr: args.tunables.cluster_cidr.map(|range| range.to_string()),
         tls_sans: args.tls_san,
         external_cloud: args.cloud_provider.is_some(),
+        root_dir: args.root_dir,
         no_restart: args.no_restart,
         has_secrets_key: args.tunables.security.encryption.is_given(),
         tunables: Tunables(args.tunables.flags()),

@@ -61,6 +61,8 @@ pub struct Request {
     pub cluster_cidr: Option<String>,
     pub tls_sans: Vec<String>,
     pub external_cloud: bool,
+    /// For the first agent.
+    pub root_dir: Option<PathBuf>,
     pub no_restart: bool,
     /// The flags name a key file or a KMS.
     pub has_secrets_key: bool,

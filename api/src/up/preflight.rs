@@ -143,6 +143,7 @@ mod tests {
                 cluster_cidr: None,
                 tls_sans: Vec::new(),
                 external_cloud: false,
+                root_dir: None,
                 no_restart: false,
                 has_secrets_key: false,
                 tunables: Tunables(Vec::new()),

@@ -107,6 +107,9 @@ pub fn agent(
     arguments.flag("--name", name);
     arguments.flag("--data-dir", data);
     arguments.flag("--images", directory.path("images"));
+    if let Some(root) = request.root_dir.as_ref().filter(|_| name == agent_name(1)) {
+        arguments.flag("--root-dir", root);
+    }
     // Most of this machine's disk belongs to other programs, so its percentage in use says nothing about the cluster.
     if std::env::var_os(EVICTION_HARD_VARIABLE).is_none() {
         arguments.flag("--eviction-hard", SHARED_MACHINE_EVICTION_HARD);

@@ -18,6 +18,7 @@ mod cloud_provider;
 mod cluster;
 mod console;
 mod controllers;
+mod csi;
 mod custom_resources;
 mod damaged;
 mod disaster;

@@ -4,6 +4,7 @@ mod configure;
 mod ephemeral;
 mod image;
 mod network;
+mod plugins;
 mod resize;
 mod restart_all;
 mod start;
@@ -119,6 +120,9 @@ impl ActionRunner {
     }
 
     async fn prepare_volumes(&mut self) -> Outcome {
+        if let Some(outcome) = self.set_up_plugins().await {
+            return outcome;
+        }
         let (context, pod, dirs, ips) = (
             self.context.clone(),
             self.pod.clone(),
@@ -261,7 +265,7 @@ impl ActionRunner {
         })
         .await;
         match cleaned {
-            Ok(Ok(())) => Outcome::All,
+            Ok(Ok(())) => self.release_plugins().await,
             Ok(Err(error)) => {
                 tracing::warn!(pod = self.pod.path(), %error, "failed to remove the pod's volumes; retrying");
                 Outcome::Failed

@@ -12,6 +12,7 @@ use crate::admission::Admission;
 use crate::env::Downward;
 use crate::images::Importer;
 use crate::objects::Objects;
+use crate::plugins::Plugins;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
 use crate::runtime::observed::Observed;
@@ -38,6 +39,7 @@ pub struct NodeContext {
     pub allocatable_storage: i64,
     pub pods_dir: PathBuf,
     pub local_volumes: LocalVolumes,
+    pub plugins: Plugins,
     pub logs_dir: PathBuf,
     pub wall_clock: WallClock,
     /// What log readers ask: by pod uid.
@@ -119,6 +121,7 @@ impl NodeContext {
             allocatable_storage: 1 << 30,
             pods_dir: dir.join("pods"),
             local_volumes: LocalVolumes::new(dir),
+            plugins: Plugins::default(),
             logs_dir: dir.join("logs"),
             wall_clock: Arc::new(move || {
                 Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()

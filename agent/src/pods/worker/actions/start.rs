@@ -66,6 +66,9 @@ impl ActionRunner {
         let _ = std::fs::create_dir_all(self.log_dir().join(&spec.name));
         let joined = self.join_target(spec, &mut config).await;
         joined.map_err(|message| (refused, refused, message))?;
+        let (devices, uid) = (&self.context.plugins.devices, &self.pod.metadata.uid);
+        let configured = devices.configure(uid, &spec.name, &mut config).await;
+        configured.map_err(|message| (refused, refused, message))?;
         let runtime = &self.context.runtime;
         let id = runtime
             .create_container(sandbox_id, config, self.sandbox_config(0))

@@ -1,0 +1,67 @@
+//! A pod's devices and CSI volumes: obtained before its other volumes, and released after them.
+
+use super::{ActionRunner, Outcome};
+use crate::csi::PodContext;
+use crate::devices::AllocationError;
+use crate::pods::plan::Failure;
+
+impl ActionRunner {
+    /// None if the pod has all that it needs.
+    pub(super) async fn set_up_plugins(&mut self) -> Option<Outcome> {
+        let plugins = &self.context.plugins;
+        // A sandbox is created only after the pod has its devices.
+        let allocated = match self.had_sandbox {
+            true => Ok(()),
+            false => plugins.devices.allocate(&self.pod).await,
+        };
+        let (reason, message) = match allocated {
+            Err(AllocationError::NotYet(why)) => ("DevicesUnavailable", why),
+            Err(AllocationError::Failed(why)) => {
+                let reason = "UnexpectedAdmissionError";
+                let message = format!("Allocate failed due to {why}, which is unexpected");
+                self.memory.ended = true;
+                self.memory.failure = Some(Failure {
+                    reason: reason.to_owned(),
+                    message: format!("Pod was rejected: {message}"),
+                    ..Failure::default()
+                });
+                (reason, message)
+            }
+            Ok(()) => {
+                let event = |kind: &str, reason: &str, message: String| {
+                    self.event(kind, reason, message, "");
+                };
+                let at = PodContext {
+                    pod: &self.pod,
+                    dirs: &self.dirs,
+                    objects: &self.context.objects,
+                    event: &event,
+                };
+                let mounted = plugins.csi.set_up(&at, self.had_sandbox, &self.interrupt);
+                ("FailedMount", mounted.await.err()?)
+            }
+        };
+        if !self.interrupt.is_cancelled() && !message.ends_with("has not arrived yet") {
+            self.event("Warning", reason, message.clone(), "");
+        }
+        let (before, waiting) = (self.memory.pod_problem.as_ref(), "ContainerCreating");
+        self.memory.pod_problem = Some(self.problem(before, waiting, waiting, message));
+        Some(Outcome::BackingOff)
+    }
+
+    /// The pod stays until its drivers have unmounted its volumes, unless the node is stopping, and the drivers with it.
+    pub(super) async fn release_plugins(&self) -> Outcome {
+        let plugins = &self.context.plugins;
+        match plugins.release(&self.pod.metadata.uid, &self.dirs).await {
+            Err(error) if !self.silent => {
+                tracing::debug!(
+                    pod = self.pod.path(),
+                    error,
+                    "failed to unmount the pod's CSI volumes"
+                );
+                Outcome::Failed
+            }
+            _ => Outcome::All,
+        }
+    }
+}
