@@ -1,4 +1,4 @@
-//! Runs a node's network: the watch of the cluster, the pod network, the Service proxy and the DNS server.
+//! Runs a node's network: the watch of the cluster, the pod network, the Service proxy, NetworkPolicies and the DNS server.
 //!
 //! What is written to the kernel stays there when the agent stops. Only [`NodeNetwork::remove`] takes it away.
 
@@ -19,6 +19,7 @@ use agent_dns::{HostResolver, Server, ServerConfig};
 use agent_network::cluster::{Cluster, ClusterWatch};
 use agent_network::nft;
 use agent_network::pods::{self, Backend, PodRoutes, PodRoutesConfig};
+use agent_network::policy::{self, Policies, PolicyConfig};
 use agent_network::proxy::{self, ProxyConfig};
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
@@ -31,14 +32,14 @@ use crate::session::Seen;
 use crate::session::dial::Dialer;
 
 /// Where the DNS server listens if the agent has no bridge of its own. NodeLocal DNSCache uses the same address.
-const LINK_LOCAL_DNS: Ipv4Addr = Ipv4Addr::new(169, 254, 20, 10);
+const LINK_LOCAL_DNS: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 20, 10));
 const DNS_PORT: u16 = 53;
 const BIND_RETRY: Duration = Duration::from_secs(5);
 
 pub(crate) struct NodeNetwork {
     config: NetworkConfig,
     node_name: String,
-    node_ip: Ipv4Addr,
+    node_ip: IpAddr,
     names: Names,
     cni: CniDir,
     /// `None` with an existing CNI configuration.
@@ -47,6 +48,8 @@ pub(crate) struct NodeNetwork {
     /// The session's server is of a release that does not send the cluster.
     unsupported: Sender<bool>,
     attachment: Sender<Attachment>,
+    /// `None` with `--no-network-policy`.
+    policies: Option<Policies>,
 }
 
 impl NodeNetwork {
@@ -58,13 +61,6 @@ impl NodeNetwork {
         names: Names,
         dir: &Path,
     ) -> io::Result<Self> {
-        let node_ip = match node_ip {
-            IpAddr::V4(address) => address,
-            IpAddr::V6(address) => {
-                tracing::warn!(%address, "the node's address is IPv6; its pods cannot reach pods on other nodes");
-                Ipv4Addr::LOCALHOST
-            }
-        };
         // A file that was named and cannot be read is an error now, not at the first pod.
         HostResolver::read(config.resolv_conf.as_deref())?;
         host::raise_open_file_limit()?;
@@ -93,6 +89,7 @@ impl NodeNetwork {
             node_name: node_name.to_owned(),
             node_ip,
             names,
+            policies: config.network_policy.then(Policies::default),
             config,
             cluster: Sender::new(None),
             unsupported: Sender::new(false),
@@ -110,10 +107,10 @@ impl NodeNetwork {
         }
     }
 
-    /// The pod CIDR of an earlier run, which a Node that is created anew must keep.
+    /// The pod CIDRs of an earlier run, separated by commas. A Node that is created anew must keep them.
     pub fn pod_cidr(&self) -> Option<String> {
-        let subnet = self.routes.as_ref().and(self.cni.subnet());
-        subnet.map(|subnet| subnet.to_string())
+        let subnets = self.cni.subnets();
+        (self.routes.is_some() && !subnets.is_empty()).then(|| cni::joined(&subnets))
     }
 
     pub fn for_pods(&self) -> PodNetwork {
@@ -123,6 +120,7 @@ impl NodeNetwork {
             self.unsupported.subscribe(),
             self.attachment.subscribe(),
         )
+        .with_policies(self.policies.clone())
     }
 
     /// `sessions` gets a value whenever a session opens.
@@ -137,6 +135,7 @@ impl NodeNetwork {
             dialer,
             cluster: self.cluster.clone(),
             unsupported: self.unsupported.clone(),
+            policies: self.policies.clone(),
         };
         tasks.spawn(watcher.run(sessions));
         let network = self.clone();
@@ -149,6 +148,19 @@ impl NodeNetwork {
             };
             tasks.spawn(proxy::run(config, self.cluster.subscribe()));
         }
+        let table = self.names.policy_table();
+        match self.policies.clone() {
+            Some(policies) => tasks.spawn(policies.run(PolicyConfig {
+                table,
+                node_name: self.node_name.clone(),
+                bridge: self.routes.as_ref().map(|_| self.names.bridge()),
+            })),
+            None => tasks.spawn(async move {
+                if let Err(error) = policy::delete_table(&table).await {
+                    tracing::warn!(%error, "failed to remove the NetworkPolicy rules of an earlier run");
+                }
+            }),
+        };
         if self.config.cluster_dns.is_empty() {
             let (config, cluster) = (self.config.clone(), self.cluster.subscribe());
             tasks.spawn(keep_dns(config, cluster, self.attachment.subscribe()));
@@ -165,7 +177,8 @@ impl NodeNetwork {
             None => Ok(()),
         };
         let services = nft::delete_table(&self.names.services_table()).await;
-        if let Err(error) = own.and(services) {
+        let policies = policy::delete_table(&self.names.policy_table()).await;
+        if let Err(error) = own.and(services).and(policies) {
             tracing::warn!(%error, "failed to remove the node's network");
         }
         let names = self.names.clone();
@@ -199,7 +212,7 @@ async fn keep_dns(
     }
 }
 
-async fn serve_dns(address: Ipv4Addr, config: &NetworkConfig, cluster: &ClusterWatch) {
+async fn serve_dns(address: IpAddr, config: &NetworkConfig, cluster: &ClusterWatch) {
     let address = SocketAddr::from((address, DNS_PORT));
     loop {
         let config = ServerConfig {

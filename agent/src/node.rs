@@ -25,7 +25,10 @@ pub struct Machine {
     pub name: String,
     pub ip: String,
     pub resources: NodeResources,
+    /// A dual-stack node's IPv6 address.
+    pub secondary_ip: Option<IpAddr>,
     pub pods: u32,
+    /// One of each IP family, separated by a comma.
     pub pod_cidr: String,
     pub runtime_version: String,
     /// Fields of the status that describe the runtime's features.
@@ -43,6 +46,7 @@ impl Machine {
             name: name.to_owned(),
             ip: node_ip.unwrap_or_else(own_address).to_string(),
             resources,
+            secondary_ip: None,
             pods,
             pod_cidr: String::new(),
             runtime_version: String::new(),
@@ -75,7 +79,8 @@ impl Machine {
             "status": status,
         });
         if !self.pod_cidr.is_empty() {
-            object["spec"] = json!({"podCIDR": self.pod_cidr, "podCIDRs": [self.pod_cidr]});
+            let cidrs = Vec::from_iter(self.pod_cidr.split(','));
+            object["spec"] = json!({"podCIDR": cidrs[0], "podCIDRs": cidrs});
         }
         self.cloud.describe(&mut object);
         object
@@ -112,6 +117,10 @@ impl Machine {
         });
         for (field, value) in types::json::entries(&self.runtime_features) {
             status[field] = value.clone();
+        }
+        if let (Some(ip), Some(addresses)) = (self.secondary_ip, status["addresses"].as_array_mut())
+        {
+            addresses.insert(1, json!({"type": "InternalIP", "address": ip}));
         }
         self.cloud.trim(&mut status);
         status

@@ -6,6 +6,7 @@ mod configz;
 mod node_config;
 mod node_loop;
 mod plugin_upkeep;
+mod policy_events;
 mod resources;
 mod service;
 mod stop;
@@ -304,6 +305,7 @@ impl Agent {
     fn machine(config: &AgentConfig, resources: NodeResources, runtime_version: String) -> Machine {
         let mut machine = Machine::look(&config.node_name, resources, config.node_ip, config.pods);
         machine.runtime_version = runtime_version;
+        machine.secondary_ip = config.network.secondary_node_ip;
         machine.labels = config.labels.clone();
         machine.cloud = config.cloud.clone();
         machine
@@ -346,6 +348,7 @@ impl Agent {
         let settings = configz::render(&self.config);
         let monitor = Monitor::new(self.context.clone(), &self.config.node_name, settings);
         tasks.spawn(monitoring::report_usage(monitor.clone()));
+        tasks.spawn(policy_events::run(self.context.clone()));
         tasks.spawn(background::import(self.context.clone()));
         tasks.spawn(background::rotate_logs(
             self.context.clone(),

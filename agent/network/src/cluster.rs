@@ -227,7 +227,7 @@ fn key_of<V>(item: DiffItem<'_, '_, ObjectName, V>) -> ObjectName {
     }
 }
 
-fn store<K: Ord + Clone, V>(
+pub(crate) fn store<K: Ord + Clone, V>(
     map: &mut OrdMap<K, Arc<V>>,
     key: K,
     parsed: Option<Result<V, serde_json::Error>>,

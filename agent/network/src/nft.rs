@@ -6,6 +6,8 @@ use std::process::Stdio;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
+use crate::family::Family;
+
 /// Bytes of `nft`'s complaint that go into an error. It quotes every line that it rejects.
 const MAX_ERROR_BYTES: usize = 2_000;
 
@@ -36,7 +38,14 @@ pub async fn apply(script: &str) -> io::Result<()> {
     )))
 }
 
-/// Removes a table of the `ip` family. It is no error if there is none.
+/// Removes the tables of this name from the `ip` and `ip6` families. It is no error if there are none.
 pub async fn delete_table(name: &str) -> io::Result<()> {
-    apply(&format!("add table ip {name}\ndelete table ip {name}\n")).await
+    let delete = |family: Family| {
+        let ip = family.keyword();
+        format!("add table {ip} {name}\ndelete table {ip} {name}\n")
+    };
+    apply(&delete(Family::V4)).await?;
+    // A kernel without IPv6 refuses the family, and has no such table.
+    let _ = apply(&delete(Family::V6)).await;
+    Ok(())
 }

@@ -8,16 +8,18 @@ mod netlink;
 pub mod plan;
 
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
+use sha2::{Digest, Sha256};
 
 use crate::nft;
 use netlink::{Netlink, NextHop};
 use plan::Plan;
 
-/// What VXLAN over IPv4 adds to each packet.
-const VXLAN_OVERHEAD: u32 = 50;
+/// What VXLAN adds to each packet.
+const VXLAN_OVERHEAD_IPV4: u32 = 50;
+const VXLAN_OVERHEAD_IPV6: u32 = 70;
 const ETHERNET_MTU: u32 = 1500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +34,8 @@ pub enum Backend {
 #[derive(Debug, Clone)]
 pub struct PodRoutesConfig {
     pub backend: Backend,
-    pub node_ip: Ipv4Addr,
+    /// The node's primary address. The tunnel runs over its family.
+    pub node_ip: IpAddr,
     /// `None`: that of the interface with `node_ip`, less the encapsulation.
     pub mtu: Option<u32>,
     pub bridge: String,
@@ -51,8 +54,11 @@ pub struct PodRoutes {
 }
 
 /// The address of the bridge, which is the pods' default gateway.
-pub fn gateway(subnet: Ipv4Net) -> Ipv4Addr {
-    Ipv4Addr::from(u32::from(subnet.network()) + 1)
+pub fn gateway(subnet: IpNet) -> IpAddr {
+    match subnet {
+        IpNet::V4(subnet) => IpAddr::V4((subnet.network().to_bits() | 1).into()),
+        IpNet::V6(subnet) => IpAddr::V6((subnet.network().to_bits() | 1).into()),
+    }
 }
 
 impl PodRoutes {
@@ -62,7 +68,8 @@ impl PodRoutes {
         let underlay = netlink.mtu_at(config.node_ip).await?;
         let underlay = underlay.filter(|_| !config.node_ip.is_loopback());
         let overhead = match config.backend {
-            Backend::Vxlan => VXLAN_OVERHEAD,
+            Backend::Vxlan if config.node_ip.is_ipv6() => VXLAN_OVERHEAD_IPV6,
+            Backend::Vxlan => VXLAN_OVERHEAD_IPV4,
             Backend::Routes | Backend::Cloud => 0,
         };
         let detected = underlay.unwrap_or(ETHERNET_MTU).saturating_sub(overhead);
@@ -73,27 +80,37 @@ impl PodRoutes {
         })
     }
 
+    pub fn backend(&self) -> Backend {
+        self.config.backend
+    }
+
     /// The MTU of pods' interfaces.
     pub fn mtu(&self) -> u32 {
         self.mtu
     }
 
-    /// Makes the bridge the gateway of `subnet`, and masquerades what leaves the cluster from there. Without a plan, the pod CIDRs that an
+    /// Makes the bridge the gateway of `subnets`, and masquerades what leaves the cluster from there. Without a plan, the pod CIDRs that an
     /// earlier run exempted stay exempt.
-    pub async fn set_local(&self, subnet: Ipv4Net, plan: Option<&Plan>) -> io::Result<()> {
-        let address = Ipv4Net::new_assert(gateway(subnet), subnet.prefix_len());
+    pub async fn set_local(&self, subnets: &[IpNet], plan: Option<&Plan>) -> io::Result<()> {
+        let address = |subnet: &IpNet| IpNet::new_assert(gateway(*subnet), subnet.prefix_len());
+        let addresses: Vec<IpNet> = subnets.iter().map(address).collect();
+        let Some(first) = addresses.first() else {
+            return Ok(());
+        };
         let bridge = self
             .netlink
-            .ensure_bridge(&self.config.bridge, mac(address.addr()))
+            .ensure_bridge(&self.config.bridge, mac(first.addr()))
             .await?;
-        self.netlink.set_only_address(bridge, address).await?;
-        nft::apply(&masquerade::script(&self.config.table, subnet, plan)).await
+        self.netlink.set_addresses(bridge, &addresses).await?;
+        let script = |subnet: &IpNet| masquerade::script(&self.config.table, *subnet, plan);
+        let script: String = subnets.iter().map(script).collect();
+        nft::apply(&script).await
     }
 
     /// Routes each remote pod CIDR to its node, and removes this cluster's other routes. A node that cannot be routed to does not keep the
     /// others from it; the first error is returned.
-    pub async fn set_remote(&self, subnet: Ipv4Net, plan: &Plan) -> io::Result<()> {
-        let tunnel = self.set_tunnel(subnet, plan).await?;
+    pub async fn set_remote(&self, subnets: &[IpNet], plan: &Plan) -> io::Result<()> {
+        let tunnel = self.set_tunnel(subnets, plan).await?;
         let metric = self.config.route_metric;
         let mut stale = self.netlink.routes(metric).await?;
         let mut outcome = Ok(());
@@ -124,7 +141,7 @@ impl PodRoutes {
     }
 
     /// The VXLAN device exists only while there is a remote node, so that a cluster on one machine opens no port.
-    async fn set_tunnel(&self, subnet: Ipv4Net, plan: &Plan) -> io::Result<Option<u32>> {
+    async fn set_tunnel(&self, subnets: &[IpNet], plan: &Plan) -> io::Result<Option<u32>> {
         let PodRoutesConfig {
             tunnel, node_ip, ..
         } = &self.config;
@@ -137,12 +154,18 @@ impl PodRoutes {
             .ensure_vxlan(tunnel, *node_ip, mac(*node_ip), self.mtu)
             .await?;
         // The source of what the host sends or masquerades into the tunnel. Replies to it come back through the tunnel.
-        let source = Ipv4Net::from(subnet.network());
-        self.netlink.add_address(device, source).await?;
+        for subnet in subnets {
+            let source = match subnet {
+                IpNet::V4(_) => subnet.network(),
+                // The first address of an IPv6 subnet is an anycast address.
+                IpNet::V6(_) => gateway(*subnet),
+            };
+            self.netlink.add_address(device, source.into()).await?;
+        }
         Ok(Some(device))
     }
 
-    async fn route(&self, cidr: Ipv4Net, node_ip: Ipv4Addr, tunnel: Option<u32>) -> io::Result<()> {
+    async fn route(&self, cidr: IpNet, node_ip: IpAddr, tunnel: Option<u32>) -> io::Result<()> {
         let hop = match tunnel {
             Some(device) => {
                 let peer = cidr.network();
@@ -170,20 +193,28 @@ impl PodRoutes {
 }
 
 /// Gives the loopback interface this address, or takes it away.
-pub async fn set_loopback_address(address: Ipv4Addr, present: bool) -> io::Result<()> {
+pub async fn set_loopback_address(address: IpAddr, present: bool) -> io::Result<()> {
     /// Loopback has this index in every network namespace.
     const LOOPBACK: u32 = 1;
     let netlink = Netlink::connect()?;
     if present {
         netlink.add_address(LOOPBACK, address.into()).await
     } else {
-        let other = |held: Ipv4Net| held.addr() != address;
+        let other = |held: IpNet| held.addr() != address;
         netlink.retain_addresses(LOOPBACK, other).await
     }
 }
 
 /// A locally administered address that every node derives alike, so that none has to be published.
-fn mac(address: Ipv4Addr) -> [u8; 6] {
-    let [a, b, c, d] = address.octets();
-    [0x02, 0x72, a, b, c, d]
+fn mac(address: IpAddr) -> [u8; 6] {
+    match address {
+        IpAddr::V4(address) => {
+            let [a, b, c, d] = address.octets();
+            [0x02, 0x72, a, b, c, d]
+        }
+        IpAddr::V6(address) => {
+            let digest = Sha256::digest(address.octets());
+            [0x06, digest[0], digest[1], digest[2], digest[3], digest[4]]
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! The Service proxy: keeps one nftables table in step with the cluster's Services, as kube-proxy's nftables mode does. IPv4 only.
+//! The Service proxy: keeps one nftables table for each IP family in step with the cluster's Services, as kube-proxy's nftables mode does.
 //!
 //! `service`, `rules`, `ruleset`, `layout` and `script` are pure and decide what the table contains. `table`, `conntrack` and `health`
 //! do the I/O. `layout` describes the path of a packet.
@@ -7,7 +7,7 @@ mod conntrack;
 mod health;
 mod host;
 mod layout;
-mod netlink;
+pub(crate) mod netlink;
 mod rules;
 mod ruleset;
 mod script;
@@ -17,7 +17,7 @@ mod table;
 mod tests;
 
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -29,6 +29,7 @@ use self::host::Host;
 use self::ruleset::{Ruleset, UdpTargets};
 use self::table::Table;
 use crate::cluster::{Cluster, ClusterWatch};
+use crate::family::Family;
 
 /// How often the table is checked for a flush, and the node's interfaces are read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -39,19 +40,44 @@ const MAX_SERVICES_PER_UPDATE: usize = 1_000;
 
 #[derive(Debug, Clone)]
 pub struct ProxyConfig {
-    /// The name of the table in the `ip` family. The proxy removes whatever else the table contains.
+    /// The name of the tables in the `ip` and `ip6` families. The proxy removes whatever else they contain.
     pub table: String,
     pub node_name: String,
-    pub node_ip: Ipv4Addr,
+    /// The node's primary address, of either family.
+    pub node_ip: IpAddr,
 }
 
 /// Runs until the sender of `cluster` is dropped, and retries failures. Nothing is written before the first snapshot. The rules stay in
 /// force when it ends: [`crate::nft::delete_table`] removes them.
-pub async fn run(config: ProxyConfig, mut cluster: ClusterWatch) {
+pub async fn run(config: ProxyConfig, cluster: ClusterWatch) {
+    let mut waiting = cluster.clone();
+    let ipv6 = async {
+        let needed = |now: &Option<Cluster>| {
+            now.as_ref()
+                .is_some_and(|now| uses_ipv6(now, &config.node_name))
+        };
+        let is_needed = waiting.wait_for(needed).await.is_ok();
+        if is_needed {
+            run_family(config.clone(), Family::V6, waiting).await;
+        }
+    };
+    tokio::join!(run_family(config.clone(), Family::V4, cluster), ipv6);
+}
+
+/// An IPv4 cluster gets no IPv6 table, which the kernel may not even support.
+fn uses_ipv6(cluster: &Cluster, node_name: &str) -> bool {
+    let node = cluster.nodes.get(node_name);
+    let mut services = cluster.services.values();
+    node.is_some_and(|node| node.pod_cidrs.iter().any(|cidr| cidr.addr().is_ipv6()))
+        || services.any(|service| service.cluster_ips.iter().any(IpAddr::is_ipv6))
+}
+
+async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWatch) {
     let (udp_targets, receiver) = watch::channel(UdpTargets::new());
-    let _cleaner = AbortOnDropHandle::new(tokio::spawn(conntrack::run(receiver)));
+    let _cleaner = AbortOnDropHandle::new(tokio::spawn(conntrack::run(family, receiver)));
     let mut proxy = Proxy {
         config,
+        family,
         programmed: None,
         uplink: None,
         next_check: Instant::now(),
@@ -72,7 +98,7 @@ pub async fn run(config: ProxyConfig, mut cluster: ClusterWatch) {
                 matches!(changed, Ok(Err(_)))
             }
             Err(error) => {
-                tracing::warn!(%error, "failed to write the Service rules; retrying");
+                tracing::warn!(family = family.name(), %error, "failed to write the Service rules; retrying");
                 health_checks.report_stale_rules();
                 let retry = Instant::now() + retry_delay;
                 retry_delay = (retry_delay * 2).min(MAX_RETRY_DELAY);
@@ -87,6 +113,7 @@ pub async fn run(config: ProxyConfig, mut cluster: ClusterWatch) {
 
 struct Proxy {
     config: ProxyConfig,
+    family: Family,
     /// What the kernel holds. `None` if that is unknown, which makes the next write a full one.
     programmed: Option<(Ruleset, Table)>,
     uplink: Option<u32>,
@@ -101,7 +128,7 @@ impl Proxy {
             self.check().await?;
             self.next_check = Instant::now() + CHECK_INTERVAL;
         }
-        let host = Host::new(&self.config, cluster, self.uplink);
+        let host = Host::new(&self.config, self.family, cluster, self.uplink);
         self.programmed = match self.update(cluster, &host).await {
             Some(updated) => Some(updated),
             None => Some(self.rewrite(cluster, &host).await?),
@@ -151,7 +178,7 @@ impl Proxy {
         let table = Table::replace(&self.config.table, host, change).await?;
         self.udp_targets.send_replace(ruleset.udp_targets().clone());
         let services = cluster.services.len();
-        tracing::info!(services, elapsed = ?started.elapsed(), "wrote the Service rules");
+        tracing::info!(family = self.family.name(), services, elapsed = ?started.elapsed(), "wrote the Service rules");
         Ok((ruleset, table))
     }
 }

@@ -1,11 +1,12 @@
-//! Keeps the node attached to the pod network: its pod CIDR, the CNI configuration, and the routes to the other nodes.
+//! Keeps the node attached to the pod network: its pod CIDRs, the CNI configuration, and the routes to the other nodes.
 
 use std::io;
 use std::time::Duration;
 
+use agent_network::family::Family;
 use agent_network::pods::plan::{Plan, plan};
-use agent_network::pods::{self, PodRoutes};
-use ipnet::Ipv4Net;
+use agent_network::pods::{self, Backend, PodRoutes};
+use ipnet::IpNet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{LINK_LOCAL_DNS, NodeNetwork, host};
@@ -21,13 +22,17 @@ impl NodeNetwork {
     pub(super) async fn keep_attached(&self) {
         let (mut cluster, mut unsupported) =
             (self.cluster.subscribe(), self.unsupported.subscribe());
+        let backend = self
+            .routes
+            .as_ref()
+            .map_or(Backend::Cloud, PodRoutes::backend);
         let mut reported = Vec::new();
         loop {
             let known = cluster.borrow_and_update().clone();
             let too_old = *unsupported.borrow_and_update();
             let plan = known
                 .as_ref()
-                .map(|known| plan(known, &self.node_name, self.node_ip));
+                .map(|known| plan(known, &self.node_name, self.node_ip, backend));
             let outcome = self.attach(plan.as_ref(), too_old).await;
             let due = Instant::now() + if outcome.is_ok() { RESYNC } else { RETRY };
 
@@ -53,6 +58,8 @@ impl NodeNetwork {
     }
 
     async fn attach(&self, plan: Option<&Plan>, too_old: bool) -> io::Result<()> {
+        let has_ipv6 = |subnets: &[IpNet]| subnets.iter().any(|cidr| cidr.addr().is_ipv6());
+        let assigned = plan.map(|plan| plan.own.clone()).unwrap_or_default();
         let Some(routes) = &self.routes else {
             if self.config.cluster_dns.is_empty() {
                 pods::set_loopback_address(LINK_LOCAL_DNS, true).await?;
@@ -60,24 +67,26 @@ impl NodeNetwork {
             self.publish(Attachment::Ready {
                 dns: LINK_LOCAL_DNS,
             });
-            return host::enable_forwarding().await;
+            return host::enable_forwarding(has_ipv6(&assigned)).await;
         };
-        let assigned = plan.and_then(|plan| plan.own);
-        let subnet = match (self.cni.subnet(), assigned) {
-            (Some(held), Some(assigned)) if held != assigned && self.cni.has_pods() => held,
-            (_, Some(subnet)) | (Some(subnet), None) => subnet,
+        let held = self.cni.subnets();
+        let subnets = match (held.is_empty(), assigned.is_empty()) {
+            (false, false) if held != assigned && self.cni.has_pods() => held,
+            (_, false) => assigned.clone(),
+            (false, true) => held,
             // No server allocates one yet. This is the range that the agent of the servers' release chose.
-            (None, None) if too_old => self.names.self_assigned_subnet()?,
-            (None, None) => return Ok(()),
+            (true, true) if too_old => vec![IpNet::V4(self.names.self_assigned_subnet()?)],
+            (true, true) => return Ok(()),
         };
-        if let Err(error) = self.attach_local(routes, subnet, plan).await {
+        if let Err(error) = self.attach_local(routes, &subnets, plan).await {
             if self.attachment.borrow().dns_address().is_none() {
                 self.publish(Attachment::Waiting(error.to_string()));
             }
             return Err(error);
         }
-        let dns = pods::gateway(subnet);
-        if let Some(assigned) = assigned.filter(|assigned| *assigned != subnet) {
+        let dns = pods::gateway(subnets[0]);
+        if !assigned.is_empty() && assigned != subnets {
+            let (assigned, subnet) = (cni::joined(&assigned), cni::joined(&subnets));
             let reason = format!(
                 "the node's pod CIDR is {assigned}, but pods still have addresses in {subnet}; drain the node"
             );
@@ -88,10 +97,10 @@ impl NodeNetwork {
             return Err(io::Error::other(reason));
         }
         let remote = match plan {
-            Some(plan) => routes.set_remote(subnet, plan).await,
+            Some(plan) => routes.set_remote(&subnets, plan).await,
             None => Ok(()),
         };
-        let forwarding = host::enable_forwarding().await;
+        let forwarding = host::enable_forwarding(has_ipv6(&subnets)).await;
         self.publish(Attachment::Ready { dns });
         remote.and(forwarding)
     }
@@ -99,20 +108,26 @@ impl NodeNetwork {
     async fn attach_local(
         &self,
         routes: &PodRoutes,
-        subnet: Ipv4Net,
+        subnets: &[IpNet],
         plan: Option<&Plan>,
     ) -> io::Result<()> {
-        routes.set_local(subnet, plan).await?;
-        self.cni.configure(&self.names, subnet, routes.mtu())?;
-        let names = self.names.clone();
+        routes.set_local(subnets, plan).await?;
+        self.cni.configure(&self.names, subnets, routes.mtu())?;
+        let (names, subnets) = (self.names.clone(), subnets.to_vec());
         let iptables = tokio::task::spawn_blocking(move || {
             cni::iptables::remove_pod_masquerading(&names);
-            cni::iptables::allow_forwarding(&names);
+            for subnet in subnets {
+                cni::iptables::allow_forwarding(&names, Family::of(subnet.addr()));
+            }
         });
         iptables.await.map_err(io::Error::other)
     }
 
     fn publish(&self, attachment: Attachment) {
+        if let Some(policies) = &self.policies {
+            let serves_dns = self.config.cluster_dns.is_empty();
+            policies.set_dns(attachment.dns_address().filter(|_| serves_dns));
+        }
         self.attachment.send_if_modified(|held| {
             let changed = *held != attachment;
             *held = attachment;

@@ -5,17 +5,17 @@ mod names;
 
 use std::fs;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 use serde_json::json;
 
 pub use names::Names;
 
 const CONFIG_FILE: &str = "10-reckon.conflist";
 
-/// The directory with the configuration (`conf/`), the node's pod CIDR (`subnet`) and the addresses in use (`addresses/`).
+/// The directory with the configuration (`conf/`), the node's pod CIDRs (`subnet`) and the addresses in use (`addresses/`).
 #[derive(Debug, Clone)]
 pub struct CniDir(PathBuf);
 
@@ -23,7 +23,7 @@ impl CniDir {
     pub fn open(path: &Path) -> io::Result<Self> {
         let dir = Self(path.to_owned());
         fs::create_dir_all(dir.config_dir())?;
-        if dir.subnet().is_none() {
+        if dir.subnets().is_empty() {
             // The last release left the configuration behind when it gave up its subnet.
             dir.forget();
         }
@@ -34,10 +34,10 @@ impl CniDir {
         self.0.join("conf")
     }
 
-    /// The pod CIDR that was last configured.
-    pub fn subnet(&self) -> Option<Ipv4Net> {
-        let text = fs::read_to_string(self.0.join("subnet")).ok()?;
-        text.trim().parse().ok()
+    /// The pod CIDRs that were last configured.
+    pub fn subnets(&self) -> Vec<IpNet> {
+        let text = fs::read_to_string(self.0.join("subnet")).unwrap_or_default();
+        text.trim().split(',').flat_map(str::parse).collect()
     }
 
     /// Whether any sandbox holds an address. host-local keeps one file for each, named after it.
@@ -45,15 +45,15 @@ impl CniDir {
         let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
         entries(self.0.join("addresses"))
             .flat_map(|network| entries(network.path()))
-            .any(|file| {
-                file.file_name()
-                    .to_string_lossy()
-                    .parse::<Ipv4Addr>()
-                    .is_ok()
-            })
+            .any(|file| file.file_name().to_string_lossy().parse::<IpAddr>().is_ok())
     }
 
-    pub fn configure(&self, names: &Names, subnet: Ipv4Net, mtu: u32) -> io::Result<()> {
+    pub fn configure(&self, names: &Names, subnets: &[IpNet], mtu: u32) -> io::Result<()> {
+        let ranges = Vec::from_iter(subnets.iter().map(|subnet| json!([{"subnet": subnet}])));
+        let routes = Vec::from_iter(subnets.iter().map(|subnet| match subnet {
+            IpNet::V4(_) => json!({"dst": "0.0.0.0/0"}),
+            IpNet::V6(_) => json!({"dst": "::/0"}),
+        }));
         let list = json!({
             "cniVersion": "0.4.0",
             "name": names.network(),
@@ -69,14 +69,14 @@ impl CniDir {
                     "ipam": {
                         "type": "host-local",
                         "dataDir": self.0.join("addresses"),
-                        "ranges": [[{"subnet": subnet}]],
-                        "routes": [{"dst": "0.0.0.0/0"}],
+                        "ranges": ranges,
+                        "routes": routes,
                     },
                 },
                 {"type": "portmap", "capabilities": {"portMappings": true}},
             ],
         });
-        self.replace(&self.0.join("subnet"), &subnet.to_string())?;
+        self.replace(&self.0.join("subnet"), &joined(subnets))?;
         self.replace(&self.config_dir().join(CONFIG_FILE), &format!("{list:#}"))
     }
 
@@ -91,13 +91,18 @@ impl CniDir {
         fs::rename(fresh, file)
     }
 
-    /// Gives up the pod CIDR. The sandboxes must be gone.
+    /// Gives up the pod CIDRs. The sandboxes must be gone.
     pub fn forget(&self) {
         // Any of them may not exist.
         let _ = fs::remove_file(self.config_dir().join(CONFIG_FILE));
         let _ = fs::remove_dir_all(self.0.join("addresses"));
         let _ = fs::remove_file(self.0.join("subnet"));
     }
+}
+
+/// Separated by commas.
+pub fn joined(subnets: &[IpNet]) -> String {
+    Vec::from_iter(subnets.iter().map(IpNet::to_string)).join(",")
 }
 
 #[cfg(test)]
@@ -107,18 +112,25 @@ mod tests {
     #[test]
     fn the_subnet_is_kept_until_it_is_forgotten() {
         let folder = tempfile::tempdir().unwrap();
-        let (names, subnet) = (Names::derive("c", "a"), "10.200.1.0/24".parse().unwrap());
+        let names = Names::derive("c", "a");
+        let subnets =
+            ["10.200.1.0/24", "fd00:0:0:1::/64"].map(|cidr| cidr.parse::<IpNet>().unwrap());
         let dir = CniDir::open(folder.path()).unwrap();
-        assert_eq!(dir.subnet(), None);
-        dir.configure(&names, subnet, 1450).unwrap();
+        assert!(dir.subnets().is_empty());
+        dir.configure(&names, &subnets, 1450).unwrap();
 
         let dir = CniDir::open(folder.path()).unwrap();
-        assert_eq!(dir.subnet(), Some(subnet));
+        assert_eq!(dir.subnets(), subnets);
         let config = dir.config_dir().join(CONFIG_FILE);
         let list: serde_json::Value = serde_json::from_slice(&fs::read(&config).unwrap()).unwrap();
+        let ipam = &list["plugins"][0]["ipam"];
         assert_eq!(
-            list["plugins"][0]["ipam"]["ranges"][0][0]["subnet"],
-            "10.200.1.0/24"
+            ipam["ranges"],
+            json!([[{"subnet": "10.200.1.0/24"}], [{"subnet": "fd00:0:0:1::/64"}]])
+        );
+        assert_eq!(
+            ipam["routes"],
+            json!([{"dst": "0.0.0.0/0"}, {"dst": "::/0"}])
         );
 
         let addresses = folder.path().join("addresses").join(names.network());
@@ -130,8 +142,8 @@ mod tests {
 
         dir.forget();
         assert_eq!(
-            (dir.subnet(), dir.has_pods(), config.exists()),
-            (None, false, false)
+            (dir.subnets().len(), dir.has_pods(), config.exists()),
+            (0, false, false)
         );
     }
 }

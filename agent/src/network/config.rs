@@ -26,6 +26,10 @@ pub struct NetworkConfig {
     /// The pods' MTU. `None`: that of the interface with the node's address, less the encapsulation.
     pub mtu: Option<u32>,
     pub service_proxy: bool,
+    /// Off: NetworkPolicies are left to another program.
+    pub network_policy: bool,
+    /// A dual-stack node's IPv6 address. Its primary address is then IPv4.
+    pub secondary_node_ip: Option<IpAddr>,
     /// The name servers of `ClusterFirst` pods. Empty: the agent's own server.
     pub cluster_dns: Vec<IpAddr>,
     pub cluster_domain: String,
@@ -39,6 +43,8 @@ impl Default for NetworkConfig {
             mode: PodNetworkMode::default(),
             mtu: None,
             service_proxy: true,
+            network_policy: true,
+            secondary_node_ip: None,
             cluster_dns: Vec::new(),
             cluster_domain: "cluster.local".to_owned(),
             resolv_conf: None,

@@ -1,15 +1,18 @@
-//! What a pod's worker needs from the node's network: whether a sandbox can start, its resolver configuration, and the Services'
+//! What a pod's worker needs from the node's network: whether a sandbox or a container can start, its resolver configuration, and the Services'
 //! environment variables.
 
 use std::net::{IpAddr, Ipv4Addr};
 
 use agent_dns::pod_resolver::{PodDns, resolv_conf};
 use agent_dns::{HostResolver, service_env};
-use agent_network::cluster::{Cluster, ClusterWatch};
+use agent_network::cluster::{Cluster, ClusterWatch, ObjectName};
+use agent_network::policy::{Enforcement, Policies, Sandbox};
 use k8s_cri::v1 as cri;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 use types::pod::Pod;
 
+use crate::admission::is_static;
 use crate::network::config::NetworkConfig;
 
 /// Whether the node can give a pod an address. `dns` is where the agent's DNS server listens.
@@ -17,17 +20,17 @@ use crate::network::config::NetworkConfig;
 pub(crate) enum Attachment {
     Waiting(String),
     Ready {
-        dns: Ipv4Addr,
+        dns: IpAddr,
     },
     /// The pods that run are served, but no new one may start.
     Draining {
-        dns: Ipv4Addr,
+        dns: IpAddr,
         reason: String,
     },
 }
 
 impl Attachment {
-    pub fn dns_address(&self) -> Option<Ipv4Addr> {
+    pub fn dns_address(&self) -> Option<IpAddr> {
         match self {
             Self::Waiting(_) => None,
             Self::Ready { dns } | Self::Draining { dns, .. } => Some(*dns),
@@ -42,6 +45,7 @@ pub struct PodNetwork {
     /// The server is of a release that sends no Services. Pods then start without them, as they did in that release.
     unsupported: watch::Receiver<bool>,
     attachment: watch::Receiver<Attachment>,
+    policies: Option<Policies>,
 }
 
 /// A ready network of a cluster without Services, on a host without name servers.
@@ -51,7 +55,7 @@ impl Default for PodNetwork {
             resolv_conf: Some("/dev/null".into()),
             ..NetworkConfig::default()
         };
-        let dns = Ipv4Addr::LOCALHOST;
+        let dns = IpAddr::V4(Ipv4Addr::LOCALHOST);
         Self::connected(
             config,
             watch::channel(Some(Cluster::default())).1,
@@ -73,6 +77,53 @@ impl PodNetwork {
             cluster,
             unsupported,
             attachment,
+            policies: None,
+        }
+    }
+
+    pub(crate) fn with_policies(self, policies: Option<Policies>) -> Self {
+        Self { policies, ..self }
+    }
+
+    /// Waits briefly until the pod's NetworkPolicies are in force for `ips`, which is empty before its sandbox is created. `Err` says
+    /// what the pod must wait for.
+    pub async fn admit(&self, pod: &Pod, ips: &[String]) -> Result<(), String> {
+        let Some(policies) = self.policies.as_ref().filter(|_| !pod.spec.host_network) else {
+            return Ok(());
+        };
+        let sandbox = Sandbox {
+            uid: pod.metadata.uid.clone(),
+            addresses: ips.iter().filter_map(|ip| ip.parse().ok()).collect(),
+            is_static: is_static(pod),
+        };
+        let name = ObjectName::new(&pod.metadata.namespace, &pod.metadata.name);
+        policies.admit(name, sandbox).await
+    }
+
+    /// `None` if the agent leaves NetworkPolicies to another program.
+    pub fn enforcement(&self) -> Option<watch::Receiver<Enforcement>> {
+        self.policies.as_ref().map(Policies::enforcement)
+    }
+
+    /// The node's addresses, given its primary one.
+    pub fn host_ips(&self, primary: &str) -> Vec<String> {
+        let secondary = self.config.secondary_node_ip.map(|ip| ip.to_string());
+        std::iter::once(primary.to_owned())
+            .chain(secondary)
+            .collect()
+    }
+
+    /// Adds a dual-stack node's second address to a pod's status: to `hostIPs`, and on the host's network to `podIPs`.
+    pub fn add_secondary_ip(&self, pod: &Pod, status: &mut Value) {
+        let Some(ip) = self.config.secondary_node_ip else {
+            return;
+        };
+        for (list, applies) in [("hostIPs", true), ("podIPs", pod.spec.host_network)] {
+            if let Some(Value::Array(ips)) = status.get_mut(list).filter(|_| applies)
+                && ips.len() == 1
+            {
+                ips.push(json!({"ip": ip}));
+            }
         }
     }
 
@@ -82,7 +133,8 @@ impl PodNetwork {
 
     /// `Err` says what the pod's sandbox and containers must wait for.
     pub fn ready(&self, pod: &Pod) -> Result<(), String> {
-        if self.cluster.borrow().is_none() && !*self.unsupported.borrow() {
+        // A static pod starts without a server.
+        if self.cluster.borrow().is_none() && !*self.unsupported.borrow() && !is_static(pod) {
             return Err("the node has not received the cluster's Services yet".to_owned());
         }
         let needs_dns = pod.spec.dns_policy == "ClusterFirstWithHostNet";
@@ -127,7 +179,7 @@ impl PodNetwork {
             return self.config.cluster_dns.clone();
         }
         let own = self.attachment.borrow().dns_address();
-        own.into_iter().map(IpAddr::from).collect()
+        own.into_iter().collect()
     }
 
     /// `KUBERNETES_SERVICE_HOST` and the like. A container's own variables override them, and may refer to them.
@@ -141,11 +193,28 @@ impl PodNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+
+    #[test]
+    fn a_dual_stack_node_adds_its_second_address() {
+        let mut network = PodNetwork::default();
+        network.config.secondary_node_ip = "2001:db8::1".parse().ok();
+        let both = json!([{"ip": "192.0.2.1"}, {"ip": "2001:db8::1"}]);
+        for (host_network, ip, expected) in [
+            (true, "192.0.2.1", both.clone()),
+            (false, "10.44.0.2", json!([{"ip": "10.44.0.2"}])),
+        ] {
+            let mut pod = Pod::default();
+            pod.spec.host_network = host_network;
+            let mut status = json!({"hostIPs": [{"ip": "192.0.2.1"}], "podIPs": [{"ip": ip}]});
+            network.add_secondary_ip(&pod, &mut status);
+            assert_eq!(status, json!({"hostIPs": both, "podIPs": expected}));
+        }
+        assert_eq!(network.host_ips("192.0.2.1"), ["192.0.2.1", "2001:db8::1"]);
+    }
 
     #[test]
     fn a_pod_waits_for_what_it_needs() {
-        let dns = Ipv4Addr::new(10, 44, 0, 1);
+        let dns = IpAddr::from([10, 44, 0, 1]);
         let waiting = Attachment::Waiting("no CIDR".into());
         let ready = Attachment::Ready { dns };
         let reason = "drain".to_owned();

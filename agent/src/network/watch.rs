@@ -1,4 +1,4 @@
-//! Keeps the node's copy of the cluster's Services, EndpointSlices and Nodes up to date.
+//! Keeps the node's copy of the cluster's Services, EndpointSlices, Nodes and NetworkPolicies up to date.
 //!
 //! The watch follows the session: it is opened on the session's server, and again with each new session. The last complete version stays
 //! published meanwhile.
@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_network::cluster::{Cluster, ObjectName};
+use agent_network::policy::{Policies, PolicyObjects};
 use futures::TryStreamExt;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -23,6 +24,8 @@ pub(super) struct Watcher {
     pub cluster: watch::Sender<Option<Cluster>>,
     /// Set while the session's server is of a release without `WatchCluster`.
     pub unsupported: watch::Sender<bool>,
+    /// `None` if the agent leaves NetworkPolicies to another program.
+    pub policies: Option<Policies>,
 }
 
 enum Ended {
@@ -62,6 +65,9 @@ impl Watcher {
                         "the server is too old to send Services and Nodes; routes, Service rules and DNS records are not updated until it is upgraded"
                     );
                     self.unsupported.send_replace(true);
+                    if let Some(policies) = &self.policies {
+                        policies.set_server_too_old();
+                    }
                     // An upgrade restarts the server, which opens a new session.
                     return std::future::pending().await;
                 }
@@ -77,27 +83,45 @@ impl Watcher {
             node_name: self.node_name.clone(),
             min_revision: *revision,
             cluster_id: session.cluster_id.clone(),
-            network_policies: false,
+            network_policies: self.policies.is_some(),
         };
         let Some(mut updates) = self.dialer.watch_cluster(request).await? else {
             return Ok(Ended::Unsupported);
         };
-        let mut cluster = Cluster::default();
+        let (mut cluster, mut policy_objects) = (Cluster::default(), PolicyObjects::default());
+        // Each is published only if it has changed. A snapshot replaces both, even if it is empty.
+        let (mut cluster_changed, mut policies_changed) = (true, true);
         while let Some(update) = updates.try_next().await? {
             for object in update.objects {
                 let name = ObjectName::new(&object.namespace, &object.name);
-                if let Err(error) = cluster.set(&object.resource, name, object.json.as_deref()) {
+                let stored = if PolicyObjects::holds(&object.resource) {
+                    policies_changed = true;
+                    policy_objects.set(&object.resource, name, object.json.as_deref())
+                } else {
+                    cluster_changed = true;
+                    cluster.set(&object.resource, name, object.json.as_deref())
+                };
+                if let Err(error) = stored {
                     let (resource, namespace, name) =
                         (object.resource, object.namespace, object.name);
                     tracing::warn!(resource, namespace, name, %error, "failed to parse an object; ignoring it");
                 }
             }
-            if update.synced {
-                *revision = update.revision;
-                self.cluster.send_replace(Some(cluster.clone()));
-                self.unsupported
-                    .send_if_modified(|unsupported| std::mem::replace(unsupported, false));
+            if !update.synced || update.partial {
+                continue;
             }
+            *revision = update.revision;
+            if std::mem::take(&mut cluster_changed) {
+                self.cluster.send_replace(Some(cluster.clone()));
+            }
+            self.unsupported
+                .send_if_modified(|unsupported| std::mem::replace(unsupported, false));
+            match &self.policies {
+                Some(policies) if !update.network_policies => policies.set_server_too_old(),
+                Some(policies) if policies_changed => policies.set_objects(policy_objects.clone()),
+                _ => {}
+            }
+            policies_changed = false;
         }
         Ok(Ended::Closed)
     }

@@ -13,7 +13,6 @@ mod security;
 
 pub use cloud::Provider;
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -78,9 +77,9 @@ pub struct Args {
     /// An identifier that distinguishes this cluster from others on this machine [default: a digest of the CA's public key]
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// The node's IP address [default: the address that this machine uses to reach other machines]
-    #[arg(long, value_name = "ADDRESS")]
-    node_ip: Option<IpAddr>,
+    /// The node's IP address, or an IPv4 and an IPv6 address [default: the IPv4 address that this machine uses to reach other machines]
+    #[arg(long, value_name = "ADDRESS[,ADDRESS]", value_parser = network::node_ips)]
+    node_ip: Option<network::NodeIps>,
     /// The maximum number of pods on the node
     #[arg(long, value_name = "N", default_value_t = 110)]
     max_pods: u32,
@@ -176,6 +175,7 @@ async fn real(args: Args) -> Result<ExitCode> {
                 )
             })?,
     };
+    let node_ip = args.node_ip.map(|ips| ips.primary);
     let config = AgentConfig {
         node_name: node.name,
         cluster,
@@ -183,13 +183,13 @@ async fn real(args: Args) -> Result<ExitCode> {
         data_dir: args.data_dir,
         root_dir: args.plugins.root_dir,
         servers: node.servers,
-        node_ip: args.node_ip,
+        node_ip,
         pods: args.max_pods,
         resources,
         labels: args.label,
         cloud: args
             .cloud
-            .to_config(args.node_ip, args.network.uses_cloud_routes()),
+            .to_config(node_ip, args.network.uses_cloud_routes()),
         node: node_config,
         // Agents of one cluster must not move in step.
         seed: u64::from(std::process::id()),
@@ -197,7 +197,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         stop_grace: STOP_GRACE,
         registries_dir: args.registries,
         logs: args.logs.into_config(),
-        network: args.network.into_config(),
+        network: args.network.into_config(args.node_ip),
         security: args.security.into_config(),
     };
     let shutdown = async move {

@@ -44,6 +44,7 @@ mod logs;
 mod machine;
 mod members;
 mod monitoring;
+mod network_policy;
 mod networked;
 mod no_majority;
 mod node_benchmark;

@@ -5,6 +5,7 @@
 mod bench;
 mod forwarding;
 mod harness;
+mod ipv6;
 mod objects;
 mod serving;
 mod upstream;

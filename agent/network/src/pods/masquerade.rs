@@ -1,26 +1,34 @@
 //! The nftables rules that give traffic from this node's pods the node's address, unless it goes to another pod.
 
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 
 use super::plan::Plan;
+use crate::family::Family;
 
-/// Without a plan, the set of pod CIDRs keeps its elements.
-pub(super) fn script(table: &str, subnet: Ipv4Net, plan: Option<&Plan>) -> String {
+/// For the table of the subnet's family. Without a plan, the set of pod CIDRs keeps its elements.
+pub(super) fn script(table: &str, subnet: IpNet, plan: Option<&Plan>) -> String {
+    let family = Family::of(subnet.addr());
+    let (ip, address) = (family.keyword(), family.address_type());
+    let multicast = match family {
+        Family::V4 => "224.0.0.0/4",
+        Family::V6 => "ff00::/8",
+    };
     let mut script = format!(
-        "add table ip {table}\n\
-         add set ip {table} pod-cidrs {{ type ipv4_addr; flags interval; }}\n\
-         add chain ip {table} postrouting {{ type nat hook postrouting priority 100; }}\n\
-         flush chain ip {table} postrouting\n\
-         add rule ip {table} postrouting ip saddr {subnet} ip daddr != {subnet} ip daddr != 224.0.0.0/4 \
-         ip daddr != @pod-cidrs masquerade fully-random\n"
+        "add table {ip} {table}\n\
+         add set {ip} {table} pod-cidrs {{ type {address}; flags interval; }}\n\
+         add chain {ip} {table} postrouting {{ type nat hook postrouting priority 100; }}\n\
+         flush chain {ip} {table} postrouting\n\
+         add rule {ip} {table} postrouting {ip} saddr {subnet} {ip} daddr != {subnet} {ip} daddr != {multicast} \
+         {ip} daddr != @pod-cidrs masquerade fully-random\n"
     );
     if let Some(plan) = plan {
-        script += &format!("flush set ip {table} pod-cidrs\n");
+        script += &format!("flush set {ip} {table} pod-cidrs\n");
         let cidrs = plan.remote.keys().chain(&plan.local);
-        let cidrs: Vec<String> = cidrs.map(Ipv4Net::to_string).collect();
+        let cidrs = cidrs.filter(|cidr| family.has(cidr.addr()));
+        let cidrs: Vec<String> = cidrs.map(IpNet::to_string).collect();
         if !cidrs.is_empty() {
             let cidrs = cidrs.join(", ");
-            script += &format!("add element ip {table} pod-cidrs {{ {cidrs} }}\n");
+            script += &format!("add element {ip} {table} pod-cidrs {{ {cidrs} }}\n");
         }
     }
     script

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use futures::TryStreamExt;
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 use nix::errno::Errno;
 use rtnetlink::packet_route::AddressFamily;
-use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage};
+use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
 use rtnetlink::packet_route::link::{LinkAttribute, LinkMessage};
 use rtnetlink::packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage,
@@ -24,8 +24,8 @@ const VXLAN_ID: u32 = 114;
 const ROUTE_PROTOCOL: u8 = 114;
 
 pub(super) enum NextHop {
-    Gateway(Ipv4Addr),
-    OnLink { device: u32, peer: Ipv4Addr },
+    Gateway(IpAddr),
+    OnLink { device: u32, peer: IpAddr },
 }
 
 pub(super) struct Netlink {
@@ -97,7 +97,7 @@ impl Netlink {
     pub async fn ensure_vxlan(
         &self,
         name: &str,
-        local: Ipv4Addr,
+        local: IpAddr,
         mac: [u8; 6],
         mtu: u32,
     ) -> io::Result<u32> {
@@ -108,9 +108,12 @@ impl Netlink {
                 self.delete_link(name).await?;
                 let vxlan = LinkVxlan::new(name, VXLAN_ID)
                     .port(VXLAN_PORT)
-                    .local(local)
                     .learning(false)
                     .address(mac.to_vec());
+                let vxlan = match local {
+                    IpAddr::V4(local) => vxlan.local(local),
+                    IpAddr::V6(local) => vxlan.local6(local),
+                };
                 self.create_link(name, vxlan.build()).await?
             }
         };
@@ -119,22 +122,23 @@ impl Netlink {
         Ok(index)
     }
 
-    async fn addresses(&self) -> io::Result<Vec<(Ipv4Net, AddressMessage)>> {
+    async fn addresses(&self) -> io::Result<Vec<(IpNet, AddressMessage)>> {
         let all = self.handle.address().get().execute();
         let all: Vec<AddressMessage> = all.try_collect().await.map_err(to_io)?;
-        let ipv4 = all.into_iter().filter_map(|message| {
+        let parsed = all.into_iter().filter_map(|message| {
             let address = message.attributes.iter().find_map(|found| match found {
-                AddressAttribute::Local(IpAddr::V4(address)) => Some(*address),
+                AddressAttribute::Local(address @ IpAddr::V4(_))
+                | AddressAttribute::Address(address @ IpAddr::V6(_)) => Some(*address),
                 _ => None,
             })?;
-            let address = Ipv4Net::new(address, message.header.prefix_len).ok()?;
+            let address = IpNet::new(address, message.header.prefix_len).ok()?;
             Some((address, message))
         });
-        Ok(ipv4.collect())
+        Ok(parsed.collect())
     }
 
     /// The MTU of the interface that has this address.
-    pub async fn mtu_at(&self, address: Ipv4Addr) -> io::Result<Option<u32>> {
+    pub async fn mtu_at(&self, address: IpAddr) -> io::Result<Option<u32>> {
         let mut addresses = self.addresses().await?.into_iter();
         let Some((_, found)) = addresses.find(|(held, _)| held.addr() == address) else {
             return Ok(None);
@@ -148,16 +152,20 @@ impl Netlink {
         }))
     }
 
-    pub async fn add_address(&self, link: u32, address: Ipv4Net) -> io::Result<()> {
-        let (ip, prefix) = (address.addr().into(), address.prefix_len());
-        let request = self.handle.address().add(link, ip, prefix).replace();
+    pub async fn add_address(&self, link: u32, address: IpNet) -> io::Result<()> {
+        let (ip, prefix) = (address.addr(), address.prefix_len());
+        let mut request = self.handle.address().add(link, ip, prefix).replace();
+        if ip.is_ipv6() {
+            // The address is usable at once, also on a bridge that has no port yet.
+            request.message_mut().header.flags = AddressHeaderFlags::Nodad;
+        }
         request.execute().await.map_err(to_io)
     }
 
     pub async fn retain_addresses(
         &self,
         link: u32,
-        keep: impl Fn(Ipv4Net) -> bool,
+        keep: impl Fn(IpNet) -> bool,
     ) -> io::Result<()> {
         for (address, message) in self.addresses().await? {
             if message.header.index == link && !keep(address) {
@@ -168,34 +176,50 @@ impl Netlink {
         Ok(())
     }
 
-    pub async fn set_only_address(&self, link: u32, address: Ipv4Net) -> io::Result<()> {
-        self.retain_addresses(link, |held| held == address).await?;
-        self.add_address(link, address).await
+    /// Removes all others but the link-local one, which IPv6 needs.
+    pub async fn set_addresses(&self, link: u32, addresses: &[IpNet]) -> io::Result<()> {
+        let keep = |held: IpNet| {
+            addresses.contains(&held)
+                || matches!(held.addr(), IpAddr::V6(held) if held.is_unicast_link_local())
+        };
+        self.retain_addresses(link, keep).await?;
+        for address in addresses {
+            self.add_address(link, *address).await.map_err(|error| {
+                let message = format!("failed to give the bridge the address {address}: {error}");
+                io::Error::new(error.kind(), message)
+            })?;
+        }
+        Ok(())
     }
 
     /// Frames for the next hop `peer` go to `mac`, and those for `mac` are sent to `host`.
     pub async fn set_vxlan_peer(
         &self,
         device: u32,
-        peer: Ipv4Addr,
+        peer: IpAddr,
         mac: [u8; 6],
-        host: Ipv4Addr,
+        host: IpAddr,
     ) -> io::Result<()> {
         let neighbours = self.handle.neighbours();
-        let forwarding = neighbours.add_bridge(device, &mac).destination(host.into());
+        let forwarding = neighbours.add_bridge(device, &mac).destination(host);
         let forwarding = forwarding.flags(NeighbourFlags::Own).replace();
         forwarding.execute().await.map_err(to_io)?;
-        let arp = neighbours.add(device, peer.into()).link_layer_address(&mac);
+        let arp = neighbours.add(device, peer).link_layer_address(&mac);
         arp.replace().execute().await.map_err(to_io)
     }
 
-    /// Removes the device's ARP and forwarding entries for other addresses than these.
-    pub async fn retain_neighbours(&self, device: u32, keep: BTreeSet<Ipv4Addr>) -> io::Result<()> {
-        for family in [AddressFamily::Inet, AddressFamily::Bridge] {
+    /// Removes the device's neighbour and forwarding entries for other addresses than these.
+    pub async fn retain_neighbours(&self, device: u32, keep: BTreeSet<IpAddr>) -> io::Result<()> {
+        for family in [
+            AddressFamily::Inet,
+            AddressFamily::Inet6,
+            AddressFamily::Bridge,
+        ] {
             let entries = self.handle.neighbours().get().set_address_family(family);
             let entries: Vec<_> = entries.execute().try_collect().await.map_err(to_io)?;
             for entry in entries {
-                let stale = destination(&entry).is_some_and(|address| !keep.contains(&address));
+                let stale = destination(&entry)
+                    .is_some_and(|address| !address.is_multicast() && !keep.contains(&address));
                 if entry.header.ifindex == device && stale {
                     let deletion = self.handle.neighbours().del(entry);
                     deletion.execute().await.map_err(to_io)?;
@@ -206,9 +230,23 @@ impl Netlink {
     }
 
     /// Our routes with this metric, by destination.
-    pub async fn routes(&self, metric: u32) -> io::Result<BTreeMap<Ipv4Net, RouteMessage>> {
-        let all = RouteMessageBuilder::<Ipv4Addr>::new().build();
-        let mut all = self.handle.route().get(all).execute();
+    pub async fn routes(&self, metric: u32) -> io::Result<BTreeMap<IpNet, RouteMessage>> {
+        let mut ours = self
+            .routes_of(RouteMessageBuilder::<Ipv4Addr>::new().build(), metric)
+            .await?;
+        ours.extend(
+            self.routes_of(RouteMessageBuilder::<Ipv6Addr>::new().build(), metric)
+                .await?,
+        );
+        Ok(ours)
+    }
+
+    async fn routes_of(
+        &self,
+        family: RouteMessage,
+        metric: u32,
+    ) -> io::Result<BTreeMap<IpNet, RouteMessage>> {
+        let mut all = self.handle.route().get(family).execute();
         let mut ours = BTreeMap::new();
         while let Some(route) = all.try_next().await.map_err(to_io)? {
             if route.header.protocol != RouteProtocol::from(ROUTE_PROTOCOL)
@@ -216,28 +254,35 @@ impl Netlink {
             {
                 continue;
             }
-            let destination = route.attributes.iter().find_map(|found| match found {
+            let network = route.attributes.iter().find_map(|found| match found {
                 RouteAttribute::Destination(RouteAddress::Inet(network)) => {
-                    Ipv4Net::new(*network, route.header.destination_prefix_length).ok()
+                    Some(IpAddr::V4(*network))
+                }
+                RouteAttribute::Destination(RouteAddress::Inet6(network)) => {
+                    Some(IpAddr::V6(*network))
                 }
                 _ => None,
             });
+            let prefix = route.header.destination_prefix_length;
+            let destination = network.and_then(|network| IpNet::new(network, prefix).ok());
             ours.extend(destination.map(|destination| (destination, route)));
         }
         Ok(ours)
     }
 
-    pub async fn replace_route(&self, to: Ipv4Net, hop: NextHop, metric: u32) -> io::Result<()> {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new()
+    pub async fn replace_route(&self, to: IpNet, hop: NextHop, metric: u32) -> io::Result<()> {
+        let route = RouteMessageBuilder::<IpAddr>::new()
             .destination_prefix(to.network(), to.prefix_len())
+            .map_err(io::Error::other)?
             .protocol(RouteProtocol::from(ROUTE_PROTOCOL))
             .priority(metric);
         let route = match hop {
             NextHop::Gateway(host) => route.gateway(host),
             NextHop::OnLink { device, peer } => {
-                route.gateway(peer).output_interface(device).onlink()
+                route.output_interface(device).onlink().gateway(peer)
             }
         };
+        let route = route.map_err(io::Error::other)?;
         let request = self.handle.route().add(route.build()).replace();
         request.execute().await.map_err(to_io)
     }
@@ -252,14 +297,19 @@ impl Netlink {
     }
 }
 
-fn destination(entry: &NeighbourMessage) -> Option<Ipv4Addr> {
+fn destination(entry: &NeighbourMessage) -> Option<IpAddr> {
     entry.attributes.iter().find_map(|found| match found {
-        NeighbourAttribute::Destination(NeighbourAddress::Inet(address)) => Some(*address),
+        NeighbourAttribute::Destination(NeighbourAddress::Inet(address)) => {
+            Some(IpAddr::V4(*address))
+        }
+        NeighbourAttribute::Destination(NeighbourAddress::Inet6(address)) => {
+            Some(IpAddr::V6(*address))
+        }
         // A forwarding entry is of the bridge family, whose addresses are not decoded.
         NeighbourAttribute::Destination(NeighbourAddress::Other(bytes)) => {
-            <[u8; 4]>::try_from(bytes.as_slice())
-                .ok()
-                .map(Ipv4Addr::from)
+            let ipv4 = <[u8; 4]>::try_from(bytes.as_slice()).map(IpAddr::from);
+            let ipv6 = <[u8; 16]>::try_from(bytes.as_slice()).map(IpAddr::from);
+            ipv4.or(ipv6).ok()
         }
         _ => None,
     })

@@ -1,42 +1,58 @@
 //! Which pod CIDR is routed to which node: a pure function of the Nodes.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
-use ipnet::{IpNet, Ipv4Net};
+use ipnet::IpNet;
 
+use super::Backend;
 use crate::cluster::{Cluster, Node};
+use crate::family::Family;
 
 /// A shorter prefix would take a large part of the host's traffic; a longer one has no room for a gateway and a pod.
-const PREFIX_LENGTHS: RangeInclusive<u8> = 16..=30;
+fn prefix_lengths(cidr: IpNet) -> RangeInclusive<u8> {
+    match cidr {
+        IpNet::V4(_) => 16..=30,
+        IpNet::V6(_) => 48..=126,
+    }
+}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// This node's pod CIDR, also if another node's overlaps it.
-    pub own: Option<Ipv4Net>,
+    /// This node's pod CIDRs, at most one of each family, also if another node's overlap them.
+    pub own: Vec<IpNet>,
     /// The pod CIDRs of other hosts, and those hosts' addresses.
-    pub remote: BTreeMap<Ipv4Net, Ipv4Addr>,
+    pub remote: BTreeMap<IpNet, IpAddr>,
     /// Those of other agents on this host, whose bridges route them.
-    pub local: Vec<Ipv4Net>,
+    pub local: Vec<IpNet>,
     /// Nodes whose pods cannot be reached from here, and why.
     pub problems: Vec<String>,
 }
 
 /// Of two overlapping pod CIDRs, that of the older Node is routed, then that of the lower name, so that all nodes agree.
-pub fn plan(cluster: &Cluster, node_name: &str, node_ip: Ipv4Addr) -> Plan {
+///
+/// A tunnel carries both families to a node's address in the family of `node_ip`. Without one, each family needs a next hop of its own.
+pub fn plan(cluster: &Cluster, node_name: &str, node_ip: IpAddr, backend: Backend) -> Plan {
     let real = cluster.nodes.iter().filter(|(_, node)| !node.simulated);
     let mut nodes: Vec<_> = real.collect();
     nodes.sort_by_key(|(name, node)| (&node.created, *name));
-    let mut hosts: Vec<Ipv4Addr> = nodes.iter().filter_map(|(_, node)| address(node)).collect();
+    let hosts = nodes
+        .iter()
+        .flat_map(|(_, node)| Family::ALL.map(|family| address(node, family)));
+    let mut hosts: Vec<IpAddr> = hosts.flatten().collect();
     hosts.sort_unstable();
 
     let mut plan = Plan::default();
-    let mut taken: BTreeMap<Ipv4Net, &str> = BTreeMap::new();
-    let own = cluster.nodes.get(node_name).and_then(|node| pod_cidr(node));
-    plan.own = own.filter(|cidr| PREFIX_LENGTHS.contains(&cidr.prefix_len()));
-    for (name, node) in nodes {
-        let Some(cidr) = pod_cidr(node) else { continue };
+    let mut taken: BTreeMap<IpNet, &str> = BTreeMap::new();
+    let own = cluster.nodes.get(node_name).into_iter();
+    plan.own = own.flat_map(|node| pod_cidrs(node)).collect();
+    plan.own
+        .retain(|cidr| prefix_lengths(*cidr).contains(&cidr.prefix_len()));
+    let cidrs = nodes
+        .into_iter()
+        .flat_map(|(name, node)| pod_cidrs(node).map(move |cidr| (name, node, cidr)));
+    for (name, node, cidr) in cidrs {
         if let Some(problem) = unroutable(cidr, &hosts, &taken) {
             plan.problems
                 .push(format!("pod CIDR {cidr} of node {name} {problem}"));
@@ -44,56 +60,55 @@ pub fn plan(cluster: &Cluster, node_name: &str, node_ip: Ipv4Addr) -> Plan {
         }
         taken.insert(cidr, name);
         // A node that lost its own range still delivers it locally.
-        if plan.own.is_some_and(|own| overlap(own, cidr)) {
+        if plan.own.iter().any(|own| overlap(*own, cidr)) {
             continue;
         }
-        match address(node) {
-            Some(host) if host == node_ip => plan.local.push(cidr),
+        let family = match backend {
+            Backend::Routes => Family::of(cidr.addr()),
+            Backend::Vxlan | Backend::Cloud => Family::of(node_ip),
+        };
+        match address(node, family) {
+            _ if address(node, Family::of(node_ip)) == Some(node_ip) => plan.local.push(cidr),
             Some(host) if !host.is_loopback() => drop(plan.remote.insert(cidr, host)),
-            _ => plan
-                .problems
-                .push(format!("node {name} has no reachable IPv4 address")),
+            _ => plan.problems.push(format!(
+                "node {name} has no reachable {} address",
+                family.name()
+            )),
         }
     }
     plan
 }
 
-fn unroutable(
-    cidr: Ipv4Net,
-    hosts: &[Ipv4Addr],
-    taken: &BTreeMap<Ipv4Net, &str>,
-) -> Option<String> {
-    if !PREFIX_LENGTHS.contains(&cidr.prefix_len()) {
-        return Some("is not between a /16 and a /30".to_owned());
+fn unroutable(cidr: IpNet, hosts: &[IpAddr], taken: &BTreeMap<IpNet, &str>) -> Option<String> {
+    let lengths = prefix_lengths(cidr);
+    if !lengths.contains(&cidr.prefix_len()) {
+        let (shortest, longest) = lengths.into_inner();
+        return Some(format!("is not between a /{shortest} and a /{longest}"));
     }
     let first = hosts.partition_point(|host| *host < cidr.network());
     if let Some(host) = hosts.get(first).filter(|host| cidr.contains(*host)) {
         return Some(format!("contains the node address {host}"));
     }
     // The ranges in `taken` are disjoint, so only the last one that starts before the end of this one can overlap it.
-    let (other, owner) = taken
-        .range(..=Ipv4Net::from(cidr.broadcast()))
-        .next_back()?;
+    let (other, owner) = taken.range(..=IpNet::from(cidr.broadcast())).next_back()?;
     overlap(*other, cidr).then(|| format!("overlaps {other} of the older node {owner}"))
 }
 
-fn overlap(a: Ipv4Net, b: Ipv4Net) -> bool {
+fn overlap(a: IpNet, b: IpNet) -> bool {
     a.contains(&b) || b.contains(&a)
 }
 
-fn pod_cidr(node: &Node) -> Option<Ipv4Net> {
-    node.pod_cidrs.iter().find_map(|cidr| match cidr {
-        IpNet::V4(cidr) => Some(cidr.trunc()),
-        IpNet::V6(_) => None,
+/// IPv4 comes first.
+fn pod_cidrs(node: &Node) -> impl Iterator<Item = IpNet> {
+    Family::ALL.into_iter().filter_map(move |family| {
+        let mut cidrs = node.pod_cidrs.iter().map(IpNet::trunc);
+        cidrs.find(|cidr| family.has(cidr.addr()))
     })
 }
 
-fn address(node: &Node) -> Option<Ipv4Addr> {
-    let mut addresses = node.internal_ips.iter().chain(&node.external_ips);
-    addresses.find_map(|address| match address {
-        IpAddr::V4(address) => Some(*address),
-        IpAddr::V6(_) => None,
-    })
+fn address(node: &Node, family: Family) -> Option<IpAddr> {
+    let addresses = node.internal_ips.iter().chain(&node.external_ips);
+    addresses.copied().find(|address| family.has(*address))
 }
 
 #[cfg(test)]
@@ -101,21 +116,21 @@ mod tests {
     use super::*;
     use std::sync::Arc;
 
-    /// Each node is `name cidr address`, oldest first. The plan is that of node `me` at 192.0.2.1.
-    fn planned(nodes: &[&str]) -> String {
+    /// Each node is `name cidrs addresses`, oldest first. The plan is that of node `me` at 192.0.2.1.
+    fn planned(nodes: &[&str], backend: Backend) -> String {
         let mut cluster = Cluster::default();
         for (age, node) in nodes.iter().enumerate() {
             let words: Vec<&str> = node.split(' ').collect();
             let node = Node {
                 created: age.to_string(),
-                pod_cidrs: words[1].parse().into_iter().collect(),
-                internal_ips: words[2].parse().into_iter().collect(),
+                pod_cidrs: words[1].split(',').flat_map(str::parse).collect(),
+                internal_ips: words[2].split(',').flat_map(str::parse).collect(),
                 simulated: words[0] == "simulated",
                 ..Node::default()
             };
             cluster.nodes.insert(words[0].to_owned(), Arc::new(node));
         }
-        let plan = plan(&cluster, "me", Ipv4Addr::new(192, 0, 2, 1));
+        let plan = plan(&cluster, "me", IpAddr::from([192, 0, 2, 1]), backend);
         let Plan {
             own,
             remote,
@@ -129,41 +144,64 @@ mod tests {
     fn routes_follow_the_nodes() {
         let me = "me 10.44.0.0/24 192.0.2.1";
         for (nodes, expected) in [
-            (&["me - 192.0.2.1"][..], "None {} [] []"),
+            (&["me - 192.0.2.1"][..], "[] {} [] []"),
             (
                 &[me, "b 10.200.7.0/24 192.0.2.2", "c - 192.0.2.3"],
-                "Some(10.44.0.0/24) {10.200.7.0/24: 192.0.2.2} [] []",
+                "[10.44.0.0/24] {10.200.7.0/24: 192.0.2.2} [] []",
             ),
             (
                 &[me, "b 10.44.1.0/24 192.0.2.1"],
-                "Some(10.44.0.0/24) {} [10.44.1.0/24] []",
+                "[10.44.0.0/24] {} [10.44.1.0/24] []",
             ),
             (
                 &[me, "simulated 100.64.0.0/24 100.64.0.1"],
-                "Some(10.44.0.0/24) {} [] []",
+                "[10.44.0.0/24] {} [] []",
             ),
             (
                 &[me, "z 10.44.2.0/23 192.0.2.2", "a 10.44.3.0/24 192.0.2.3"],
-                r#"Some(10.44.0.0/24) {10.44.2.0/23: 192.0.2.2} [] ["pod CIDR 10.44.3.0/24 of node a overlaps 10.44.2.0/23 of the older node z"]"#,
+                r#"[10.44.0.0/24] {10.44.2.0/23: 192.0.2.2} [] ["pod CIDR 10.44.3.0/24 of node a overlaps 10.44.2.0/23 of the older node z"]"#,
             ),
             (
                 &[me, "z 10.44.3.0/24 192.0.2.2", "a 10.44.2.0/23 192.0.2.3"],
-                r#"Some(10.44.0.0/24) {10.44.3.0/24: 192.0.2.2} [] ["pod CIDR 10.44.2.0/23 of node a overlaps 10.44.3.0/24 of the older node z"]"#,
+                r#"[10.44.0.0/24] {10.44.3.0/24: 192.0.2.2} [] ["pod CIDR 10.44.2.0/23 of node a overlaps 10.44.3.0/24 of the older node z"]"#,
             ),
             (
                 &["b 10.44.0.0/24 192.0.2.2", me],
-                r#"Some(10.44.0.0/24) {} [] ["pod CIDR 10.44.0.0/24 of node me overlaps 10.44.0.0/24 of the older node b"]"#,
+                r#"[10.44.0.0/24] {} [] ["pod CIDR 10.44.0.0/24 of node me overlaps 10.44.0.0/24 of the older node b"]"#,
             ),
             (
                 &[me, "b 0.0.0.0/1 192.0.2.2", "c 192.0.2.0/24 192.0.2.3"],
-                r#"Some(10.44.0.0/24) {} [] ["pod CIDR 0.0.0.0/1 of node b is not between a /16 and a /30", "pod CIDR 192.0.2.0/24 of node c contains the node address 192.0.2.1"]"#,
+                r#"[10.44.0.0/24] {} [] ["pod CIDR 0.0.0.0/1 of node b is not between a /16 and a /30", "pod CIDR 192.0.2.0/24 of node c contains the node address 192.0.2.1"]"#,
             ),
             (
                 &[me, "b 10.44.1.0/24 127.0.0.1"],
-                r#"Some(10.44.0.0/24) {} [] ["node b has no reachable IPv4 address"]"#,
+                r#"[10.44.0.0/24] {} [] ["node b has no reachable IPv4 address"]"#,
             ),
         ] {
-            assert_eq!(planned(nodes), expected, "{nodes:?}");
+            assert_eq!(planned(nodes, Backend::Vxlan), expected, "{nodes:?}");
         }
+    }
+
+    #[test]
+    fn ipv6_needs_a_next_hop_of_its_own_only_without_a_tunnel() {
+        let nodes = [
+            "me fd00:0:0:1::/64,10.44.1.0/24 192.0.2.1",
+            "b fd00:0:0:2::/64 192.0.2.2,2001:db8::2",
+            "c fd00:0:0:3::/64 192.0.2.3",
+            "d fd00:0:0:4::/64 192.0.2.1",
+        ];
+        let own = "[10.44.1.0/24, fd00:0:0:1::/64]";
+        assert_eq!(
+            planned(&nodes, Backend::Vxlan),
+            format!(
+                "{own} {{fd00:0:0:2::/64: 192.0.2.2, fd00:0:0:3::/64: 192.0.2.3}} [fd00:0:0:4::/64] []"
+            )
+        );
+        assert_eq!(
+            planned(&nodes, Backend::Routes),
+            format!(
+                r#"{own} {{fd00:0:0:2::/64: 2001:db8::2}} [fd00:0:0:4::/64] ["node c has no reachable IPv6 address"]"#
+            )
+        );
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use netlink_packet_core::{DefaultNla, Emitable, NLA_F_NESTED, Nla, ParseableParametrized};
@@ -20,6 +20,7 @@ use super::ruleset::UdpTargets;
 use super::service::Frontend;
 use super::{blocking, host};
 use crate::cluster::Protocol;
+use crate::family::Family;
 
 /// Between two passes, each of which makes the kernel walk its whole conntrack table.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -34,12 +35,12 @@ const CTA_FILTER_ORIG_FLAGS: u16 = 1;
 const FILTER_BY_PROTOCOL: u32 = 1 << 3;
 
 /// Makes a pass for each new value of `targets`, which must be sent after the rules were written.
-pub async fn run(mut targets: watch::Receiver<UdpTargets>) {
+pub async fn run(family: Family, mut targets: watch::Receiver<UdpTargets>) {
     let mut cleaned = UdpTargets::new();
     while targets.changed().await.is_ok() {
         let current = targets.borrow_and_update().clone();
         let (before, now) = (cleaned.clone(), current.clone());
-        match blocking(move || delete_stale(&before, &now)).await {
+        match blocking(move || delete_stale(family, &before, &now)).await {
             Ok(()) => {
                 cleaned = current;
                 tokio::time::sleep(PAUSE).await;
@@ -53,13 +54,13 @@ pub async fn run(mut targets: watch::Receiver<UdpTargets>) {
     }
 }
 
-fn delete_stale(before: &UdpTargets, now: &UdpTargets) -> io::Result<()> {
+fn delete_stale(family: Family, before: &UdpTargets, now: &UdpTargets) -> io::Result<()> {
     if before.is_empty() && now.is_empty() {
         return Ok(());
     }
     let local = host::local_addresses()?.into_iter();
     let local = local.map(|(address, _)| address).collect();
-    let mut netlink = Netlink::open()?;
+    let mut netlink = Netlink::of(family)?;
     let mut stale = Vec::new();
     netlink.dump(list_udp_flows(), |reply| {
         let flow = Flow::parse(&reply);
@@ -78,11 +79,11 @@ fn delete_stale(before: &UdpTargets, now: &UdpTargets) -> io::Result<()> {
 
 /// Whether a flow that was sent to `destination` and leads to `peer` must pass the rules again.
 pub fn is_stale(
-    destination: SocketAddrV4,
-    peer: SocketAddrV4,
+    destination: SocketAddr,
+    peer: SocketAddr,
     before: &UdpTargets,
     now: &UdpTargets,
-    local_addresses: &BTreeSet<Ipv4Addr>,
+    local_addresses: &BTreeSet<IpAddr>,
 ) -> bool {
     let frontend = |address| Frontend {
         address,
@@ -90,9 +91,9 @@ pub fn is_stale(
         port: destination.port(),
     };
     let node_port = local_addresses
-        .contains(destination.ip())
+        .contains(&destination.ip())
         .then(|| frontend(None));
-    let frontends = [Some(frontend(Some(*destination.ip()))), node_port];
+    let frontends = [Some(frontend(Some(destination.ip()))), node_port];
     let mut frontends = frontends.iter().flatten();
     let translated = peer != destination;
     match frontends.clone().find_map(|frontend| now.get(frontend)) {
@@ -123,9 +124,9 @@ fn list_udp_flows() -> ConntrackMessage {
 
 struct Flow {
     /// What the client sent to.
-    destination: SocketAddrV4,
+    destination: SocketAddr,
     /// Where replies come from.
-    peer: SocketAddrV4,
+    peer: SocketAddr,
     /// Always has the original tuple: a deletion without one would empty the whole table.
     identity: Vec<ConntrackAttribute>,
 }
@@ -160,15 +161,15 @@ impl Flow {
 }
 
 /// The source and the destination.
-fn udp_addresses(tuple: &[Tuple]) -> Option<(SocketAddrV4, SocketAddrV4)> {
+fn udp_addresses(tuple: &[Tuple]) -> Option<(SocketAddr, SocketAddr)> {
     let (mut addresses, mut ports, mut udp) = ([None; 2], [None; 2], false);
     for part in tuple {
         match part {
             Tuple::Ip(fields) => {
                 for field in fields {
                     match field {
-                        IPTuple::SourceAddress(IpAddr::V4(ip)) => addresses[0] = Some(*ip),
-                        IPTuple::DestinationAddress(IpAddr::V4(ip)) => addresses[1] = Some(*ip),
+                        IPTuple::SourceAddress(ip) => addresses[0] = Some(*ip),
+                        IPTuple::DestinationAddress(ip) => addresses[1] = Some(*ip),
                         _ => {}
                     }
                 }
@@ -186,6 +187,6 @@ fn udp_addresses(tuple: &[Tuple]) -> Option<(SocketAddrV4, SocketAddrV4)> {
             _ => {}
         }
     }
-    let side = |side: usize| Some(SocketAddrV4::new(addresses[side]?, ports[side]?));
+    let side = |side: usize| Some(SocketAddr::new(addresses[side]?, ports[side]?));
     side(0).zip(side(1)).filter(|_| udp)
 }

@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -11,7 +12,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpListener;
+use nix::sys::socket::{setsockopt, sockopt};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
@@ -19,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::host::Host;
 use super::service::{self, Endpoints};
 use crate::cluster::{Cluster, ObjectName, TrafficPolicy};
+use crate::family::Family;
 
 /// For each port.
 const MAX_CONNECTIONS: usize = 64;
@@ -48,7 +51,8 @@ impl HealthChecks {
                 sender.send_replace(health);
             } else {
                 let (sender, receiver) = watch::channel(health);
-                let server = AbortOnDropHandle::new(tokio::spawn(serve(port, receiver)));
+                let server =
+                    AbortOnDropHandle::new(tokio::spawn(serve(host.family, port, receiver)));
                 self.servers.insert(port, (sender, server));
             }
         }
@@ -69,13 +73,13 @@ fn health_by_port(cluster: &Cluster, host: &Host) -> BTreeMap<u16, Health> {
             continue;
         };
         if service.external_traffic_policy != TrafficPolicy::Local
-            || service::proxied(cluster, name).is_none()
+            || service::proxied(cluster, name, host.family).is_none()
         {
             continue;
         }
         let ready = service::ports(service)
-            .flat_map(|port| Endpoints::of(cluster, name, port).ready_on(host));
-        let pods: BTreeSet<_> = ready.map(|endpoint| *endpoint.ip()).collect();
+            .flat_map(|port| Endpoints::of(cluster, name, port, host.family).ready_on(host));
+        let pods: BTreeSet<_> = ready.map(|endpoint| endpoint.ip()).collect();
         ports.entry(port).or_insert(Health {
             service: name.clone(),
             local_endpoints: pods.len(),
@@ -85,8 +89,8 @@ fn health_by_port(cluster: &Cluster, host: &Host) -> BTreeMap<u16, Health> {
     ports
 }
 
-async fn serve(port: u16, health: watch::Receiver<Health>) {
-    let listener = listen(port).await;
+async fn serve(family: Family, port: u16, health: watch::Receiver<Health>) {
+    let listener = listen(family, port).await;
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
@@ -109,10 +113,10 @@ async fn serve(port: u16, health: watch::Receiver<Health>) {
 }
 
 /// Keeps trying, because the agent of another node on this host may hold the port until it stops.
-async fn listen(port: u16) -> TcpListener {
+async fn listen(family: Family, port: u16) -> TcpListener {
     let mut logged = false;
     loop {
-        match TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await {
+        match bind(family, port).await {
             Ok(listener) => return listener,
             Err(error) if !logged => {
                 tracing::warn!(port, %error, "failed to listen on a health check node port; retrying");
@@ -122,6 +126,18 @@ async fn listen(port: u16) -> TcpListener {
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
+}
+
+async fn bind(family: Family, port: u16) -> io::Result<TcpListener> {
+    if family == Family::V4 {
+        return TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await;
+    }
+    // Each family reports its own endpoints.
+    let socket = TcpSocket::new_v6()?;
+    setsockopt(&socket, sockopt::Ipv6V6Only, &true)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))?;
+    socket.listen(MAX_CONNECTIONS as u32)
 }
 
 fn response(health: &Health) -> Response<String> {

@@ -2,44 +2,58 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
-use ipnet::{IpNet, Ipv4Net};
+use ipnet::IpNet;
 
 use super::ProxyConfig;
 use crate::cluster::{Cluster, Node};
+use crate::family::Family;
 
 /// A sibling is another node with the same address: its agent runs on this host and has a table of its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
+    /// The family of the table, and of every address here.
+    pub family: Family,
     pub node_name: String,
-    pub node_ip: Ipv4Addr,
+    pub node_ip: Option<IpAddr>,
     pub zone: Option<String>,
-    pub pod_cidrs: Vec<Ipv4Net>,
+    pub pod_cidrs: Vec<IpNet>,
     pub siblings: BTreeSet<String>,
-    pub sibling_pod_cidrs: Vec<Ipv4Net>,
-    /// The index of the interface that has `node_ip`.
+    pub sibling_pod_cidrs: Vec<IpNet>,
+    /// The index of the interface that has the node's primary address.
     pub uplink: Option<u32>,
 }
 
 impl Host {
-    pub fn new(config: &ProxyConfig, cluster: &Cluster, uplink: Option<u32>) -> Self {
+    pub fn new(
+        config: &ProxyConfig,
+        family: Family,
+        cluster: &Cluster,
+        uplink: Option<u32>,
+    ) -> Self {
         let node = cluster.nodes.get(&config.node_name);
-        let pod_cidrs: Vec<_> = node.into_iter().flat_map(|node| cidrs(node)).collect();
+        let pod_cidrs: Vec<_> = node
+            .into_iter()
+            .flat_map(|node| cidrs(node, family))
+            .collect();
+        let addresses = node.into_iter().flat_map(|node| &node.internal_ips);
+        let mut addresses = std::iter::once(&config.node_ip).chain(addresses).copied();
         let siblings = cluster.nodes.iter().filter(|(name, node)| {
-            node.internal_ips.contains(&IpAddr::V4(config.node_ip))
+            node.internal_ips.contains(&config.node_ip)
                 && !node.simulated
                 && **name != config.node_name
         });
         let siblings: Vec<_> = siblings.collect();
-        let overlaps = |cidr: &Ipv4Net| {
+        let overlaps = |cidr: &IpNet| {
             let mut own = pod_cidrs.iter();
             own.any(|own| own.contains(cidr) || cidr.contains(own))
         };
-        let sibling_cidrs = siblings.iter().flat_map(|(_, node)| cidrs(node));
+        let sibling_cidrs = siblings.iter().flat_map(|(_, node)| cidrs(node, family));
         Self {
+            family,
             node_name: config.node_name.clone(),
-            node_ip: config.node_ip,
+            node_ip: addresses.find(|address| family.has(*address)),
             zone: node.and_then(|node| node.zone.clone()),
             sibling_pod_cidrs: sibling_cidrs.filter(|cidr| !overlaps(cidr)).collect(),
             siblings: siblings.iter().map(|(name, _)| (*name).clone()).collect(),
@@ -54,24 +68,26 @@ impl Host {
     }
 }
 
-fn cidrs(node: &Node) -> impl Iterator<Item = Ipv4Net> {
-    node.pod_cidrs.iter().filter_map(|cidr| match cidr {
-        IpNet::V4(cidr) => Some(cidr.trunc()),
-        IpNet::V6(_) => None,
-    })
+fn cidrs(node: &Node, family: Family) -> impl Iterator<Item = IpNet> {
+    let cidrs = node.pod_cidrs.iter().map(IpNet::trunc);
+    cidrs.filter(move |cidr| family.has(cidr.addr()))
 }
 
-/// The host's IPv4 addresses other than loopback, each with the name of its interface.
-pub fn local_addresses() -> io::Result<Vec<(Ipv4Addr, String)>> {
+/// The host's addresses other than loopback, each with the name of its interface.
+pub fn local_addresses() -> io::Result<Vec<(IpAddr, String)>> {
     let addresses = nix::ifaddrs::getifaddrs()?.filter_map(|entry| {
-        let address = entry.address?.as_sockaddr_in()?.ip();
+        let address = entry.address?;
+        let address = match address.as_sockaddr_in() {
+            Some(address) => IpAddr::V4(address.ip()),
+            None => IpAddr::V6(address.as_sockaddr_in6()?.ip()),
+        };
         (!address.is_loopback()).then_some((address, entry.interface_name))
     });
     Ok(addresses.collect())
 }
 
 /// The index of the interface that has an address.
-pub fn interface_with(address: Ipv4Addr) -> io::Result<Option<u32>> {
+pub fn interface_with(address: IpAddr) -> io::Result<Option<u32>> {
     let mut addresses = local_addresses()?.into_iter();
     let found = addresses.find(|(local, _)| *local == address);
     Ok(found.and_then(|(_, name)| nix::net::if_::if_nametoindex(name.as_str()).ok()))

@@ -6,6 +6,7 @@
 
 use super::host::Host;
 use crate::cluster::Protocol;
+use crate::family::Family;
 
 pub const ADDRESSES: &str = "addresses";
 pub const NODE_PORTS: &str = "node-ports";
@@ -22,18 +23,20 @@ pub const MARK_FOR_MASQUERADE: &str = "meta mark set meta mark | 0x4000";
 
 pub const PROTOCOLS: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
 
-const ADDRESS_MAP: &str = "type ipv4_addr . inet_proto . inet_service : verdict";
-const PORT_MAP: &str = "type inet_proto . inet_service : verdict";
-
 /// The keyword, name and type of each.
-pub const SETS: [(&str, &str, &str); 6] = [
-    ("map", ADDRESSES, ADDRESS_MAP),
-    ("map", NODE_PORTS, PORT_MAP),
-    ("map", UNSERVED_ADDRESSES, ADDRESS_MAP),
-    ("map", UNSERVED_NODE_PORTS, PORT_MAP),
-    ("set", CLUSTER_IPS, "type ipv4_addr"),
-    ("set", HAIRPIN, "type ipv4_addr . ipv4_addr"),
-];
+pub fn sets(family: Family) -> [(&'static str, &'static str, String); 6] {
+    let address = family.address_type();
+    let address_map = format!("type {address} . inet_proto . inet_service : verdict");
+    let port_map = "type inet_proto . inet_service : verdict".to_owned();
+    [
+        ("map", ADDRESSES, address_map.clone()),
+        ("map", NODE_PORTS, port_map.clone()),
+        ("map", UNSERVED_ADDRESSES, address_map),
+        ("map", UNSERVED_NODE_PORTS, port_map),
+        ("set", CLUSTER_IPS, format!("type {address}")),
+        ("set", HAIRPIN, format!("type {address} . {address}")),
+    ]
+}
 
 /// The map from cluster IP, port and slot to an endpoint. A full rewrite fills maps of a new generation before it switches to them.
 ///
@@ -42,8 +45,12 @@ pub fn endpoints_map(protocol: Protocol, generation: u32) -> String {
     format!("endpoints-{}-{generation}", protocol.lowercase())
 }
 
-pub fn endpoints_map_type(protocol: Protocol) -> String {
-    let destination = format!("ip daddr . {} dport", protocol.lowercase());
+pub fn endpoints_map_type(family: Family, protocol: Protocol) -> String {
+    let destination = format!(
+        "{} daddr . {} dport",
+        family.keyword(),
+        protocol.lowercase()
+    );
     format!("typeof {destination} . numgen random mod 1 : {destination}")
 }
 
@@ -51,13 +58,18 @@ pub fn picker_name(protocol: Protocol, endpoints: usize) -> String {
     format!("pick-{}-{endpoints}", protocol.lowercase())
 }
 
-pub fn picker_rules(protocol: Protocol, endpoints: usize, generation: u32) -> Vec<String> {
+pub fn picker_rules(
+    family: Family,
+    protocol: Protocol,
+    endpoints: usize,
+    generation: u32,
+) -> Vec<String> {
     let map = endpoints_map(protocol, generation);
-    let protocol = protocol.lowercase();
+    let (ip, protocol) = (family.keyword(), protocol.lowercase());
     vec![
         format!("jump {MARK_NON_POD}"),
         format!(
-            "meta l4proto {protocol} dnat ip to ip daddr . {protocol} dport . numgen random mod {endpoints} map @{map}"
+            "meta l4proto {protocol} dnat {ip} to {ip} daddr . {protocol} dport . numgen random mod {endpoints} map @{map}"
         ),
     ]
 }
@@ -80,16 +92,17 @@ pub fn fixed_chains(host: &Host) -> Vec<FixedChain> {
         hook: Some(hook),
         rules: rules.iter().map(|rule| (*rule).to_owned()).collect(),
     };
+    let ip = host.family.keyword();
     let translate = ["jump services"];
     let check = ["ct state new ct status & dnat == 0 jump unserved"];
     let masquerade = [
         // The mark is cleared, or the VXLAN packet that carries this one would be masqueraded too.
         "meta mark & 0x4000 != 0 meta mark set meta mark ^ 0x4000 masquerade fully-random",
-        &format!("ct status dnat ip saddr . ip daddr @{HAIRPIN} masquerade fully-random"),
+        &format!("ct status dnat {ip} saddr . {ip} daddr @{HAIRPIN} masquerade fully-random"),
     ];
     let mut unserved = dispatch(host, UNSERVED_ADDRESSES, UNSERVED_NODE_PORTS);
     unserved.push(format!(
-        "ip daddr @{CLUSTER_IPS} fib daddr type != local goto {REFUSE}"
+        "{ip} daddr @{CLUSTER_IPS} fib daddr type != local goto {REFUSE}"
     ));
     // A reset, because the kernel limits the rate of ICMP errors.
     let refuse = ["meta l4proto tcp reject with tcp reset", "reject"];
@@ -118,15 +131,20 @@ pub fn fixed_chains(host: &Host) -> Vec<FixedChain> {
 
 /// A sibling's pods are left to the sibling's table, which knows which endpoints are local to them.
 fn dispatch(host: &Host, addresses: &str, node_ports: &str) -> Vec<String> {
+    let ip = host.family.keyword();
+    let loopback = match host.family {
+        Family::V4 => "127.0.0.0/8",
+        Family::V6 => "::1",
+    };
     let siblings = host.sibling_pod_cidrs.iter();
     let mut rules: Vec<_> = siblings
-        .map(|cidr| format!("ip saddr {cidr} return"))
+        .map(|cidr| format!("{ip} saddr {cidr} return"))
         .collect();
     rules.push(format!(
-        "ip daddr . meta l4proto . th dport vmap @{addresses}"
+        "{ip} daddr . meta l4proto . th dport vmap @{addresses}"
     ));
     rules.push(format!(
-        "ip daddr != 127.0.0.0/8 fib daddr type local meta l4proto . th dport vmap @{node_ports}"
+        "{ip} daddr != {loopback} fib daddr type local meta l4proto . th dport vmap @{node_ports}"
     ));
     rules
 }
@@ -134,8 +152,10 @@ fn dispatch(host: &Host, addresses: &str, node_ports: &str) -> Vec<String> {
 /// An external CNI may give pods addresses outside the pod CIDR. So a packet is taken for a pod's unless it comes from the host itself
 /// or arrives on the interface with the node's address.
 fn mark_non_pod(host: &Host) -> Vec<String> {
-    let pods = host.pod_cidrs.iter();
-    let mut rules: Vec<_> = pods.map(|cidr| format!("ip saddr {cidr} return")).collect();
+    let (ip, pods) = (host.family.keyword(), host.pod_cidrs.iter());
+    let mut rules: Vec<_> = pods
+        .map(|cidr| format!("{ip} saddr {cidr} return"))
+        .collect();
     rules.push(format!("fib saddr type local {MARK_FOR_MASQUERADE}"));
     rules.extend(
         host.uplink

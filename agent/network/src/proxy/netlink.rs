@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddrV4;
+use std::net::{IpAddr, SocketAddr as Destination};
 
 use netlink_packet_core::{
     NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader,
@@ -25,9 +25,10 @@ use nix::sys::time::TimeVal;
 
 use super::layout;
 use super::rules::Slot;
+use crate::family::Family;
 
-/// An element takes 40 bytes, and the list of them is one attribute of at most 64 kB.
-const SLOTS_PER_MESSAGE: usize = 1_500;
+/// An element takes up to 64 bytes, and the list of them is one attribute of at most 64 kB.
+const SLOTS_PER_MESSAGE: usize = 1_000;
 /// The kernel's limit for one datagram of a dump is 32 kB.
 const RECEIVE_BUFFER_BYTES: usize = 64 * 1024;
 const RECEIVE_TIMEOUT_S: i64 = 10;
@@ -77,11 +78,20 @@ pub struct Inventory {
 
 pub struct Netlink {
     socket: Socket,
+    /// Of the objects that requests name.
+    family: NetfilterProtoFamily,
     buffer: Vec<u8>,
 }
 
 impl Netlink {
-    pub fn open() -> io::Result<Self> {
+    pub fn of(family: Family) -> io::Result<Self> {
+        Self::open(match family {
+            Family::V4 => NetfilterProtoFamily::IPv4,
+            Family::V6 => NetfilterProtoFamily::IPv6,
+        })
+    }
+
+    pub fn open(family: NetfilterProtoFamily) -> io::Result<Self> {
         let mut socket = Socket::new(NETLINK_NETFILTER)?;
         socket.bind_auto()?;
         socket.connect(&SocketAddr::new(0, 0))?;
@@ -94,22 +104,23 @@ impl Netlink {
         )?;
         Ok(Self {
             socket,
+            family,
             buffer: Vec::with_capacity(RECEIVE_BUFFER_BYTES),
         })
     }
 
-    /// Calls `each` for every IPv4 object that the request lists.
+    /// Calls `each` for every object that the request lists.
     pub fn dump(
         &mut self,
         request: impl Into<NetfilterMessageInner>,
         each: impl FnMut(Reply),
     ) -> io::Result<()> {
-        self.exchange(&encode(ipv4(request), NLM_F_DUMP), each)
+        self.exchange(&encode(of_family(self.family, request), NLM_F_DUMP), each)
     }
 
-    /// Sends a request for an IPv4 object and waits for its acknowledgement.
+    /// Sends a request and waits for its acknowledgement.
     pub fn request(&mut self, request: impl Into<NetfilterMessageInner>) -> io::Result<()> {
-        self.exchange(&encode(ipv4(request), NLM_F_ACK), drop)
+        self.exchange(&encode(of_family(self.family, request), NLM_F_ACK), drop)
     }
 
     fn exchange(&mut self, request: &[u8], mut each: impl FnMut(Reply)) -> io::Result<()> {
@@ -177,7 +188,7 @@ impl Netlink {
     }
 
     /// Adds elements to the `endpoints` maps, in many transactions.
-    pub fn add_slots<'a>(
+    pub(super) fn add_slots<'a>(
         &mut self,
         table: &str,
         generation: u32,
@@ -207,7 +218,7 @@ impl Netlink {
             |control: ControlMessage| encode(NetfilterMessage::new(header.clone(), control), 0);
         let batch = [
             control(ControlMessage::BatchBegin),
-            encode(ipv4(message), NLM_F_CREATE | NLM_F_ACK),
+            encode(of_family(self.family, message), NLM_F_CREATE | NLM_F_ACK),
             control(ControlMessage::BatchEnd),
         ];
         self.exchange(&batch.concat(), drop)
@@ -216,13 +227,12 @@ impl Netlink {
 
 /// Each field of a concatenation is padded to four bytes. `numgen` yields the host's byte order.
 fn slot_element(slot: &Slot) -> ListAttribute<SetElementAttribute> {
-    let padded = |address: SocketAddrV4| {
-        [
-            &address.ip().octets()[..],
-            &address.port().to_be_bytes(),
-            &[0; 2],
-        ]
-        .concat()
+    let padded = |address: Destination| {
+        let octets = match address.ip() {
+            IpAddr::V4(ip) => ip.octets().to_vec(),
+            IpAddr::V6(ip) => ip.octets().to_vec(),
+        };
+        [&octets[..], &address.port().to_be_bytes(), &[0; 2]].concat()
     };
     let mut key = padded(slot.service);
     key.extend(slot.index.to_ne_bytes());
@@ -232,11 +242,11 @@ fn slot_element(slot: &Slot) -> ListAttribute<SetElementAttribute> {
     ])
 }
 
-fn ipv4(message: impl Into<NetfilterMessageInner>) -> NetfilterMessage {
-    NetfilterMessage::new(
-        NetfilterHeader::new(NetfilterProtoFamily::IPv4, 0, 0),
-        message,
-    )
+fn of_family(
+    family: NetfilterProtoFamily,
+    message: impl Into<NetfilterMessageInner>,
+) -> NetfilterMessage {
+    NetfilterMessage::new(NetfilterHeader::new(family, 0, 0), message)
 }
 
 fn encode(message: NetfilterMessage, flags: u16) -> Vec<u8> {

@@ -1,9 +1,8 @@
 //! The chains, sets and elements of one Service port.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 
-use ipnet::IpNet;
 use sha2::{Digest, Sha256};
 
 use super::host::Host;
@@ -32,9 +31,9 @@ pub enum Item {
     Served(Frontend, String),
     /// The verdict for a frontend that has no endpoint to use.
     Unserved(Frontend, String),
-    ClusterIp(Ipv4Addr),
+    ClusterIp(IpAddr),
     /// An endpoint that is masqueraded when it reaches itself.
-    Hairpin(Ipv4Addr),
+    Hairpin(IpAddr),
     /// Not written to the table: the reason why something is missing from it.
     Ignored(String),
 }
@@ -43,9 +42,9 @@ pub enum Item {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slot {
     pub protocol: Protocol,
-    pub service: SocketAddrV4,
+    pub service: SocketAddr,
     pub index: u32,
-    pub endpoint: SocketAddrV4,
+    pub endpoint: SocketAddr,
 }
 
 impl Item {
@@ -72,7 +71,7 @@ impl PortRules<'_> {
     pub fn add(&mut self, frontends: &[(Frontend, FrontendKind)]) {
         let all = self.endpoints.preferred(self.host);
         let clients = self.endpoints.possible_clients(self.host);
-        let hairpin = clients.iter().map(|client| Item::Hairpin(*client.ip()));
+        let hairpin = clients.iter().map(|client| Item::Hairpin(client.ip()));
         self.items.extend(hairpin);
 
         // Computed once, because a load balancer has a frontend for each node.
@@ -96,7 +95,7 @@ impl PortRules<'_> {
         }
     }
 
-    fn cluster_ip(&mut self, frontend: Frontend, all: &[SocketAddrV4]) {
+    fn cluster_ip(&mut self, frontend: Frontend, all: &[SocketAddr]) {
         // Without endpoints, the rule for unknown ports of a cluster IP refuses the connection.
         let Some(address) = frontend.address.filter(|_| !all.is_empty()) else {
             return;
@@ -124,7 +123,7 @@ impl PortRules<'_> {
             for (index, &endpoint) in (0..).zip(&endpoints) {
                 self.items.insert(Item::Slot(Slot {
                     protocol,
-                    service: SocketAddrV4::new(address, frontend.port),
+                    service: SocketAddr::new(address, frontend.port),
                     index,
                     endpoint,
                 }));
@@ -136,7 +135,7 @@ impl PortRules<'_> {
     }
 
     /// The verdict for the node port and the external addresses. `None` without endpoints.
-    fn external(&mut self, all: &[SocketAddrV4]) -> Option<String> {
+    fn external(&mut self, all: &[SocketAddr]) -> Option<String> {
         if all.is_empty() {
             return None;
         }
@@ -146,8 +145,8 @@ impl PortRules<'_> {
             TrafficPolicy::Cluster => rules.extend([MARK_FOR_MASQUERADE.to_owned(), to_all]),
             TrafficPolicy::Local => {
                 // The policy is for clients outside. Pods and the host get what a load balancer would give them: any endpoint.
-                let pods = self.host.pod_cidrs.iter();
-                rules.extend(pods.map(|cidr| format!("ip saddr {cidr} {to_all}")));
+                let (ip, pods) = (self.host.family.keyword(), self.host.pod_cidrs.iter());
+                rules.extend(pods.map(|cidr| format!("{ip} saddr {cidr} {to_all}")));
                 rules.push(format!(
                     "fib saddr type local {MARK_FOR_MASQUERADE} {to_all}"
                 ));
@@ -163,7 +162,7 @@ impl PortRules<'_> {
         Some(self.chain("external", rules))
     }
 
-    /// Puts `loadBalancerSourceRanges` in front of a verdict. A list of only IPv6 ranges admits no IPv4 client.
+    /// Puts `loadBalancerSourceRanges` in front of a verdict. A list of only the other family's ranges admits no client.
     fn source_ranges(&mut self, verdict: Option<String>) -> Option<String> {
         let ranges = &self.service.load_balancer_source_ranges;
         if ranges.is_empty() {
@@ -171,11 +170,15 @@ impl PortRules<'_> {
         }
         let admit = verdict.as_deref().unwrap_or("accept");
         let mut rules = Vec::new();
-        for range in ranges {
-            let IpNet::V4(range) = range else { continue };
-            rules.push(format!("ip saddr {} {admit}", range.trunc()));
+        let family = self.host.family;
+        for range in ranges.iter().filter(|range| family.has(range.addr())) {
+            rules.push(format!(
+                "{} saddr {} {admit}",
+                family.keyword(),
+                range.trunc()
+            ));
             // The host may connect from another of its addresses, such as the load balancer's own.
-            if range.contains(&self.host.node_ip) {
+            if self.host.node_ip.is_some_and(|own| range.contains(&own)) {
                 rules.push(format!("fib saddr type local {admit}"));
             }
         }
@@ -184,8 +187,8 @@ impl PortRules<'_> {
     }
 
     /// Adds a chain that sends a connection to one of `endpoints`, each with the same probability.
-    fn balance(&mut self, scope: &str, endpoints: &[SocketAddrV4]) -> String {
-        let protocol = self.port.protocol.lowercase();
+    fn balance(&mut self, scope: &str, endpoints: &[SocketAddr]) -> String {
+        let (ip, protocol) = (self.host.family.keyword(), self.port.protocol.lowercase());
         let dnat = |endpoint| format!("meta l4proto {protocol} dnat to {endpoint}");
         let affinity = self.service.affinity_timeout_s.map(|seconds| {
             let seconds = seconds.clamp(1, MAX_AFFINITY_TIMEOUT_S);
@@ -195,9 +198,11 @@ impl PortRules<'_> {
         for (index, endpoint) in endpoints.iter().enumerate() {
             let mut action = dnat(endpoint);
             if let Some((id, seconds)) = &affinity {
-                let set = format!("affinity-{id}/{}/{}", endpoint.ip(), endpoint.port());
-                action = format!("update @{set} {{ ip saddr timeout {seconds}s }} {action}");
-                returning.push(format!("ip saddr @{set} {action}"));
+                // A name cannot contain a colon.
+                let address = endpoint.ip().to_string().replace(':', ".");
+                let set = format!("affinity-{id}/{address}/{}", endpoint.port());
+                action = format!("update @{set} {{ {ip} saddr timeout {seconds}s }} {action}");
+                returning.push(format!("{ip} saddr @{set} {action}"));
                 self.items.insert(Item::AffinitySet(set));
             }
             new.push(match endpoints.len() - index {

@@ -3,7 +3,7 @@
 //! A Service's items are not kept: when it changes, they are computed again from both versions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -12,9 +12,10 @@ use super::host::Host;
 use super::rules::{Item, PortRules};
 use super::service::{self, Endpoints, Frontend, FrontendKind};
 use crate::cluster::{Cluster, ObjectName, Protocol};
+use crate::family::Family;
 
 /// For each UDP frontend, the endpoints that its flows may stay with, sorted.
-pub type UdpTargets = OrdMap<Frontend, Arc<[SocketAddrV4]>>;
+pub type UdpTargets = OrdMap<Frontend, Arc<[SocketAddr]>>;
 
 /// A chain whose rules have changed is in both lists, and so is an element whose value has.
 #[derive(Debug, Default)]
@@ -35,7 +36,7 @@ struct Claim {
 #[derive(Default)]
 struct Rendered {
     items: BTreeSet<Item>,
-    udp_targets: Vec<(Frontend, Arc<[SocketAddrV4]>)>,
+    udp_targets: Vec<(Frontend, Arc<[SocketAddr]>)>,
 }
 
 pub struct Ruleset {
@@ -78,7 +79,8 @@ impl Ruleset {
     pub fn advance(&mut self, cluster: &Cluster, mut changed: BTreeSet<ObjectName>) -> Change {
         let (mut withdrawn, mut made) = (Vec::new(), Vec::new());
         for name in &changed {
-            let (old, new) = (claims(&self.cluster, name), claims(cluster, name));
+            let old = claims(&self.cluster, name, self.host.family);
+            let new = claims(cluster, name, self.host.family);
             if old != new {
                 withdrawn.extend(old);
                 made.extend(new);
@@ -158,7 +160,8 @@ impl Ruleset {
 
     fn render(&self, name: &ObjectName) -> Rendered {
         let mut rendered = Rendered::default();
-        let Some((service, cluster_ip)) = service::proxied(&self.cluster, name) else {
+        let Some((service, cluster_ip)) = service::proxied(&self.cluster, name, self.host.family)
+        else {
             return rendered;
         };
         let items = &mut rendered.items;
@@ -174,7 +177,7 @@ impl Ruleset {
                 }
                 owned
             });
-            let endpoints = Endpoints::of(&self.cluster, name, port);
+            let endpoints = Endpoints::of(&self.cluster, name, port, self.host.family);
             items.extend(endpoints.unroutable.iter().map(|address| {
                 Item::Ignored(format!(
                     "{name}: endpoint {address} is not a routable address"
@@ -201,8 +204,8 @@ impl Ruleset {
     }
 }
 
-fn claims(cluster: &Cluster, name: &ObjectName) -> Vec<(Frontend, Claim)> {
-    let Some((service, cluster_ip)) = service::proxied(cluster, name) else {
+fn claims(cluster: &Cluster, name: &ObjectName, family: Family) -> Vec<(Frontend, Claim)> {
+    let Some((service, cluster_ip)) = service::proxied(cluster, name, family) else {
         return Vec::new();
     };
     let name = Arc::new(name.clone());

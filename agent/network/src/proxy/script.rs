@@ -6,9 +6,11 @@ use super::host::Host;
 use super::layout;
 use super::rules::Item;
 use super::service::Frontend;
+use crate::family::Family;
 
 /// The commands of one transaction on one table.
 pub struct Script<'a> {
+    family: Family,
     table: &'a str,
     /// Of the `endpoints` maps.
     generation: u32,
@@ -16,8 +18,9 @@ pub struct Script<'a> {
 }
 
 impl<'a> Script<'a> {
-    pub fn new(table: &'a str, generation: u32) -> Self {
+    pub fn new(family: Family, table: &'a str, generation: u32) -> Self {
         Self {
+            family,
             table,
             generation,
             text: String::new(),
@@ -26,7 +29,16 @@ impl<'a> Script<'a> {
 
     /// Appends a line, such as `flush chain ip TABLE services`.
     pub fn command(&mut self, verb: &str, arguments: &str) {
-        let parts = [verb, " ip ", self.table, " ", arguments, "\n"];
+        let parts = [
+            verb,
+            " ",
+            self.family.keyword(),
+            " ",
+            self.table,
+            " ",
+            arguments,
+            "\n",
+        ];
         self.text.extend(parts);
     }
 
@@ -34,14 +46,14 @@ impl<'a> Script<'a> {
     pub fn create_endpoints_maps(&mut self) {
         for protocol in layout::PROTOCOLS {
             let name = layout::endpoints_map(protocol, self.generation);
-            let map_type = layout::endpoints_map_type(protocol);
+            let map_type = layout::endpoints_map_type(self.family, protocol);
             self.command("create map", &format!("{name} {{ {map_type}; }}"));
         }
     }
 
     /// Adds the fixed sets and chains, or empties the sets if they exist. The table must have no rules.
     pub fn add_layout(&mut self, host: &Host) {
-        for (keyword, name, set_type) in layout::SETS {
+        for (keyword, name, set_type) in layout::sets(self.family) {
             self.command(
                 &format!("add {keyword}"),
                 &format!("{name} {{ {set_type}; }}"),
@@ -80,7 +92,8 @@ impl<'a> Script<'a> {
         for item in items.clone() {
             if let Item::AffinitySet(name) = item {
                 // With a size, the kernel would allocate the whole hash table at once. Without, it holds up to 65,535 clients.
-                let set = format!("{name} {{ type ipv4_addr; flags dynamic, timeout; }}");
+                let address = self.family.address_type();
+                let set = format!("{name} {{ type {address}; flags dynamic, timeout; }}");
                 self.command("add set", &set);
             } else if let Some(name) = chain_name(item) {
                 self.command("add chain", &name);
@@ -94,7 +107,7 @@ impl<'a> Script<'a> {
                 } => self.add_rules(name, rules),
                 Item::Picker(protocol, endpoints) => self.add_rules(
                     &layout::picker_name(protocol, endpoints),
-                    &layout::picker_rules(protocol, endpoints, self.generation),
+                    &layout::picker_rules(self.family, protocol, endpoints, self.generation),
                 ),
                 _ => {}
             }

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 
 use super::host::Host;
 use crate::cluster::{Cluster, Endpoint, ObjectName, Protocol, Service, ServicePort, ServiceType};
+use crate::family::Family;
 
 /// A destination that the proxy captures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Frontend {
     /// `None` for a node port, which is served on every local address except loopback.
-    pub address: Option<Ipv4Addr>,
+    pub address: Option<IpAddr>,
     pub protocol: Protocol,
     pub port: u16,
 }
@@ -20,7 +21,7 @@ impl fmt::Display for Frontend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let protocol = self.protocol.lowercase();
         match self.address {
-            Some(address) => write!(f, "{address}:{}/{protocol}", self.port),
+            Some(address) => write!(f, "{}/{protocol}", SocketAddr::new(address, self.port)),
             None => write!(f, "node port {}/{protocol}", self.port),
         }
     }
@@ -35,14 +36,18 @@ pub enum FrontendKind {
     ExternalIp,
 }
 
-/// The Service and its IPv4 cluster IP, if this proxy is responsible for it.
-pub fn proxied<'a>(cluster: &'a Cluster, name: &ObjectName) -> Option<(&'a Service, Ipv4Addr)> {
+/// The Service and its cluster IP of this family, if this proxy is responsible for it.
+pub fn proxied<'a>(
+    cluster: &'a Cluster,
+    name: &ObjectName,
+    family: Family,
+) -> Option<(&'a Service, IpAddr)> {
     let service = cluster.services.get(name)?;
     if service.headless || service.other_proxy || service.service_type == ServiceType::ExternalName
     {
         return None;
     }
-    Some((service, unicast(&service.cluster_ips).next()?))
+    Some((service, unicast(&service.cluster_ips, family).next()?))
 }
 
 /// A Service's ports, without repeats of a protocol and number.
@@ -55,7 +60,7 @@ pub fn ports(service: &Service) -> impl Iterator<Item = &ServicePort> {
 /// The frontends that a port asks for, each once.
 pub fn frontends(
     service: &Service,
-    cluster_ip: Ipv4Addr,
+    cluster_ip: IpAddr,
     port: &ServicePort,
 ) -> Vec<(Frontend, FrontendKind)> {
     let frontend = |address, number| Frontend {
@@ -63,6 +68,7 @@ pub fn frontends(
         protocol: port.protocol,
         port: number,
     };
+    let family = Family::of(cluster_ip);
     let at = |kind| move |address| (frontend(Some(address), port.port), kind);
     let mut frontends = vec![at(FrontendKind::ClusterIp)(cluster_ip)];
     if service.service_type != ServiceType::ClusterIp {
@@ -70,38 +76,45 @@ pub fn frontends(
         frontends.extend(number.map(|number| (frontend(None, number), FrontendKind::NodePort)));
     }
     if service.service_type == ServiceType::LoadBalancer {
-        frontends.extend(unicast(&service.load_balancer_ips).map(at(FrontendKind::LoadBalancer)));
+        frontends.extend(
+            unicast(&service.load_balancer_ips, family).map(at(FrontendKind::LoadBalancer)),
+        );
     }
-    frontends.extend(unicast(&service.external_ips).map(at(FrontendKind::ExternalIp)));
+    frontends.extend(unicast(&service.external_ips, family).map(at(FrontendKind::ExternalIp)));
     frontends.sort_unstable();
     frontends.dedup_by_key(|(frontend, _)| *frontend);
     frontends
 }
 
-fn unicast(addresses: &[IpAddr]) -> impl Iterator<Item = Ipv4Addr> {
-    addresses.iter().filter_map(|address| match address {
-        IpAddr::V4(address) if is_routable(*address) => Some(*address),
-        _ => None,
-    })
+fn unicast(addresses: &[IpAddr], family: Family) -> impl Iterator<Item = IpAddr> {
+    let addresses = addresses.iter().copied();
+    addresses.filter(move |address| family.has(*address) && is_routable(*address))
 }
 
 /// Loopback and link-local addresses would expose the node's private services, such as a cloud's metadata server.
-fn is_routable(address: Ipv4Addr) -> bool {
-    !(address.is_unspecified()
-        || address.is_loopback()
-        || address.is_link_local()
-        || address.is_multicast()
-        || address.is_broadcast())
+fn is_routable(address: IpAddr) -> bool {
+    let special = match address {
+        IpAddr::V4(address) => address.is_link_local() || address.is_broadcast(),
+        IpAddr::V6(address) => {
+            address.is_unicast_link_local() || address.to_ipv4_mapped().is_some()
+        }
+    };
+    !(special || address.is_unspecified() || address.is_loopback() || address.is_multicast())
 }
 
 /// The endpoints of one Service port.
 pub struct Endpoints<'a> {
-    usable: Vec<(SocketAddrV4, &'a Endpoint)>,
-    pub unroutable: Vec<Ipv4Addr>,
+    usable: Vec<(SocketAddr, &'a Endpoint)>,
+    pub unroutable: Vec<IpAddr>,
 }
 
 impl<'a> Endpoints<'a> {
-    pub fn of(cluster: &'a Cluster, service: &ObjectName, port: &ServicePort) -> Self {
+    pub fn of(
+        cluster: &'a Cluster,
+        service: &ObjectName,
+        port: &ServicePort,
+        family: Family,
+    ) -> Self {
         let (mut usable, mut unroutable) = (Vec::new(), Vec::new());
         for slice in cluster.slices_of(service) {
             let target = slice.ports.iter().find(|target| {
@@ -110,11 +123,11 @@ impl<'a> Endpoints<'a> {
             let Some(target) = target else { continue };
             for endpoint in &slice.endpoints {
                 match endpoint.address {
-                    IpAddr::V4(address) if is_routable(address) => {
-                        usable.push((SocketAddrV4::new(address, target.port), endpoint));
+                    address if !family.has(address) => {}
+                    address if is_routable(address) => {
+                        usable.push((SocketAddr::new(address, target.port), endpoint));
                     }
-                    IpAddr::V4(address) => unroutable.push(address),
-                    IpAddr::V6(_) => {}
+                    address => unroutable.push(address),
                 }
             }
         }
@@ -122,7 +135,7 @@ impl<'a> Endpoints<'a> {
     }
 
     /// Where new connections go: the ready endpoints, or without any, those that still serve while they terminate (KEP-1669).
-    pub fn select(&self, on_node: impl Fn(Option<&str>) -> bool) -> Vec<SocketAddrV4> {
+    pub fn select(&self, on_node: impl Fn(Option<&str>) -> bool) -> Vec<SocketAddr> {
         let ready = self.matching(|e| e.ready && on_node(e.node_name.as_deref()));
         if !ready.is_empty() {
             return ready;
@@ -132,7 +145,7 @@ impl<'a> Endpoints<'a> {
 
     /// Like `select` on all nodes, narrowed by topology hints. As in kube-proxy, a kind of hint counts only if every ready endpoint has
     /// one and some endpoint is for this node or zone.
-    pub fn preferred(&self, host: &Host) -> Vec<SocketAddrV4> {
+    pub fn preferred(&self, host: &Host) -> Vec<SocketAddr> {
         let hinted = |hints: fn(&Endpoint) -> &[Box<str>], own: Option<&str>| {
             let mut ready = self.usable.iter().filter(|(_, endpoint)| endpoint.ready);
             let own = own.filter(|_| ready.all(|(_, endpoint)| !hints(endpoint).is_empty()))?;
@@ -145,21 +158,21 @@ impl<'a> Endpoints<'a> {
     }
 
     /// The endpoints that existing flows may stay with.
-    pub fn serving(&self) -> Vec<SocketAddrV4> {
+    pub fn serving(&self) -> Vec<SocketAddr> {
         self.matching(|endpoint| endpoint.ready || endpoint.serving)
     }
 
-    pub fn ready_on(&self, host: &Host) -> Vec<SocketAddrV4> {
+    pub fn ready_on(&self, host: &Host) -> Vec<SocketAddr> {
         self.matching(|e| e.ready && e.node_name.as_deref().is_some_and(|node| host.runs(node)))
     }
 
     /// The endpoints whose own connections pass this node's rules. One that names no node may be among them.
-    pub fn possible_clients(&self, host: &Host) -> Vec<SocketAddrV4> {
+    pub fn possible_clients(&self, host: &Host) -> Vec<SocketAddr> {
         self.matching(|e| e.node_name.as_deref().is_none_or(|node| host.runs(node)))
     }
 
     /// Sorted, and each once.
-    fn matching(&self, wanted: impl Fn(&Endpoint) -> bool) -> Vec<SocketAddrV4> {
+    fn matching(&self, wanted: impl Fn(&Endpoint) -> bool) -> Vec<SocketAddr> {
         let matching = self.usable.iter().filter(|(_, endpoint)| wanted(endpoint));
         let mut addresses: Vec<_> = matching.map(|(address, _)| *address).collect();
         addresses.sort_unstable();

@@ -10,9 +10,11 @@ use super::rules::Item;
 use super::ruleset::Change;
 use super::script::{Script, chain_name};
 use super::{blocking, layout};
+use crate::family::Family;
 use crate::nft;
 
 pub struct Table {
+    family: Family,
     name: String,
     /// Of the `endpoints` maps in use.
     generation: u32,
@@ -31,7 +33,7 @@ impl Table {
             }
         }
         // Slower, and it forgets session affinity, but it works whatever the table contains.
-        let mut script = Script::new(name, 0);
+        let mut script = Script::new(host.family, name, 0);
         for verb in ["add table", "delete table", "add table"] {
             script.command(verb, "");
         }
@@ -40,6 +42,7 @@ impl Table {
         script.add(items.iter());
         nft::apply(&script.text).await?;
         Ok(Self {
+            family: host.family,
             name: name.to_owned(),
             generation: 0,
             unused_chains: BTreeSet::new(),
@@ -49,10 +52,10 @@ impl Table {
     /// Fills new `endpoints` maps by netlink, because `nft` needs over 2 kB and 15 µs for each element, and then switches all rules in
     /// one transaction. The affinity sets of remaining endpoints keep their clients.
     async fn replace_in_place(name: &str, host: &Host, items: Arc<Vec<Item>>) -> io::Result<Self> {
-        let table = name.to_owned();
-        let existing = blocking(move || Netlink::open()?.inventory(&table)).await?;
+        let (family, table) = (host.family, name.to_owned());
+        let existing = blocking(move || Netlink::of(family)?.inventory(&table)).await?;
         let generation = free_generation(&existing);
-        let mut script = Script::new(name, generation);
+        let mut script = Script::new(family, name, generation);
         script.command("add table", "");
         script.create_endpoints_maps();
         nft::apply(&script.text).await?;
@@ -63,13 +66,14 @@ impl Table {
                 Item::Slot(slot) => Some(slot),
                 _ => None,
             });
-            Netlink::open()?.add_slots(&table, generation, slots)?;
+            Netlink::of(family)?.add_slots(&table, generation, slots)?;
             Ok(switch_script(&table, generation, &host, &items, existing))
         };
         let switch = async {
             let (script, unused_chains) = blocking(prepare).await?;
             nft::apply(&script).await?;
             Ok(Self {
+                family,
                 name: name.to_owned(),
                 generation,
                 unused_chains,
@@ -77,7 +81,7 @@ impl Table {
         };
         let switched = switch.await;
         if switched.is_err() {
-            let mut script = Script::new(name, generation);
+            let mut script = Script::new(family, name, generation);
             for protocol in layout::PROTOCOLS {
                 script.command("delete map", &layout::endpoints_map(protocol, generation));
             }
@@ -88,7 +92,7 @@ impl Table {
     }
 
     pub async fn update(&mut self, change: &Change) -> io::Result<()> {
-        let mut script = Script::new(&self.name, self.generation);
+        let mut script = Script::new(self.family, &self.name, self.generation);
         script.remove(&change.removed);
         script.add(change.added.iter());
         if script.text.is_empty() {
@@ -104,9 +108,10 @@ impl Table {
 
     /// Whether the fixed chains have all their rules. They do not after `nft flush ruleset`, `flush table` or `delete table`.
     pub async fn is_intact(&self, host: &Host) -> io::Result<bool> {
-        let (table, chains) = (self.name.clone(), layout::fixed_chains(host));
+        let (family, table) = (self.family, self.name.clone());
+        let chains = layout::fixed_chains(host);
         blocking(move || {
-            let mut netlink = Netlink::open()?;
+            let mut netlink = Netlink::of(family)?;
             for chain in chains {
                 if netlink.count_rules(&table, chain.name)? != chain.rules.len() {
                     return Ok(false);
@@ -122,7 +127,7 @@ impl Table {
         if self.unused_chains.is_empty() {
             return;
         }
-        let mut script = Script::new(&self.name, self.generation);
+        let mut script = Script::new(self.family, &self.name, self.generation);
         for name in &self.unused_chains {
             // Deleting a chain that is already gone would be an error.
             script.command("add chain", name);
@@ -159,7 +164,7 @@ fn switch_script(
     items: &[Item],
     mut unused: Inventory,
 ) -> (String, BTreeSet<String>) {
-    for (_, name, _) in layout::SETS {
+    for (_, name, _) in layout::sets(host.family) {
         unused.sets.remove(name);
     }
     for chain in layout::fixed_chains(host) {
@@ -172,7 +177,7 @@ fn switch_script(
             unused.chains.remove(&name);
         }
     }
-    let mut script = Script::new(table, generation);
+    let mut script = Script::new(host.family, table, generation);
     script.command("flush table", "");
     for name in &unused.sets {
         script.command("delete set", name);

@@ -9,6 +9,7 @@ use super::rules::Item;
 use super::ruleset::Ruleset;
 use super::{ProxyConfig, conntrack, script};
 use crate::cluster::{Cluster, ENDPOINT_SLICES, NODES, ObjectName, SERVICES};
+use crate::family::Family;
 
 fn set(cluster: &mut Cluster, resource: &str, name: &str, object: &Value) {
     let json = object.to_string();
@@ -42,12 +43,16 @@ fn on(node: &str, address: &str) -> Value {
 }
 
 fn host(cluster: &Cluster) -> Host {
+    host_of(Family::V4, cluster)
+}
+
+fn host_of(family: Family, cluster: &Cluster) -> Host {
     let config = ProxyConfig {
         table: "services".to_owned(),
         node_name: "here".to_owned(),
         node_ip: [192, 0, 2, 1].into(),
     };
-    Host::new(&config, cluster, None)
+    Host::new(&config, family, cluster, None)
 }
 
 /// One line for each item but the cluster IP, with `web` in place of the chains' long suffix.
@@ -288,6 +293,30 @@ fn services_become_rules() {
         expected.sort_unstable();
         assert_eq!(describe(&change.added), expected, "{case}");
     }
+}
+
+#[test]
+fn the_ipv6_table_has_only_the_ipv6_parts_of_a_service() {
+    let mut cluster = Cluster::default();
+    let node = json!({"spec": {"podCIDRs": ["10.244.1.0/24", "fd00:1::/64"]}});
+    set(&mut cluster, NODES, "here", &node);
+    let service = json!({"spec": {
+        "type": "NodePort", "externalTrafficPolicy": "Local",
+        "clusterIPs": ["10.96.0.1", "fd00::1"], "externalIPs": ["198.51.100.1", "2001:db8::1"],
+    }});
+    let endpoints = ["10.244.2.5", "fd00:2::5", "fe80::5"].map(|address| on("there", address));
+    set_service(&mut cluster, "web", service, &endpoints);
+    let (_, change) = Ruleset::new(host_of(Family::V6, &cluster), &cluster);
+    let expected = [
+        "addresses 2001:db8::1 . tcp . 80 : goto external-web",
+        "addresses fd00::1 . tcp . 80 : goto pick-tcp-1",
+        "all-web: dnat to [fd00:2::5]:8080",
+        "endpoints-tcp-0 fd00::1 . 80 . 0 : fd00:2::5 . 8080",
+        "external-web: ip6 saddr fd00:1::/64 goto all-web; fib saddr type local MARK goto all-web; drop",
+        "ignored ns/web: endpoint fe80::5 is not a routable address",
+        "node-ports tcp . 30080 : goto external-web",
+    ];
+    assert_eq!(describe(&change.added), expected);
 }
 
 #[test]

@@ -45,6 +45,14 @@ impl Namespace {
         })
     }
 
+    /// Runs a future inside, on a runtime of its own.
+    pub fn block_on<T: Send>(&self, work: impl Future<Output = T> + Send) -> T {
+        self.enter(|| {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            runtime.enable_all().build().unwrap().block_on(work)
+        })
+    }
+
     pub fn enter<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         let inside = || {
             setns(&self.0, CloneFlags::CLONE_NEWNET).unwrap();
@@ -95,17 +103,25 @@ impl Namespace {
 
     /// Answers each TCP connection and UDP datagram with `NAME CLIENT-IP`, until the test ends.
     pub fn serve(&self, name: &'static str, port: u16) {
-        let address = SocketAddr::from(([0, 0, 0, 0], port));
+        self.serve_at(name, SocketAddr::from(([0, 0, 0, 0], port)));
+    }
+
+    /// `[::]` serves both families.
+    pub fn serve_at(&self, name: &'static str, address: SocketAddr) {
         let tcp = self.enter(|| TcpListener::bind(address).unwrap());
         thread::spawn(move || {
             while let Ok((mut stream, client)) = tcp.accept() {
-                let _ = stream.write_all(format!("{name} {}", client.ip()).as_bytes());
+                let _ =
+                    stream.write_all(format!("{name} {}", client.ip().to_canonical()).as_bytes());
             }
         });
         let udp = self.enter(|| UdpSocket::bind(address).unwrap());
         thread::spawn(move || {
             while let Ok((_, client)) = udp.recv_from(&mut [0; 16]) {
-                let _ = udp.send_to(format!("{name} {}", client.ip()).as_bytes(), client);
+                let _ = udp.send_to(
+                    format!("{name} {}", client.ip().to_canonical()).as_bytes(),
+                    client,
+                );
             }
         });
     }
@@ -132,7 +148,12 @@ impl Namespace {
     }
 
     pub fn udp_flow(&self, address: &str) -> UdpFlow {
-        let socket = self.enter(|| UdpSocket::bind("0.0.0.0:0").unwrap());
+        let any = if address.starts_with('[') {
+            "[::]:0"
+        } else {
+            "0.0.0.0:0"
+        };
+        let socket = self.enter(|| UdpSocket::bind(any).unwrap());
         socket.connect(address).unwrap();
         socket.set_read_timeout(Some(SILENCE)).unwrap();
         UdpFlow(socket)

@@ -2,11 +2,13 @@
 
 use std::process::Command;
 
+use agent_network::family::Family;
+
 use super::Names;
 
 /// Docker and ufw set the policy of FORWARD to DROP, which an accepting rule in another nftables table cannot override.
-pub fn allow_forwarding(names: &Names) {
-    let rules = list("filter");
+pub fn allow_forwarding(names: &Names, family: Family) {
+    let rules = list(family, "filter");
     if !rules.lines().any(|rule| rule == "-P FORWARD DROP") {
         return;
     }
@@ -28,7 +30,7 @@ pub fn allow_forwarding(names: &Names) {
             .lines()
             .any(|held| split_quoted(held).join(" ") == listed)
         {
-            iptables("filter", &[&["-A", "FORWARD"], &rule[..]].concat());
+            iptables(family, "filter", &[&["-A", "FORWARD"], &rule[..]].concat());
         }
     }
 }
@@ -36,21 +38,23 @@ pub fn allow_forwarding(names: &Names) {
 /// The last release let the bridge plugin masquerade all that left a pod's node, by a rule and a chain for each pod.
 pub fn remove_pod_masquerading(names: &Names) {
     let comment = format!("name: \"{}\"", names.network());
-    remove_rules("nat", |word| word.starts_with(&comment));
+    remove_rules(Family::V4, "nat", |word| word.starts_with(&comment));
 }
 
 /// Also the rules of pods whose removal the plugins did not see.
 pub fn remove_all(names: &Names) {
     let network = names.network();
     for table in ["nat", "filter"] {
-        remove_rules(table, |word| word.contains(&network));
+        for family in Family::ALL {
+            remove_rules(family, table, |word| word.contains(&network));
+        }
     }
     remove_port_chains();
 }
 
 /// Removes each rule with a matching comment, and the CNI chain that it jumps to.
-fn remove_rules(table: &str, is_ours: impl Fn(&str) -> bool) {
-    let rules = list(table);
+fn remove_rules(family: Family, table: &str, is_ours: impl Fn(&str) -> bool) {
+    let rules = list(family, table);
     for rule in rules.lines().filter_map(|rule| rule.strip_prefix("-A ")) {
         let words = split_quoted(rule);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -64,25 +68,35 @@ fn remove_rules(table: &str, is_ours: impl Fn(&str) -> bool) {
         if !after("--comment").is_some_and(&is_ours) {
             continue;
         }
-        iptables(table, &[&["-D"], &words[..]].concat());
+        iptables(family, table, &[&["-D"], &words[..]].concat());
         if let Some(chain) = after("-j").filter(|chain| chain.starts_with("CNI-")) {
-            iptables(table, &["-F", chain]);
-            iptables(table, &["-X", chain]);
+            iptables(family, table, &["-F", chain]);
+            iptables(family, table, &["-X", chain]);
         }
     }
 }
 
-fn list(table: &str) -> String {
-    output("iptables", &["-w", "5", "-t", table, "-S"]).unwrap_or_default()
+fn program(family: Family) -> &'static str {
+    match family {
+        Family::V4 => "iptables",
+        Family::V6 => "ip6tables",
+    }
 }
 
-fn iptables(table: &str, arguments: &[&str]) {
-    run("iptables", &[&["-w", "5", "-t", table], arguments].concat());
+fn list(family: Family, table: &str) -> String {
+    output(program(family), &["-w", "5", "-t", table, "-S"]).unwrap_or_default()
+}
+
+fn iptables(family: Family, table: &str, arguments: &[&str]) {
+    run(
+        program(family),
+        &[&["-w", "5", "-t", table], arguments].concat(),
+    );
 }
 
 /// The portmap plugin never removes its shared chains. They can go once no port is mapped, because it creates them when needed.
 fn remove_port_chains() {
-    for program in ["iptables", "ip6tables"] {
+    for program in Family::ALL.map(program) {
         let nat =
             |arguments: &[&str]| run(program, &[&["-w", "5", "-t", "nat"], arguments].concat());
         let Some(rules) = output(program, &["-w", "5", "-t", "nat", "-S"]) else {

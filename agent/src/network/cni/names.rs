@@ -57,6 +57,10 @@ impl Names {
         format!("reckon-services-{}", self.id())
     }
 
+    pub fn policy_table(&self) -> String {
+        format!("reckon-policy-{}", self.id())
+    }
+
     /// Every pod's cgroups are below it.
     pub fn cgroup_parent(&self) -> String {
         format!("/reckon-{}", self.id())

@@ -84,7 +84,7 @@ impl ActionRunner {
             action,
             Action::RunSandbox { .. } | Action::StartContainer { .. }
         );
-        if creates && !self.network_is_ready() {
+        if creates && !self.network_is_ready(&action).await {
             return Outcome::NetworkNotReady;
         }
         let runtime = self.context.runtime.clone();
@@ -223,7 +223,9 @@ impl ActionRunner {
             .into_iter()
             .max_by_key(|sandbox| sandbox.attempt);
         self.ips = match newest {
-            Some(_) if self.pod.spec.host_network => vec![self.context.host_ip.clone()],
+            Some(_) if self.pod.spec.host_network => {
+                self.context.facts.network.host_ips(&self.context.host_ip)
+            }
             Some(sandbox) => sandbox.ips,
             None => Vec::new(),
         };

@@ -1,8 +1,10 @@
-//! Serves `WatchCluster`: the Services, EndpointSlices and Nodes that an agent computes its node's network from.
+//! Serves `WatchCluster`: the Services, EndpointSlices and Nodes that an agent computes its node's network from, and what `policies` chooses.
 //!
 //! Each call reads the event stream at its own pace, so a slow agent delays nobody and needs no queue here.
 
-use std::collections::VecDeque;
+mod policies;
+
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +19,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::AgentIdentity;
+use policies::PolicyScope;
 use replica::Replica;
 
 const NODES: &str = "nodes";
@@ -48,12 +51,19 @@ pub(super) async fn open(
     }
     let events = replica.store().all_events(view.revision);
     let events = events.map_err(|error| Status::unavailable(error.to_string()))?;
-    let feed = Feed {
+    let mut feed = Feed {
+        replica: replica.clone(),
         pending: snapshot(&view),
         revision: view.revision,
         synced: false,
         events,
+        policies: None,
+        pending_policies: VecDeque::new(),
     };
+    if request.network_policies {
+        let node = request.node_name.clone();
+        feed.choose(move || PolicyScope::new(&node, &view)).await?;
+    }
     let updates = futures::stream::try_unfold(feed, |mut feed| async {
         let update = feed.next().await?;
         Ok(Some((update, feed)))
@@ -65,40 +75,96 @@ pub(super) async fn open(
 type Change = (Key, Option<Arc<Object>>);
 
 struct Feed {
+    replica: Replica,
     pending: VecDeque<Change>,
     /// The revision that the agent is at once it has all of `pending`.
     revision: u64,
     synced: bool,
     events: Events,
+    /// `None` unless the agent enforces NetworkPolicies.
+    policies: Option<PolicyScope>,
+    pending_policies: VecDeque<proto::Object>,
 }
 
 impl Feed {
     async fn next(&mut self) -> Result<ClusterUpdate, Status> {
-        while self.synced && self.pending.is_empty() {
-            let events = self.events.next_batch(EVENTS_PER_READ).await;
-            let events = events.map_err(|error| Status::unavailable(error.to_string()))?;
-            let changes = events.iter().flat_map(|event| &event.objects);
-            for change in changes.filter(|change| affects_network(change)) {
-                self.revision = change.revision;
-                self.pending
-                    .push_back((change.key.clone(), change.after.clone()));
-            }
+        while self.synced && self.is_drained() {
+            self.read_events().await?;
         }
         let (mut objects, mut bytes) = (Vec::new(), 0);
         while bytes < MESSAGE_BYTES
-            && let Some((key, object)) = self.pending.pop_front()
+            && let Some(object) = self.pop()
         {
-            let object = message(&key, object.as_deref(), self.revision);
             bytes += prost::Message::encoded_len(&object);
             objects.push(object);
         }
-        self.synced |= self.pending.is_empty();
+        self.synced |= self.is_drained();
         Ok(ClusterUpdate {
             objects,
             revision: self.revision,
             synced: self.synced,
-            ..ClusterUpdate::default()
+            network_policies: self.policies.is_some(),
+            partial: !self.is_drained(),
         })
+    }
+
+    fn is_drained(&self) -> bool {
+        self.pending.is_empty() && self.pending_policies.is_empty()
+    }
+
+    fn pop(&mut self) -> Option<proto::Object> {
+        match self.pending.pop_front() {
+            Some((key, object)) => Some(message(&key, object.as_deref(), self.revision)),
+            None => self.pending_policies.pop_front(),
+        }
+    }
+
+    async fn read_events(&mut self) -> Result<(), Status> {
+        let events = self.events.next_batch(EVENTS_PER_READ).await;
+        let events = events.map_err(|error| Status::unavailable(error.to_string()))?;
+        let mut changed = BTreeSet::new();
+        for change in events.iter().flat_map(|event| &event.objects) {
+            if affects_network(change) {
+                self.revision = change.revision;
+                self.pending
+                    .push_back((change.key.clone(), change.after.clone()));
+            } else if self
+                .policies
+                .as_ref()
+                .is_some_and(|scope| scope.concerns(change))
+            {
+                self.revision = change.revision;
+                changed.insert(change.key.clone());
+            }
+        }
+        let Some(mut scope) = self.policies.take_if(|_| !changed.is_empty()) else {
+            return Ok(());
+        };
+        // The view includes the whole batch, so it also has the changes that only the new scope is concerned with.
+        let last = events.iter().flat_map(|event| &event.objects).next_back();
+        let revision = last.map_or(self.revision, |change| change.revision);
+        let view = self
+            .replica
+            .not_older_than(revision, Instant::now() + CATCH_UP_TIMEOUT)
+            .await;
+        let view = view.map_err(|behind| Status::unavailable(behind.to_string()))?;
+        let update = move || {
+            let objects = scope.update(&view, changed);
+            (scope, objects)
+        };
+        self.choose(update).await
+    }
+
+    /// Runs `work` off the executor, because it may read every pod.
+    async fn choose(
+        &mut self,
+        work: impl FnOnce() -> (PolicyScope, Vec<proto::Object>) + Send + 'static,
+    ) -> Result<(), Status> {
+        let chosen = tokio::task::spawn_blocking(work).await;
+        let (scope, objects) = chosen.map_err(|error| Status::internal(error.to_string()))?;
+        self.policies = Some(scope);
+        self.pending_policies.extend(objects);
+        Ok(())
     }
 }
 

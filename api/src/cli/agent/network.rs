@@ -29,12 +29,15 @@ pub struct Flags {
     /// With --pod-network cni: the directory of the CNI plugin binaries
     #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
     cni_bin_dir: PathBuf,
-    /// The MTU of pod interfaces [default: the MTU of the node's interface, minus 50 with VXLAN]
+    /// The MTU of pod interfaces [default: the MTU of the node's interface, minus 50 with VXLAN, or 70 with VXLAN over IPv6]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(576..=65_485))]
     mtu: Option<u32>,
     /// Disable the built-in Service proxy, in order to run another one
     #[arg(long)]
     no_service_proxy: bool,
+    /// Do not enforce NetworkPolicies, because a CNI plugin or another program does
+    #[arg(long)]
+    no_network_policy: bool,
     /// The DNS servers that pods use [default: the agent's built-in cluster DNS server]
     #[arg(long, value_name = "ADDRESS,…", value_delimiter = ',')]
     cluster_dns: Vec<IpAddr>,
@@ -47,12 +50,39 @@ pub struct Flags {
     resolv_conf: Option<PathBuf>,
 }
 
+/// The value of `--node-ip`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeIps {
+    pub primary: IpAddr,
+    pub secondary: Option<IpAddr>,
+}
+
+pub fn node_ips(text: &str) -> Result<NodeIps, String> {
+    let parse = |ip: &str| {
+        ip.trim()
+            .parse::<IpAddr>()
+            .map_err(|_| format!("'{ip}' is not an IP address"))
+    };
+    let ips: Vec<IpAddr> = text.split(',').map(parse).collect::<Result<_, _>>()?;
+    match ips[..] {
+        [primary] => Ok(NodeIps {
+            primary,
+            secondary: None,
+        }),
+        [primary, secondary] if primary.is_ipv4() && secondary.is_ipv6() => Ok(NodeIps {
+            primary,
+            secondary: Some(secondary),
+        }),
+        _ => Err("expected one address, or an IPv4 address and then an IPv6 address".to_owned()),
+    }
+}
+
 impl Flags {
     pub fn uses_cloud_routes(&self) -> bool {
         matches!(self.pod_network, Mode::Cloud)
     }
 
-    pub fn into_config(self) -> NetworkConfig {
+    pub fn into_config(self, node_ips: Option<NodeIps>) -> NetworkConfig {
         NetworkConfig {
             mode: match self.pod_network {
                 Mode::Vxlan => PodNetworkMode::Vxlan,
@@ -65,9 +95,31 @@ impl Flags {
             },
             mtu: self.mtu,
             service_proxy: !self.no_service_proxy,
+            network_policy: !self.no_network_policy,
+            secondary_node_ip: node_ips.and_then(|ips| ips.secondary),
             cluster_dns: self.cluster_dns,
             cluster_domain: self.cluster_domain,
             resolv_conf: self.resolv_conf,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_one_address_or_one_of_each_family() {
+        for (text, expected) in [
+            ("192.0.2.1", Some(false)),
+            ("2001:db8::1", Some(false)),
+            ("192.0.2.1,2001:db8::1", Some(true)),
+            ("2001:db8::1,192.0.2.1", None),
+            ("192.0.2.1,192.0.2.2", None),
+            ("node", None),
+        ] {
+            let is_dual = node_ips(text).ok().map(|ips| ips.secondary.is_some());
+            assert_eq!(is_dual, expected, "{text}");
         }
     }
 }

@@ -1,16 +1,27 @@
-//! Holds back new sandboxes and containers until the node's network is ready for the pod.
+//! Holds back new sandboxes and containers until the node's network is ready for the pod, and its NetworkPolicies are in force.
 
 use chrono::TimeDelta;
 
 use super::ActionRunner;
+use crate::pods::plan::Action;
 
 /// A shorter wait is normal after the agent starts, and gets no event.
 const FIRST_EVENT_AFTER: TimeDelta = TimeDelta::seconds(3);
 const EVENT_INTERVAL: TimeDelta = TimeDelta::seconds(60);
 
 impl ActionRunner {
-    pub(super) fn network_is_ready(&mut self) -> bool {
-        let Err(cause) = self.context.facts.network.ready(&self.pod) else {
+    pub(super) async fn network_is_ready(&mut self, action: &Action) -> bool {
+        let (network, pod) = (&self.context.facts.network, &*self.pod);
+        let ips: &[String] = match action {
+            // These would be the addresses of the sandbox that is being replaced.
+            Action::RunSandbox { .. } => &[],
+            _ => &self.ips,
+        };
+        let ready = match network.ready(pod) {
+            Ok(()) => network.admit(pod, ips).await,
+            waiting => waiting,
+        };
+        let Err(cause) = ready else {
             self.memory.network_event_at = None;
             return true;
         };

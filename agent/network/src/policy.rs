@@ -1,0 +1,155 @@
+//! Enforces NetworkPolicies for the pods on this node's bridge, with one nftables table of the `inet` family.
+//!
+//! `rules` is pure, `table` describes the path of a packet and writes the rules, and `enforcer` keeps them current. A pod's worker calls
+//! [`Policies::admit`] before it creates a sandbox or a container.
+
+mod enforcer;
+mod objects;
+mod rules;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::cluster::ObjectName;
+
+pub use objects::{NAMESPACES, PODS, PolicyObjects};
+pub use table::delete as delete_table;
+
+/// How long one call of [`Policies::admit`] waits.
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Clone)]
+pub struct PolicyConfig {
+    pub table: String,
+    pub node_name: String,
+    /// `None` if a CNI plugin connects the pods. Nothing is enforced then, and [`Enforcement::problem`] says so.
+    pub bridge: Option<String>,
+}
+
+/// A pod of this node as its worker knows it, which is earlier than the pod's status shows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sandbox {
+    pub uid: String,
+    /// Empty before the sandbox is created.
+    pub addresses: Vec<IpAddr>,
+    /// A static pod starts without a server. The policies of its mirror pod, which has the same name, apply to it.
+    pub is_static: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Inputs {
+    /// `None` until the first snapshot has arrived: rules of an earlier run must stay until then.
+    objects: Option<PolicyObjects>,
+    server_too_old: bool,
+    sandboxes: BTreeMap<ObjectName, Sandbox>,
+    dns: Option<IpAddr>,
+}
+
+/// What is in force in the kernel.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Enforcement {
+    /// The pods that may start, by uid, with the addresses that the rules cover.
+    admitted: BTreeMap<String, Vec<IpAddr>>,
+    admits_all: bool,
+    /// The uids of this node's pods that a policy selects.
+    pub selected: BTreeSet<String>,
+    /// Why their policies are not in force, or not up to date.
+    pub problem: Option<String>,
+}
+
+impl Enforcement {
+    fn admits(&self, sandbox: &Sandbox) -> bool {
+        let covers = |covered: &Vec<IpAddr>| {
+            let mut addresses = sandbox.addresses.iter();
+            addresses.all(|address| covered.contains(address))
+        };
+        self.admits_all || self.admitted.get(&sandbox.uid).is_some_and(covers)
+    }
+}
+
+/// A handle that can be cloned. Nothing happens unless one clone [runs](Self::run).
+#[derive(Debug, Clone, Default)]
+pub struct Policies {
+    inputs: watch::Sender<Inputs>,
+    enforcement: watch::Sender<Enforcement>,
+}
+
+impl Policies {
+    /// Never returns, and retries failures. The rules stay in force when the future is dropped: [`delete_table`] removes them.
+    pub async fn run(self, config: PolicyConfig) {
+        enforcer::run(config, self.inputs.subscribe(), &self.enforcement).await;
+    }
+
+    pub fn set_objects(&self, objects: PolicyObjects) {
+        self.inputs.send_modify(|inputs| {
+            inputs.sandboxes.retain(|name, sandbox| {
+                let pod = objects.pods.get(name);
+                sandbox.is_static || pod.is_some_and(|pod| pod.uid == sandbox.uid)
+            });
+            inputs.objects = Some(objects);
+            inputs.server_too_old = false;
+        });
+    }
+
+    /// The session's server sends no policies. This holds until the next [`Self::set_objects`].
+    pub fn set_server_too_old(&self) {
+        self.inputs
+            .send_if_modified(|inputs| !std::mem::replace(&mut inputs.server_too_old, true));
+    }
+
+    /// The address of the agent's own DNS server.
+    pub fn set_dns(&self, address: Option<IpAddr>) {
+        self.inputs
+            .send_if_modified(|inputs| std::mem::replace(&mut inputs.dns, address) != address);
+    }
+
+    pub fn enforcement(&self) -> watch::Receiver<Enforcement> {
+        self.enforcement.subscribe()
+    }
+
+    /// Waits briefly until the pod's policies are in force for the sandbox's addresses. `Err` says what the pod must wait for.
+    ///
+    /// The server sends a pod together with its policies, so a pod that it has not sent yet is not admitted.
+    pub async fn admit(&self, name: ObjectName, sandbox: Sandbox) -> Result<(), String> {
+        let mut enforcement = self.enforcement.subscribe();
+        if enforcement.borrow().admits_all {
+            return Ok(());
+        }
+        if !sandbox.addresses.is_empty() {
+            self.register(name, &sandbox);
+        }
+        if sandbox.is_static {
+            return Ok(());
+        }
+        let admitted = enforcement.wait_for(|now| now.admits(&sandbox));
+        if matches!(timeout(ADMIT_TIMEOUT, admitted).await, Ok(Ok(_))) {
+            return Ok(());
+        }
+        Err(match &self.enforcement.borrow().problem {
+            Some(problem) => format!("NetworkPolicies cannot be enforced: {problem}"),
+            None => "the node has not received the pod's NetworkPolicies yet".to_owned(),
+        })
+    }
+
+    fn register(&self, name: ObjectName, sandbox: &Sandbox) {
+        self.inputs.send_if_modified(|inputs| {
+            if inputs.sandboxes.get(&name) == Some(sandbox) {
+                return false;
+            }
+            // An earlier holder of one of the addresses has lost its sandbox.
+            let is_taken = |address: &IpAddr| sandbox.addresses.contains(address);
+            inputs
+                .sandboxes
+                .retain(|_, other| !other.addresses.iter().any(is_taken));
+            inputs.sandboxes.insert(name, sandbox.clone());
+            true
+        });
+    }
+}

@@ -1,0 +1,140 @@
+//! Keeps the policy table in step with its inputs, and publishes what is in force.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use super::rules::{self, Rules};
+use super::table::{self, Table};
+use super::{Enforcement, Inputs, PolicyConfig};
+
+/// How often the table is checked for a flush. A failure is retried as often.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How long the table stays after the last selected pod has gone. A pod that was deleted by force is isolated until it stops.
+const LINGER: Duration = Duration::from_secs(300);
+
+const EXTERNAL_CNI: &str = "with --pod-network cni, only the CNI plugin can enforce them; if it does, give the agent --no-network-policy";
+const SERVER_TOO_OLD: &str = "the server is too old to send them; upgrade it";
+
+struct Enforcer {
+    config: PolicyConfig,
+    /// The rules of the current inputs.
+    rules: Option<Arc<Rules>>,
+    /// What the kernel holds: `Some(None)` for no table, and `None` if that is unknown.
+    written: Option<Option<Table>>,
+    needed_until: Option<Instant>,
+    next_check: Instant,
+}
+
+pub(super) async fn run(
+    config: PolicyConfig,
+    mut inputs: watch::Receiver<Inputs>,
+    published: &watch::Sender<Enforcement>,
+) {
+    let mut enforcer = Enforcer {
+        config,
+        rules: None,
+        written: None,
+        needed_until: None,
+        next_check: Instant::now(),
+    };
+    let mut changed = true;
+    loop {
+        let current = {
+            let current = inputs.borrow_and_update();
+            changed |= current.has_changed();
+            current.clone()
+        };
+        if changed {
+            enforcer.rules = compute(&enforcer.config, &current).await;
+        }
+        let enforcement = enforcer.enforce(current.server_too_old).await;
+        published.send_if_modified(|held| {
+            if let Some(problem) = &enforcement.problem
+                && held.problem != enforcement.problem
+            {
+                tracing::warn!(%problem, "failed to enforce NetworkPolicies");
+            }
+            let differs = *held != enforcement;
+            *held = enforcement;
+            differs
+        });
+        changed = match timeout_at(enforcer.next_check, inputs.changed()).await {
+            Ok(Ok(())) => true,
+            Ok(Err(_)) => return,
+            Err(_) => false,
+        };
+    }
+}
+
+async fn compute(config: &PolicyConfig, inputs: &Inputs) -> Option<Arc<Rules>> {
+    let (node, inputs) = (config.node_name.clone(), inputs.clone());
+    let objects = inputs.objects?;
+    let compute = move || rules::compute(&node, &objects, &inputs.sandboxes, inputs.dns);
+    let rules = tokio::task::spawn_blocking(compute).await;
+    rules.ok().map(Arc::new)
+}
+
+impl Enforcer {
+    async fn enforce(&mut self, server_too_old: bool) -> Enforcement {
+        let due = Instant::now() >= self.next_check;
+        if due {
+            self.next_check = Instant::now() + CHECK_INTERVAL;
+        }
+        let mut enforcement = Enforcement::default();
+        if let Some(rules) = self.rules.clone() {
+            let written = self.write(&rules, due).await;
+            enforcement.problem = written.err().map(|error| error.to_string());
+            enforcement.selected = rules.selected.clone();
+            enforcement.admitted = rules.addresses.clone();
+            if enforcement.problem.is_some() {
+                let admitted = &mut enforcement.admitted;
+                admitted.retain(|uid, _| !rules.selected.contains(uid));
+            }
+        }
+        if self.config.bridge.is_none() {
+            enforcement.admits_all = true;
+            enforcement.problem = (!enforcement.selected.is_empty()).then(|| EXTERNAL_CNI.into());
+        } else if server_too_old {
+            // A node that has rules keeps them, and starts no pod that they do not cover.
+            let exists = table::exists(&self.config.table).await;
+            enforcement.admits_all = !exists.unwrap_or(false);
+            enforcement.problem = Some(SERVER_TOO_OLD.to_owned());
+        }
+        enforcement
+    }
+
+    /// `check`: also verify what was written before.
+    async fn write(&mut self, rules: &Rules, check: bool) -> io::Result<()> {
+        let (name, now) = (&self.config.table, Instant::now());
+        if !rules.selected.is_empty() {
+            self.needed_until = Some(now + LINGER);
+        }
+        let needed = self.needed_until.is_some_and(|until| now < until);
+        let bridge = self.config.bridge.as_deref().filter(|_| needed);
+        let wanted = bridge.map(|bridge| Table::new(bridge, rules));
+        if let Some(Some(written)) = &self.written
+            && check
+            && !written.is_intact(name).await?
+        {
+            tracing::warn!(table = %name, "another program changed the NetworkPolicy rules; rewriting them");
+            self.written = None;
+        }
+        if self.written.as_ref() != Some(&wanted) {
+            self.written = None;
+            match &wanted {
+                Some(wanted) => wanted.write(name).await?,
+                None if table::exists(name).await? => table::delete(name).await?,
+                None => {}
+            }
+            self.written = Some(wanted);
+        }
+        match bridge {
+            Some(_) => table::filter_bridged_traffic(),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Tells the owners of running pods, by an Event, when the pods' NetworkPolicies are not in force on this node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::pods::worker::NodeContext;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// An Event expires after an hour, so one that still applies is recorded again.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
+
+pub(super) async fn run(context: Arc<NodeContext>) {
+    let Some(enforcement) = context.facts.network.enforcement() else {
+        return;
+    };
+    // When each pod was last told, by uid.
+    let mut told = BTreeMap::<String, Instant>::new();
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let now = enforcement.borrow().clone();
+        let Some(problem) = &now.problem else {
+            told.clear();
+            continue;
+        };
+        told.retain(|uid, at| now.selected.contains(uid) && at.elapsed() < REPEAT_INTERVAL);
+        let views = context.views.lock();
+        let views = views.expect("no holder of this lock can panic: it only moves values");
+        for view in now.selected.iter().filter_map(|uid| views.get(uid)) {
+            let uid = &view.pod.metadata.uid;
+            if !told.contains_key(uid) {
+                told.insert(uid.clone(), Instant::now());
+                let message = format!("The pod's NetworkPolicies cannot be enforced: {problem}");
+                context.event(
+                    &view.pod,
+                    "Warning",
+                    "NetworkPolicyNotEnforced",
+                    message,
+                    "",
+                );
+            }
+        }
+    }
+}
