@@ -1,5 +1,7 @@
 //! This machine's name and addresses, and the parsing of the hosts and URLs that flags give.
 
+pub mod ranges;
+
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 
 use anyhow::{Context, Result, bail};

@@ -6,7 +6,7 @@ use crate::runtime::{Reconciler, Reconcilers};
 use crate::scheduler::Scheduler;
 use crate::world::{Index, World};
 use eventstore::{Body, Change, Mutation, Object};
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 
@@ -28,6 +28,11 @@ pub struct Config {
     pub cluster_cidr: Option<Ipv4Net>,
     /// The range of cluster IPs, which no pod CIDR may overlap.
     pub service_cidr: Option<Ipv4Net>,
+    /// The same two for IPv6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_cidr_ipv6: Option<Ipv6Net>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_cidr_ipv6: Option<Ipv6Net>,
     /// The built-in kinds. Only an owner of one of these, or of an established definition, can be proven absent.
     pub kinds: Vec<ServedKind>,
     /// Whether LoadBalancer Services without a class get the nodes' addresses.
@@ -45,6 +50,8 @@ impl Default for Config {
             finished_pods_max: 12_500,
             cluster_cidr: None,
             service_cidr: None,
+            cluster_cidr_ipv6: None,
+            service_cidr_ipv6: None,
             kinds: Vec::new(),
             load_balancer: true,
             server_port: None,
@@ -53,6 +60,31 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Sets the ranges from the servers' flags, each of which has its CIDRs separated by commas.
+    pub fn set_ranges(&mut self, cluster: &str, service: &str) {
+        let ipv4 = |ranges: &str| {
+            ranges
+                .split(',')
+                .find_map(|cidr| cidr.parse::<Ipv4Net>().ok())
+        };
+        let ipv6 = |ranges: &str| {
+            ranges
+                .split(',')
+                .find_map(|cidr| cidr.parse::<Ipv6Net>().ok())
+        };
+        (self.cluster_cidr, self.cluster_cidr_ipv6) = (ipv4(cluster), ipv6(cluster));
+        (self.service_cidr, self.service_cidr_ipv6) = (ipv4(service), ipv6(service));
+    }
+
+    /// IPv4 comes first.
+    pub fn cluster_cidrs(&self) -> Vec<IpNet> {
+        both(self.cluster_cidr, self.cluster_cidr_ipv6)
+    }
+
+    pub fn service_cidrs(&self) -> Vec<IpNet> {
+        both(self.service_cidr, self.service_cidr_ipv6)
+    }
+
     /// Decodes the stored configuration. None if it is unreadable.
     pub fn read(object: &Object) -> Option<Self> {
         Self::deserialize(object.to_value().get("spec")?).ok()
@@ -68,6 +100,11 @@ impl Config {
         };
         Change { key, what }
     }
+}
+
+fn both(ipv4: Option<Ipv4Net>, ipv6: Option<Ipv6Net>) -> Vec<IpNet> {
+    let ranges = [ipv4.map(IpNet::V4), ipv6.map(IpNet::V6)];
+    ranges.into_iter().flatten().collect()
 }
 
 /// The indexes of every reconciler. A world that has them serves any configuration.
@@ -89,8 +126,8 @@ pub fn all(config: &Config) -> Reconcilers {
             node_grace_ms: config.node_grace_ms,
         }),
         Box::new(controllers::node_ipam::NodeIpam {
-            cluster_cidr: config.cluster_cidr,
-            service_cidr: config.service_cidr,
+            cluster_cidrs: config.cluster_cidrs(),
+            service_cidrs: config.service_cidrs(),
         }),
         Box::new(controllers::taint_eviction::TaintEviction {
             node_grace_ms: config.node_grace_ms,

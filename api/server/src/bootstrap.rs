@@ -18,7 +18,7 @@ use kinds::write::{Origin, claims};
 use replica::{Draft, ProposeError, Replica, Request, log_version};
 use roles::Scope;
 use serde_json::{Value, json};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -217,7 +217,8 @@ fn request(replica: &Replica) -> Request {
 }
 
 /// It selects no pods: `api_endpoints` writes its EndpointSlices.
-fn service_object(address: Ipv4Addr, target_port: u16) -> Value {
+fn service_object(address: IpAddr, target_port: u16) -> Value {
+    let family = if address.is_ipv6() { "IPv6" } else { "IPv4" };
     json!({
         "kind": "Service", "apiVersion": "v1",
         "metadata": {
@@ -227,7 +228,7 @@ fn service_object(address: Ipv4Addr, target_port: u16) -> Value {
         "spec": {
             "ports": [{"name": "https", "protocol": "TCP", "port": HTTPS_PORT, "targetPort": target_port}],
             "clusterIP": address, "clusterIPs": [address], "type": "ClusterIP", "sessionAffinity": "None",
-            "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack", "internalTrafficPolicy": "Cluster",
+            "ipFamilies": [family], "ipFamilyPolicy": "SingleStack", "internalTrafficPolicy": "Cluster",
         },
         "status": {"loadBalancer": {}},
     })

@@ -46,9 +46,9 @@ pub struct Config {
     pub node_grace_s: u64,
     /// What a pod tolerates by default of not-ready and unreachable nodes.
     pub default_not_ready_toleration_s: i64,
-    /// Where services get their addresses.
+    /// Where Services get their addresses: one CIDR, or an IPv4 and an IPv6 one separated by a comma.
     pub service_cidr: String,
-    /// The range that each node's pod CIDR is allocated from.
+    /// The ranges that each node's pod CIDRs are allocated from, in the same form.
     pub cluster_cidr: String,
     /// The address at which pods reach servers that advertise a loopback address, each on its own port.
     pub pod_facing_ip: Option<IpAddr>,
@@ -166,7 +166,11 @@ impl Config {
         let reserve = reserve.map(|own| ("disk-reserve", own.to_string()));
         let pods = Some(self.cluster_cidr.clone()).filter(|own| own != Self::CLUSTER_CIDR);
         let pods = pods.map(|own| ("cluster-cidr", own));
-        let all = archive.into_iter().chain(kept).chain(reserve).chain(pods);
+        let services = Some(self.service_cidr.clone()).filter(|own| own != Self::SERVICE_CIDR);
+        let ranges = pods
+            .into_iter()
+            .chain(services.map(|own| ("service-cidr", own)));
+        let all = archive.into_iter().chain(kept).chain(reserve).chain(ranges);
         let tokens = self.security.service_accounts.flags().into_iter();
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))

@@ -46,6 +46,9 @@ pub struct ClusterLayout {
     /// The pod range, where it is not the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_cidr: Option<String>,
+    /// The Service range, likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service_cidr: Option<String>,
 }
 
 impl ClusterLayout {

@@ -59,6 +59,7 @@ pub struct Request {
     pub api_port: Option<u16>,
     pub listen: IpAddr,
     pub cluster_cidr: Option<String>,
+    pub service_cidr: Option<String>,
     pub tls_sans: Vec<String>,
     pub external_cloud: bool,
     /// For the first agent.

@@ -9,6 +9,7 @@ use nix::unistd::geteuid;
 use super::directory::{ClusterLayout, Directory};
 use super::specs::port;
 use super::{Request, orphans, pod_range, ports, restored};
+use crate::address::ranges;
 use crate::output::eprint_line;
 
 /// The default of a directory that has none recorded.
@@ -38,6 +39,20 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
     } else if is_new {
         recorded.cluster_cidr = free_pod_range(request);
     }
+    if let Some(asked) = &request.service_cidr {
+        let held = recorded.service_cidr.as_deref();
+        let held = held.unwrap_or(server::Config::SERVICE_CIDR);
+        if !is_new && !ranges::list(asked).starts_with(&ranges::list(held)) {
+            bail!(
+                "this cluster's Service range is {held}: --service-cidr can only add an IPv6 range to it"
+            );
+        }
+        recorded.service_cidr.clone_from(&request.service_cidr);
+    }
+    ranges::check(
+        recorded.cluster_cidr.as_deref(),
+        recorded.service_cidr.as_deref(),
+    )?;
     if request.agents > 0 {
         if !geteuid().is_root() {
             bail!(
@@ -80,6 +95,7 @@ fn resolve_layout(request: &Request, recorded: Option<ClusterLayout>) -> Result<
             api_port: request.api_port.unwrap_or(API_PORT),
             host: host.to_string(),
             cluster_cidr: None,
+            service_cidr: None,
         });
     };
     let mut recorded = recorded;
@@ -141,6 +157,7 @@ mod tests {
                 api_port: port,
                 listen: listen.parse().unwrap(),
                 cluster_cidr: None,
+                service_cidr: None,
                 tls_sans: Vec::new(),
                 external_cloud: false,
                 root_dir: None,
@@ -155,6 +172,7 @@ mod tests {
                 api_port: 7000,
                 host: "127.0.0.1".into(),
                 cluster_cidr: None,
+                service_cidr: None,
             };
             let found = resolve_layout(&request, Some(recorded)).map_err(|error| error.to_string());
             match (found, expected) {
@@ -167,6 +185,7 @@ mod tests {
                         api_port,
                         host: host.into(),
                         cluster_cidr: None,
+                        service_cidr: None,
                     }
                 ),
                 (Err(found), Err(part)) => assert!(found.contains(part), "{found}"),

@@ -121,6 +121,7 @@ mod tests {
             api_port: 6443,
             host: "127.0.0.1".into(),
             cluster_cidr: None,
+            service_cidr: None,
         };
         // The files in the data directory; a part of the error.
         for (files, expected) in [

@@ -52,6 +52,8 @@ pub fn server(
     let addresses = reachable_at(request.listen, recorded)?;
     let mut hosts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
     hosts.extend_from_slice(&request.tls_sans);
+    let services = recorded.service_cidr.as_deref();
+    hosts.extend(services.and_then(crate::address::ranges::api_address));
     let pair = pki.server(&name, &name, &hosts)?;
     let first_members: Vec<String> = (1..=recorded.first_members())
         .map(|number| format!("{}={}", server_name(number), address(number, recorded)))
@@ -70,6 +72,9 @@ pub fn server(
     arguments.flag("--ca-key", pki.authority_key());
     if let Some(range) = &recorded.cluster_cidr {
         arguments.flag("--cluster-cidr", range);
+    }
+    if let Some(range) = &recorded.service_cidr {
+        arguments.flag("--service-cidr", range);
     }
     // On a machine without a network, pods have no address to reach the servers at.
     if request.agents > 0

@@ -19,8 +19,9 @@ pub const FINALIZER: &str = "networking.k8s.io/service-cidr-finalizer";
 const IP_ADDRESSES: &str = "networking.k8s.io/ipaddresses";
 const MANAGED_LABEL: &str = "ipaddress.kubernetes.io/managed-by";
 const ALLOCATOR: &str = "ipallocator.k8s.io";
-/// The sizes of IPv4 range that the allocator can use.
-const PREFIX_LENGTHS: RangeInclusive<u8> = 8..=30;
+/// The sizes of range that the allocator can use.
+const IPV4_PREFIX_LENGTHS: RangeInclusive<u8> = 8..=30;
+const IPV6_PREFIX_LENGTHS: RangeInclusive<u8> = 48..=126;
 
 /// `spec.cidrs` of a ServiceCIDR.
 pub(super) fn ranges(cached: &CachedObject) -> Vec<IpNet> {
@@ -30,7 +31,10 @@ pub(super) fn ranges(cached: &CachedObject) -> Vec<IpNet> {
 }
 
 fn is_usable(range: &IpNet) -> bool {
-    range.addr().is_ipv4() && PREFIX_LENGTHS.contains(&range.prefix_len())
+    match range {
+        IpNet::V4(_) => IPV4_PREFIX_LENGTHS.contains(&range.prefix_len()),
+        IpNet::V6(_) => IPV6_PREFIX_LENGTHS.contains(&range.prefix_len()),
+    }
 }
 
 fn terminating_ranges(_: &Delta, world: &World) -> Vec<Key> {

@@ -1,14 +1,17 @@
 //! The range of Service addresses, and the random choice of a free member of a range.
 
 use crate::error::StatusError;
-use crate::resources::networking::servicecidr::PREFIX_LENGTHS;
-use std::net::Ipv4Addr;
+use crate::resources::networking::servicecidr::is_usable;
+use ipnet::IpNet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 
 /// Random draws before the range is searched in order.
 const DRAWS: usize = 32;
 /// As in Kubernetes, the start of a large range is left to Services that name their address.
 const STATIC_BAND: u64 = 256;
+/// Of a larger range, only so many addresses are allocated at random.
+const MAX_DYNAMIC: u64 = 1 << 32;
 
 /// The first value that `try_one` accepts: among some random offsets, then among all from a random start.
 pub(super) fn pick<T>(
@@ -27,52 +30,56 @@ pub(super) fn pick<T>(
     })
 }
 
-/// An IPv4 CIDR.
+/// A CIDR without host bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct AddressRange {
-    network: u32,
-    bits: u32,
-}
+pub(super) struct AddressRange(pub IpNet);
 
 impl AddressRange {
     pub fn parse(cidr: &str) -> Result<Self, StatusError> {
-        let read = || {
-            let (address, bits) = cidr.split_once('/')?;
-            let (address, bits): (Ipv4Addr, u32) = (address.parse().ok()?, bits.parse().ok()?);
-            PREFIX_LENGTHS.contains(&bits).then(|| Self {
-                network: u32::from(address) & (u32::MAX << (32 - bits)),
-                bits,
-            })
-        };
-        read().ok_or_else(|| {
+        let range = cidr.parse::<IpNet>().ok().filter(|range| is_usable(*range));
+        range.map(|range| Self(range.trunc())).ok_or_else(|| {
             StatusError::internal(&format!(
-                "the service CIDR {cidr:?} is not an IPv4 range between /8 and /30"
+                "the service CIDR {cidr:?} is neither an IPv4 range between /8 and /30 nor an IPv6 range between /48 and /126"
             ))
         })
     }
 
-    fn size(self) -> u64 {
-        1 << (32 - self.bits)
+    /// The servers' own ranges, which are separated by commas. There is at least one.
+    pub fn parse_all(cidrs: &str) -> Result<Vec<Self>, StatusError> {
+        cidrs.split(',').map(Self::parse).collect()
     }
 
-    /// The network address and the broadcast address are excluded.
-    pub fn holds(self, address: Ipv4Addr) -> bool {
-        let offset = u64::from(u32::from(address).wrapping_sub(self.network));
-        (1..self.size() - 1).contains(&offset)
+    pub fn is_ipv6(self) -> bool {
+        self.0.addr().is_ipv6()
+    }
+
+    /// The network address and IPv4's broadcast address are excluded.
+    pub fn holds(self, address: IpAddr) -> bool {
+        self.0.contains(&address)
+            && address != self.0.network()
+            && (self.is_ipv6() || address != self.0.broadcast())
     }
 
     /// The offsets that may be allocated at random. Offset 1 is the API's own Service.
     pub fn dynamic(self) -> Range<u64> {
-        let first = if self.size() >= 4 * STATIC_BAND {
+        let host_bits = self.0.max_prefix_len() - self.0.prefix_len();
+        let size = 1_u64.checked_shl(host_bits.into());
+        let size = size.map_or(MAX_DYNAMIC, |size| size.min(MAX_DYNAMIC));
+        let first = if size >= 4 * STATIC_BAND {
             STATIC_BAND
         } else {
             2
         };
-        first..self.size() - 1
+        first..size - 1
     }
 
-    pub fn at(self, offset: u64) -> Ipv4Addr {
-        Ipv4Addr::from(self.network + offset as u32)
+    pub fn at(self, offset: u64) -> IpAddr {
+        match self.0.network() {
+            IpAddr::V4(network) => Ipv4Addr::from_bits(network.to_bits() + offset as u32).into(),
+            IpAddr::V6(network) => {
+                Ipv6Addr::from_bits(network.to_bits() + u128::from(offset)).into()
+            }
+        }
     }
 }
 
@@ -99,13 +106,31 @@ mod tests {
             (256..65_535, "10.96.1.0".to_owned())
         );
         assert_eq!(AddressRange::parse("10.0.0.0/28").unwrap().dynamic(), 2..15);
-        for bad in ["", "10.0.0.0", "10.0.0.0/31", "fd00::/108", "x/16"] {
+        for bad in ["", "10.0.0.0", "10.0.0.0/31", "fd00::/127", "x/16"] {
             assert_eq!(
                 AddressRange::parse(bad).map_err(|error| error.code),
                 Err(500),
                 "{bad}"
             );
         }
+    }
+
+    #[test]
+    fn an_ipv6_range_has_no_broadcast_address() {
+        let range = AddressRange::parse("fd00::/112").unwrap();
+        for (address, holds) in [
+            ("fd00::", false),
+            ("fd00::ffff", true),
+            ("fd00::1:0", false),
+            ("0.0.0.1", false),
+        ] {
+            assert_eq!(range.holds(address.parse().unwrap()), holds, "{address}");
+        }
+        assert_eq!(range.at(256).to_string(), "fd00::100");
+        assert_eq!(
+            AddressRange::parse("fd00::/48").unwrap().dynamic().start,
+            256
+        );
     }
 
     #[test]

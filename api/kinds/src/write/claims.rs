@@ -4,9 +4,9 @@
 //! owner no longer holds it counts as free, and is taken over at its revision.
 
 use super::address_range::{AddressRange, pick};
-use super::{Environment, ip_addresses};
+use super::{Environment, Origin, ip_addresses};
 use crate::admission::{Effects, Overlay};
-use crate::error::{FieldError, StatusError};
+use crate::error::StatusError;
 use crate::kind::{Checked, Claim, Kind, Want};
 use crate::resources::core::service::{
     self, address_refused, address_taken, port_out_of_range, port_taken,
@@ -14,7 +14,7 @@ use crate::resources::core::service::{
 use crate::resources::networking::{ipaddress, servicecidr};
 use eventstore::{Body, Change, Expectation, Expected, Key, Mutation, Object, View};
 use serde_json::{Map, Value, json};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use types::deletion::DeleteOptions;
 use types::write::Operation;
 
@@ -30,9 +30,9 @@ pub fn is_claim(key: &Key) -> bool {
     matches!(&*key.resource, ADDRESSES | PORTS | ipaddress::RESOURCE)
 }
 
-/// The first address of the range, which belongs to the Service `default/kubernetes`.
-pub fn api_service_address(service_cidr: &str) -> Checked<Ipv4Addr> {
-    Ok(AddressRange::parse(service_cidr)?.at(1))
+/// The first address of the first range, which belongs to the Service `default/kubernetes`.
+pub fn api_service_address(service_cidr: &str) -> Checked<IpAddr> {
+    Ok(AddressRange::parse_all(service_cidr)?[0].at(1))
 }
 
 /// At most `max` writes that bring the IPAddress objects into line with the claims. One that names the wrong Service is deleted by
@@ -144,7 +144,8 @@ impl Allocator<'_> {
         let strategy = &self.kind.strategy;
         let held = old.map(|old| strategy.claims(old)).unwrap_or_default();
         let mut grants = Vec::new();
-        for want in strategy.wants(new, &[false]) {
+        let families = self.families(old, new)?;
+        for want in strategy.wants(new, &families) {
             grants.push(self.grant(&want, new, &held, &grants)?);
         }
         if !grants.is_empty() {
@@ -162,6 +163,19 @@ impl Allocator<'_> {
             effects.expectations.extend(self.range_stays(claim));
         }
         Ok(())
+    }
+
+    /// The IP families that the object may get addresses of.
+    fn families(&self, old: Option<&Value>, new: &mut Value) -> Checked<Vec<bool>> {
+        if &*self.owner.resource != service::KIND.plural {
+            return Ok(Vec::new());
+        }
+        let ranges = AddressRange::parse_all(&self.env.service_cidr)?;
+        let cluster = Vec::from_iter(ranges.into_iter().map(AddressRange::is_ipv6));
+        let restored = self.env.origin == Origin::Restore;
+        service::admit_families(old, new, &cluster, restored).map_err(|errors| {
+            StatusError::invalid(&self.kind.group, &self.kind.kind, &self.owner.name, &errors)
+        })
     }
 
     fn grant(
@@ -183,36 +197,33 @@ impl Allocator<'_> {
         let if_unused =
             |claim: Claim| (!granted.contains(&claim) && is_free(&claim)).then_some(claim);
         let draw = |end| self.env.random.below(end);
-        let cidr = &*self.env.service_cidr;
         match want {
-            Want::ServiceAddress { ipv6: true, .. } => Err(invalid(FieldError::invalid(
-                "spec.ipFamilies[0]",
-                "IPv6",
-                "not configured on this cluster",
-            ))),
             Want::ServiceAddress {
                 path,
-                fixed: Some(IpAddr::V4(address)),
+                fixed: Some(address),
                 ..
             } => {
-                let ip = IpAddr::from(*address);
+                let ip = *address;
                 // A Service keeps its address while its ServiceCIDR is being deleted.
                 let claim = Claim::ServiceAddress(ip);
                 if !held.contains(&claim) && !self.is_in_range(&claim) {
+                    let mut cidrs = self.env.service_cidr.split(',');
+                    let cidr = cidrs.find(|cidr| cidr.contains(':') == ip.is_ipv6());
+                    let cidr = cidr.unwrap_or(&*self.env.service_cidr);
                     return Err(invalid(address_refused(object, path, ip, cidr)));
                 }
                 let claim = Some(claim).filter(is_free);
                 claim.ok_or_else(|| invalid(address_taken(object, path, ip)))
             }
-            Want::ServiceAddress { .. } => {
+            Want::ServiceAddress { ipv6, .. } => {
                 let pick_from = |range: AddressRange| {
-                    let at = |offset| if_unused(Claim::ServiceAddress(range.at(offset).into()));
+                    let at = |offset| if_unused(Claim::ServiceAddress(range.at(offset)));
                     pick(range.dynamic(), draw, at)
                 };
                 let full =
                     || StatusError::internal("failed to allocate a serviceIP: range is full");
-                AddressRange::parse(cidr)?;
-                let picked = self.ranges().find_map(|(_, range)| pick_from(range));
+                let mut ranges = self.ranges().filter(|(_, range)| range.is_ipv6() == *ipv6);
+                let picked = ranges.find_map(|(_, range)| pick_from(range));
                 picked.ok_or_else(full)
             }
             Want::NodePort {
@@ -264,35 +275,34 @@ impl Allocator<'_> {
 
     fn is_in_range(&self, claim: &Claim) -> bool {
         match claim {
-            Claim::ServiceAddress(IpAddr::V4(address)) => {
-                self.ranges().any(|(_, range)| range.holds(*address))
-            }
-            Claim::ServiceAddress(IpAddr::V6(_)) => false,
+            Claim::ServiceAddress(address) => self.ranges().any(|(_, range)| range.holds(*address)),
             Claim::NodePort(port) => (PORT_MIN..=PORT_MAX).contains(port),
         }
     }
 
-    /// The ranges that addresses are allocated from, each with its ServiceCIDR. The servers' own range is first, and needs no object.
+    /// The ranges that addresses are allocated from, each with its ServiceCIDR. The servers' own ranges are first, and need no object.
     fn ranges(&self) -> impl Iterator<Item = (Option<Key>, AddressRange)> {
         let key = Key::new(servicecidr::RESOURCE, "", servicecidr::DEFAULT_NAME);
         let own = self.cluster.get(&key);
         // The API's own Service has a fixed address, and must be able to come back.
         let is_api = self.owner.namespace == "default" && self.owner.name == "kubernetes";
         let is_open = is_api || own.is_none_or(|own| !own.is_terminating());
-        let own = AddressRange::parse(&self.env.service_cidr).ok();
-        let own = own.filter(|_| is_open).map(|range| (None, range));
+        let own = AddressRange::parse_all(&self.env.service_cidr).ok();
+        let own = own.filter(|_| is_open).into_iter().flatten();
         let stored = self.cluster.list(servicecidr::RESOURCE, "");
         let added = stored
             .filter(|range| range.key.name != servicecidr::DEFAULT_NAME && !range.is_terminating());
-        own.into_iter().chain(added.filter_map(|added| {
-            let range = AddressRange::parse(servicecidr::usable_range(&added.to_value())?).ok()?;
-            Some((Some(added.key.clone()), range))
-        }))
+        own.map(|range| (None, range))
+            .chain(added.flat_map(|added| {
+                let ranges = servicecidr::usable_ranges(&added.to_value()).into_iter();
+                let key = added.key.clone();
+                ranges.map(move |range| (Some(key.clone()), AddressRange(range.trunc())))
+            }))
     }
 
     /// Rejects the proposal if the address's ServiceCIDR is deleted first, so that a range never goes while an address is being taken.
     fn range_stays(&self, claim: &Claim) -> Option<Expectation> {
-        let Claim::ServiceAddress(IpAddr::V4(address)) = claim else {
+        let Claim::ServiceAddress(address) = claim else {
             return None;
         };
         let (key, _) = self.ranges().find(|(_, range)| range.holds(*address))?;

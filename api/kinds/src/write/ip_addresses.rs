@@ -17,9 +17,14 @@ pub(super) fn key_of(address: &str) -> Key {
 }
 
 pub(super) fn object(address: &str, holder: &Key) -> Value {
+    let family = if address.contains(':') {
+        "IPv6"
+    } else {
+        "IPv4"
+    };
     json!({
         "kind": "IPAddress", "apiVersion": "networking.k8s.io/v1",
-        "metadata": {"name": address, "labels": {"ipaddress.kubernetes.io/ip-family": "IPv4", MANAGER_LABEL: MANAGER}},
+        "metadata": {"name": address, "labels": {"ipaddress.kubernetes.io/ip-family": family, MANAGER_LABEL: MANAGER}},
         "spec": {"parentRef": {"resource": &*holder.resource, "namespace": &*holder.namespace, "name": &*holder.name}},
     })
 }

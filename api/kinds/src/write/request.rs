@@ -25,7 +25,7 @@ pub struct Environment {
     pub random: Random,
     pub plugins: Arc<Chain>,
     pub dynamic: Dynamic,
-    /// Where Services get their addresses: `10.96.0.0/16`.
+    /// Where Services get their addresses: `10.96.0.0/16`, or a range of each IP family separated by a comma.
     pub service_cidr: Arc<str>,
     /// None only in tests.
     pub sealer: Option<Arc<dyn Sealer>>,

@@ -1,10 +1,10 @@
-//! From the `host:port` that a member advertises to the IPv4 address at which pods reach it.
+//! From the `host:port` that a member advertises to the address at which pods reach it, in the family of the first Service range.
 
 use crate::config::Config;
 use futures::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -25,14 +25,14 @@ pub(super) struct Resolver {
 struct Loopback {
     pod_facing_ip: Option<IpAddr>,
     listen: IpAddr,
-    /// An address that only the default route leads to.
-    elsewhere: Option<Ipv4Addr>,
+    /// An address that only the default route leads to: the start of the first Service range.
+    elsewhere: Option<IpAddr>,
 }
 
 struct Name {
     /// Kept when a later lookup fails.
-    ip: Option<Ipv4Addr>,
-    lookup: Option<JoinHandle<io::Result<Ipv4Addr>>>,
+    ip: Option<IpAddr>,
+    lookup: Option<JoinHandle<io::Result<IpAddr>>>,
     /// Until when its first lookup is waited for. None once that has ended.
     first_until: Option<Instant>,
     next_lookup: Instant,
@@ -52,11 +52,15 @@ impl Resolver {
         }
     }
 
+    pub fn is_ipv6(&self) -> bool {
+        self.loopback.is_ipv6()
+    }
+
     /// The port of each advertised address, and its IP if it has one that pods can use. None while a first lookup is under way.
     pub fn resolve(
         &mut self,
         advertised: BTreeSet<&str>,
-    ) -> Option<BTreeMap<String, (u16, Option<Ipv4Addr>)>> {
+    ) -> Option<BTreeMap<String, (u16, Option<IpAddr>)>> {
         self.names
             .retain(|address, _| advertised.contains(address.as_str()));
         let now = Instant::now();
@@ -119,16 +123,22 @@ impl Name {
 }
 
 /// Blocks on DNS unless the host is an IP address.
-fn look_up(address: &str, loopback: Loopback) -> io::Result<Ipv4Addr> {
+fn look_up(address: &str, loopback: Loopback) -> io::Result<IpAddr> {
     let found: Vec<IpAddr> = std::net::ToSocketAddrs::to_socket_addrs(address)?
         .map(|address| address.ip())
         .collect();
     // The smallest, because DNS servers rotate their answers.
-    if let Some(ip) = found.iter().copied().filter_map(routable).min() {
+    if let Some(ip) = found
+        .iter()
+        .copied()
+        .filter(|ip| loopback.is_routable(*ip))
+        .min()
+    {
         return Ok(ip);
     }
     if !found.iter().any(IpAddr::is_loopback) {
-        return Err(io::Error::other("it has no IPv4 address"));
+        let family = if loopback.is_ipv6() { "IPv6" } else { "IPv4" };
+        return Err(io::Error::other(format!("it has no {family} address")));
     }
     loopback.replacement().ok_or_else(|| {
         io::Error::other(
@@ -137,27 +147,32 @@ fn look_up(address: &str, loopback: Loopback) -> io::Result<Ipv4Addr> {
     })
 }
 
-fn routable(ip: IpAddr) -> Option<Ipv4Addr> {
-    match ip {
-        IpAddr::V4(ip) if !ip.is_loopback() && !ip.is_unspecified() => Some(ip),
-        IpAddr::V4(_) | IpAddr::V6(_) => None,
-    }
-}
-
 impl Loopback {
+    fn is_ipv6(self) -> bool {
+        self.elsewhere.is_some_and(|ip| ip.is_ipv6())
+    }
+
+    fn is_routable(self, ip: IpAddr) -> bool {
+        ip.is_ipv6() == self.is_ipv6() && !ip.is_loopback() && !ip.is_unspecified()
+    }
+
     /// A member at a loopback address runs on this machine. Debian also resolves a machine's own name to 127.0.1.1.
-    fn replacement(self) -> Option<Ipv4Addr> {
+    fn replacement(self) -> Option<IpAddr> {
         let ip = match self.pod_facing_ip {
             Some(ip) => ip,
             None if self.listen.is_unspecified() => self.primary_address()?,
             None => self.listen,
         };
-        routable(ip)
+        self.is_routable(ip).then_some(ip)
     }
 
     /// Connecting a UDP socket chooses a source address and sends nothing.
     fn primary_address(self) -> Option<IpAddr> {
-        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
+        let any = match self.is_ipv6() {
+            true => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+            false => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        };
+        let socket = UdpSocket::bind((any, 0)).ok()?;
         socket.connect((self.elsewhere?, 443)).ok()?;
         Some(socket.local_addr().ok()?.ip())
     }
@@ -166,6 +181,21 @@ impl Loopback {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_ipv6_cluster_lists_only_ipv6_addresses() {
+        let loopback = Loopback {
+            pod_facing_ip: None,
+            listen: "2001:db8::1".parse().unwrap(),
+            elsewhere: "fd00::".parse().ok(),
+        };
+        assert_eq!(
+            look_up("[2001:db8::1]:6443", loopback).unwrap(),
+            loopback.listen
+        );
+        let error = look_up("192.0.2.7:6443", loopback).unwrap_err();
+        assert_eq!(error.to_string(), "it has no IPv6 address");
+    }
 
     #[tokio::test]
     async fn advertised_addresses_become_addresses_that_pods_can_reach() {

@@ -24,13 +24,14 @@ const MOST_LAG: u64 = 20_000;
 /// Never returns.
 pub async fn run(registry: Registry, config: Config) {
     let mut resolver = Resolver::new(&config);
+    let ipv6 = resolver.is_ipv6();
     loop {
         sleep(CHECK_EVERY).await;
         let Some(servers) = servers(registry.replica(), &mut resolver).await else {
             continue;
         };
         let mut planner = |view: &View| {
-            let writes = slices::writes(view, &servers).into_iter();
+            let writes = slices::writes(view, &servers, ipv6).into_iter();
             let writes = writes.chain(legacy::write(view, &servers));
             let writes = writes.map(|(key, operation)| registry.resolve(key, operation));
             let intent = Intent::Reconcile {

@@ -6,7 +6,7 @@
 use eventstore::{Key, Object, View};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use types::deletion::DeleteOptions;
 use types::write::Operation;
 
@@ -18,10 +18,10 @@ const MANAGED_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 const MANAGER: &str = "server.reckon.dev";
 
 /// The port of every member, with the addresses of those that are live.
-pub(super) type Servers = BTreeMap<u16, BTreeSet<Ipv4Addr>>;
+pub(super) type Servers = BTreeMap<u16, BTreeSet<IpAddr>>;
 
 /// Empty if the stored slices are right.
-pub(super) fn writes(view: &View, servers: &Servers) -> Vec<(Key, Operation)> {
+pub(super) fn writes(view: &View, servers: &Servers, ipv6: bool) -> Vec<(Key, Operation)> {
     let live = servers.iter().find(|(_, live)| !live.is_empty());
     let Some((main_port, _)) = live.or(servers.first_key_value()) else {
         return Vec::new();
@@ -42,8 +42,9 @@ pub(super) fn writes(view: &View, servers: &Servers) -> Vec<(Key, Operation)> {
         } else {
             Operation::Create
         };
-        writes
-            .extend(updated(key, stored, *port, live).map(|slice| (key.clone(), operation(slice))));
+        writes.extend(
+            updated(key, stored, *port, live, ipv6).map(|slice| (key.clone(), operation(slice))),
+        );
     }
     for stale in view.list(RESOURCE, Some(NAMESPACE)) {
         if !wanted.contains_key(&stale.key) && !stale.is_terminating() && is_managed(stale) {
@@ -66,7 +67,8 @@ fn updated(
     key: &Key,
     stored: Option<Value>,
     port: u16,
-    live: &BTreeSet<Ipv4Addr>,
+    live: &BTreeSet<IpAddr>,
+    ipv6: bool,
 ) -> Option<Value> {
     let mut slice = stored.clone().unwrap_or_else(|| {
         json!({
@@ -76,7 +78,7 @@ fn updated(
     });
     slice["metadata"]["labels"][SERVICE_LABEL] = json!(SERVICE);
     slice["metadata"]["labels"][MANAGED_LABEL] = json!(MANAGER);
-    slice["addressType"] = json!("IPv4");
+    slice["addressType"] = json!(if ipv6 { "IPv6" } else { "IPv4" });
     let endpoint = |ip| json!({"addresses": [ip], "conditions": {"ready": true}});
     slice["endpoints"] = match live.is_empty() {
         true => Value::Null,
@@ -216,14 +218,17 @@ mod tests {
                 (
                     *port,
                     live.iter()
-                        .map(|last| Ipv4Addr::new(192, 0, 2, *last))
+                        .map(|last| IpAddr::from([192, 0, 2, *last]))
                         .collect(),
                 )
             }));
-            let change = admitted(state.view(), writes(state.view(), &servers));
+            let change = admitted(state.view(), writes(state.view(), &servers, false));
             apply(&mut state, change);
             assert_eq!(listed(state.view()), *expected);
-            assert!(writes(state.view(), &servers).is_empty(), "{ports:?}");
+            assert!(
+                writes(state.view(), &servers, false).is_empty(),
+                "{ports:?}"
+            );
         }
     }
 }

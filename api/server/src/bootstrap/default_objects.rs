@@ -1,4 +1,5 @@
-//! The cluster-scoped objects that every cluster has. Those that are missing are created in one event; the others are left as they are.
+//! The cluster-scoped objects that every cluster has. Those that are missing are created in one event; the others are left as they are,
+//! except that the default ServiceCIDR gains a second IP family when the servers do.
 
 use crate::config::Config;
 use apiserver::registry::{Plan, Registry, WriteError};
@@ -12,7 +13,7 @@ use kinds::resources::scheduling::configuration;
 use kinds::resources::scheduling::priorityclass::{SYSTEM_CLASSES, SystemClass};
 use kinds::write::Write;
 use serde_json::{Value, json};
-use types::json::text;
+use types::json::{items, text};
 use types::write::Operation;
 
 /// Each source gives objects of built-in kinds, with `apiVersion` and `kind`.
@@ -34,6 +35,24 @@ pub(super) async fn ensure(registry: &Registry, config: &Config) -> Result<(), W
             .filter(|create| view.get(&create.key).is_none());
         Ok(Plan::new(Intent::Create, missing.cloned().collect()))
     };
+    super::write(registry, &mut planner).await?;
+    extend_service_cidr(registry, &config.service_cidr).await
+}
+
+/// A stored range that differs from the flag's is immutable, so this write is refused and the caller logs why.
+async fn extend_service_cidr(registry: &Registry, ranges: &str) -> Result<(), WriteError> {
+    let key = Key::new(servicecidr::RESOURCE, "", servicecidr::DEFAULT_NAME);
+    let wanted = Vec::from_iter(ranges.split(',').map(Value::from));
+    let mut planner = |view: &View| {
+        let mut writes = Vec::new();
+        if let Some(mut stored) = view.get(&key).map(|stored| stored.to_value())
+            && !items(&stored["spec"]["cidrs"]).starts_with(&wanted)
+        {
+            stored["spec"]["cidrs"] = json!(wanted);
+            writes.push(registry.resolve(key.clone(), Operation::Update(stored))?);
+        }
+        Ok(Plan::new(Intent::Update, writes))
+    };
     super::write(registry, &mut planner).await
 }
 
@@ -48,10 +67,11 @@ fn create(object: Value) -> Result<Write, StatusError> {
     Ok(Write::new(kind, key, Operation::Create(object)))
 }
 
-fn service_cidr(cidr: &str) -> Value {
+fn service_cidr(ranges: &str) -> Value {
+    let cidrs = Vec::from_iter(ranges.split(','));
     json!({
         "kind": "ServiceCIDR", "apiVersion": "networking.k8s.io/v1",
         "metadata": {"name": servicecidr::DEFAULT_NAME, "finalizers": [reconcilers::SERVICE_CIDR_FINALIZER]},
-        "spec": {"cidrs": [cidr]},
+        "spec": {"cidrs": cidrs},
     })
 }

@@ -53,15 +53,15 @@ struct ControllerLoop {
 
 /// The reconcilers' part of a server's configuration.
 pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> Config {
-    Config {
+    let mut config = Config {
         node_grace_ms: server.node_grace_s as i64 * 1000,
         root_ca_pem,
-        cluster_cidr: server.cluster_cidr.parse().ok(),
-        service_cidr: server.service_cidr.parse().ok(),
         load_balancer: server.load_balancer,
         server_port: Some(server.listen.port()),
         ..Config::default()
-    }
+    };
+    config.set_ranges(&server.cluster_cidr, &server.service_cidr);
+    config
 }
 
 /// Runs until the task is aborted.

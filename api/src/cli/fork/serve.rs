@@ -96,6 +96,9 @@ fn server_flags(
     if let Some(range) = &forked.cluster_cidr {
         flags.push(format!("--cluster-cidr={range}").into());
     }
+    if let Some(range) = &forked.service_cidr {
+        flags.push(format!("--service-cidr={range}").into());
+    }
     // A fork has the classes of its source, and no others.
     flags.push("--no-default-storage-class".into());
     if !forked.load_balancer {

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
 use server::Config;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -30,7 +30,7 @@ pub async fn start(config: &Config) {
         Ok(listener) => drop(tokio::spawn(relay(
             listener,
             target,
-            config.cluster_cidr.parse().ok(),
+            address::ranges::list(&config.cluster_cidr),
         ))),
         Err(error) => {
             tracing::warn!(%address, %error, "failed to listen for pods; they cannot reach this server");
@@ -38,7 +38,7 @@ pub async fn start(config: &Config) {
     }
 }
 
-async fn relay(listener: TcpListener, target: SocketAddr, pods: Option<Ipv4Net>) {
+async fn relay(listener: TcpListener, target: SocketAddr, pods: Vec<IpNet>) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(slot) = slots.clone().acquire_owned().await {
         let Ok((mut client, source)) = listener.accept().await else {
@@ -49,7 +49,7 @@ async fn relay(listener: TcpListener, target: SocketAddr, pods: Option<Ipv4Net>)
             let interfaces = address::local().unwrap_or_default();
             interfaces.into_iter().map(|(_, ip)| ip).collect()
         };
-        if !is_allowed(source.ip(), pods, own) {
+        if !is_allowed(source.ip(), &pods, own) {
             continue;
         }
         tokio::spawn(async move {
@@ -63,13 +63,13 @@ async fn relay(listener: TcpListener, target: SocketAddr, pods: Option<Ipv4Net>)
 }
 
 /// `own`: this machine's addresses.
-fn is_allowed(source: IpAddr, pods: Option<Ipv4Net>, own: impl Fn() -> Vec<Ipv4Addr>) -> bool {
+fn is_allowed(source: IpAddr, pods: &[IpNet], own: impl Fn() -> Vec<Ipv4Addr>) -> bool {
+    if pods.iter().any(|pods| pods.contains(&source)) {
+        return true;
+    }
     let IpAddr::V4(source) = source else {
         return false;
     };
-    if pods.is_some_and(|pods| pods.contains(&source)) {
-        return true;
-    }
     // A node's bridge has the first address of its /24. Many networks use the self-assigned range too, so it alone proves nothing.
     let [a, b, c, _] = source.octets();
     let (bridge, own) = (Ipv4Addr::new(a, b, c, 1), own());
@@ -90,9 +90,10 @@ mod tests {
             ("192.0.2.2", false),
             ("10.245.84.2", false),
             ("fd00::1", false),
+            ("fd00:44::2", true),
         ] {
-            let pods = Config::CLUSTER_CIDR.parse().ok();
-            let allowed = is_allowed(source.parse().unwrap(), pods, own);
+            let pods = address::ranges::list("10.44.0.0/14,fd00:44::/56");
+            let allowed = is_allowed(source.parse().unwrap(), &pods, own);
             assert_eq!(allowed, expected, "{source}");
         }
     }

@@ -73,7 +73,9 @@ impl Renewal {
         match (membership, &config.ca_key, due) {
             (Some(membership), _, _) if membership.has_authority_key => {
                 let (directory, listen) = (&config.data_dir, config.listen);
-                setup::issue_own_credentials(directory, listen, &self.tls_san, &membership)?;
+                let mut names = self.tls_san.clone();
+                names.extend(crate::address::ranges::api_address(&config.service_cidr));
+                setup::issue_own_credentials(directory, listen, &names, &membership)?;
             }
             (_, _, None) => {}
             (_, Some(ca_key), Some(due)) => sign_again(config, ca_key, due)?,

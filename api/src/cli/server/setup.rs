@@ -12,6 +12,7 @@ use server::authority::check::{self, Usage};
 use server::config::{Joined, Member, Snapshots};
 
 use super::{Args, identity};
+use crate::address::ranges;
 use crate::cli::certificate;
 use crate::cli::join::{self, Files, Membership};
 use crate::kubeconfig::{self, ADMIN_FILE};
@@ -25,6 +26,8 @@ pub async fn config(args: Args) -> Result<Config> {
         _ => None,
     };
     let membership = if args.init {
+        // Before anything is written to the data directory.
+        address_ranges(&args, None)?;
         Some(identity::bootstrap(&args)?)
     } else if args.initial_cluster.is_empty() {
         Some(identity::join(&args, given.as_ref()).await?)
@@ -32,11 +35,13 @@ pub async fn config(args: Args) -> Result<Config> {
         None
     };
     let (name, advertise) = name_and_address(&args, membership.as_ref())?;
+    let (cluster_cidr, service_cidr) = address_ranges(&args, membership.as_ref())?;
+    let api_address = ranges::api_address(&service_cidr);
     let (files, ca_key) = match (given, &membership) {
         (Some(files), _) => (files, None),
         (None, Some(membership)) if membership.has_authority_key => {
-            let ca_key =
-                issue_own_credentials(&args.data_dir, args.listen, &args.tls_san, membership)?;
+            let names = Vec::from_iter(args.tls_san.iter().chain(&api_address).cloned());
+            let ca_key = issue_own_credentials(&args.data_dir, args.listen, &names, membership)?;
             (join::files(&args.data_dir), Some(ca_key))
         }
         (None, Some(_)) => (join::files(&args.data_dir), None),
@@ -48,6 +53,11 @@ pub async fn config(args: Args) -> Result<Config> {
     certificate::report_mismatches(&files, Usage::Server { name: &name, host });
     if ca_key.is_none() {
         require_names(&files, &args.tls_san)?;
+    }
+    if let Some(address) = api_address
+        && std::fs::read(&files.cert).is_ok_and(|chain| !check::has_name(&chain, &address))
+    {
+        tracing::warn!(%address, "the server's certificate lacks the address of the Service default/kubernetes, which pods verify");
     }
 
     let admitting_flags = membership
@@ -64,12 +74,6 @@ pub async fn config(args: Args) -> Result<Config> {
         .into_iter()
         .map(|(name, address)| Member { name, address });
     let tunables = args.tunables;
-    let mut inherited = admitting_flags.iter().flatten();
-    let inherited_cidr = inherited.find_map(|flag| flag.strip_prefix("--cluster-cidr="));
-    let cluster_cidr = match tunables.cluster_cidr {
-        Some(range) => range.to_string(),
-        None => inherited_cidr.unwrap_or(Config::CLUSTER_CIDR).to_owned(),
-    };
     let mut security = tunables.security.config();
     security.encryption = tunables.security.encryption.config(&files.ca)?;
     let config = Config {
@@ -85,7 +89,7 @@ pub async fn config(args: Args) -> Result<Config> {
         ca_key: args.ca_key.or(ca_key),
         node_grace_s: tunables.node_grace,
         default_not_ready_toleration_s: tunables.default_not_ready_toleration_seconds,
-        service_cidr: Config::SERVICE_CIDR.to_string(),
+        service_cidr,
         cluster_cidr,
         pod_facing_ip: args.pod_facing_ip,
         load_balancer: !tunables.no_load_balancer,
@@ -115,6 +119,29 @@ pub async fn config(args: Args) -> Result<Config> {
         );
     }
     Ok(config)
+}
+
+/// The pod and Service ranges: from the flags, else from the server that accepted the join, else the defaults.
+fn address_ranges(args: &Args, membership: Option<&Membership>) -> Result<(String, String)> {
+    let choose = |own: &Option<String>, flag: &str, default: &str| {
+        let theirs = membership.and_then(|membership| membership.flags.as_ref());
+        let mut theirs = theirs.into_iter().flatten();
+        let inherited = theirs.find_map(|theirs| theirs.strip_prefix(flag));
+        own.as_deref().or(inherited).unwrap_or(default).to_owned()
+    };
+    let tunables = &args.tunables;
+    let pods = choose(
+        &tunables.cluster_cidr,
+        "--cluster-cidr=",
+        Config::CLUSTER_CIDR,
+    );
+    let services = choose(
+        &tunables.service_cidr,
+        "--service-cidr=",
+        Config::SERVICE_CIDR,
+    );
+    ranges::check(Some(&pods), Some(&services))?;
+    Ok((pods, services))
 }
 
 /// The server's name and its advertised `host:port`.

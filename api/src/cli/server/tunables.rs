@@ -1,16 +1,11 @@
 //! The server flags that should be the same on every server. `reckon up` takes them too, and passes them on.
 
-use ipnet::{IpNet, Ipv4Net};
 use replica::config::{DiskReserve, Retain};
 use server::Config;
 use server::config::Snapshots;
 
+use crate::address::ranges;
 use crate::input::{duration, size};
-
-/// Each node gets a pod range of this prefix length.
-const NODE_PREFIX: u8 = 24;
-/// "This network", loopback, link-local, and multicast with the reserved addresses above it.
-const UNUSABLE_RANGES: [&str; 4] = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3"];
 
 /// What `reckon up` hands on to its servers.
 #[derive(clap::Args)]
@@ -49,10 +44,14 @@ pub struct TunableArgs {
     /// it, the server stops storing log entries until space is freed
     #[arg(long, value_name = "PERCENT|SIZE", default_value = "5%", value_parser = reserve)]
     pub disk_reserve: DiskReserve,
-    /// The IPv4 range for pod addresses; each node gets a /24 of it [default: 10.44.0.0/14; a joining server uses the cluster's range, and
-    /// 'reckon up' skips ranges that this machine has routes for]
-    #[arg(long, value_name = "CIDR", value_parser = cluster_cidr)]
-    pub cluster_cidr: Option<Ipv4Net>,
+    /// The range for pod addresses, or an IPv4 and an IPv6 range; each node gets a /24 or a /64 of each [default: 10.44.0.0/14; a joining
+    /// server uses the cluster's range, and 'reckon up' skips ranges that this machine has routes for]
+    #[arg(long, value_name = "CIDR[,CIDR]", value_parser = ranges::cluster_cidr)]
+    pub cluster_cidr: Option<String>,
+    /// The range for Service addresses, or an IPv4 and an IPv6 range. The first cannot be changed later [default: 10.96.0.0/16; a joining
+    /// server uses the cluster's range]
+    #[arg(long, alias = "service-cluster-ip-range", value_name = "CIDR[,CIDR]", value_parser = ranges::service_cidr)]
+    pub service_cidr: Option<String>,
     /// Do not assign node addresses to LoadBalancer Services; leave them to another controller
     #[arg(long)]
     pub no_load_balancer: bool,
@@ -67,7 +66,7 @@ pub struct TunableArgs {
 }
 
 impl TunableArgs {
-    /// As flags again, except for `--cluster-cidr`, which `reckon up` records.
+    /// As flags again, except for the address ranges, which `reckon up` records.
     pub fn flags(&self) -> Vec<(&'static str, Option<String>)> {
         let mut flags = vec![
             ("--node-grace", self.node_grace.to_string()),
@@ -152,37 +151,6 @@ fn reserve(text: &str) -> Result<DiskReserve, String> {
     Ok(DiskReserve::Bytes(bytes))
 }
 
-pub(super) fn cluster_cidr(text: &str) -> Result<Ipv4Net, String> {
-    let range = match text.parse() {
-        Ok(IpNet::V4(range)) => range,
-        Ok(IpNet::V6(_)) => return Err("only IPv4 is supported".to_owned()),
-        Err(_) => return Err(format!("expected a CIDR such as {}", Config::CLUSTER_CIDR)),
-    };
-    if range.prefix_len() > NODE_PREFIX {
-        return Err(format!(
-            "each node gets a /{NODE_PREFIX}, so the range must be at least that large"
-        ));
-    }
-    if range != range.trunc() {
-        return Err(format!(
-            "host bits are set: did you mean {}?",
-            range.trunc()
-        ));
-    }
-    let overlaps = |other: &str| {
-        let other = other.parse::<Ipv4Net>();
-        other.is_ok_and(|other| other.contains(&range) || range.contains(&other))
-    };
-    if overlaps(Config::SERVICE_CIDR) {
-        let services = Config::SERVICE_CIDR;
-        return Err(format!("it overlaps the Service range {services}"));
-    }
-    match UNUSABLE_RANGES.into_iter().find(|other| overlaps(other)) {
-        Some(other) => Err(format!("it overlaps {other}, which pods cannot use")),
-        None => Ok(range),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -239,24 +207,5 @@ mod tests {
         check("2GB", Some(DiskReserve::Bytes(2_000_000_000)));
         check("", None);
         check("some", None);
-    }
-
-    #[test]
-    fn cluster_cidrs() {
-        for valid in [Config::CLUSTER_CIDR, "192.168.7.0/24", "10.97.0.0/16"] {
-            assert_eq!(cluster_cidr(valid).unwrap().to_string(), valid);
-        }
-        for (text, cause) in [
-            ("10.44.0.0", "expected a CIDR"),
-            ("fd00::/48", "only IPv4"),
-            ("10.44.0.0/25", "at least that large"),
-            ("10.44.0.1/16", "did you mean 10.44.0.0/16"),
-            ("10.0.0.0/8", "overlaps the Service range"),
-            ("10.96.7.0/24", "overlaps the Service range"),
-            ("127.1.0.0/16", "pods cannot use"),
-        ] {
-            let error = cluster_cidr(text).unwrap_err();
-            assert!(error.contains(cause), "{text}: {error}");
-        }
     }
 }

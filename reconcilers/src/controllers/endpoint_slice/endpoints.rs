@@ -1,7 +1,7 @@
 //! A Service's endpoints: one for each of its pods that has an address, grouped by the ports they listen on.
 
 use super::hints::zone_of;
-use super::selection::{self, Backend, protocol};
+use super::selection::{self, Backend, Family, protocol};
 use crate::world::{CachedObject, World};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -14,9 +14,14 @@ pub struct Group {
     pub endpoints: BTreeMap<String, Value>,
 }
 
-pub fn groups(world: &World, service: &CachedObject, spec: &ServiceSpec) -> Vec<Group> {
+pub fn groups(
+    world: &World,
+    service: &CachedObject,
+    spec: &ServiceSpec,
+    family: Family,
+) -> Vec<Group> {
     let mut groups: BTreeMap<String, Group> = BTreeMap::new();
-    for backend in selection::backends(world, service, spec) {
+    for backend in selection::backends(world, service, spec, family) {
         let ports = ports(spec, &backend);
         let endpoint = endpoint(world, service, spec, &backend);
         let group = groups.entry(ports.to_string()).or_insert_with(|| Group {

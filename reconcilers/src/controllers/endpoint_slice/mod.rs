@@ -17,6 +17,8 @@ use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting}
 use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Expectation, Intent, Key, Time};
 use layout::{Slice, lay_out};
+use selection::Family;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -83,20 +85,26 @@ impl Reconciler for EndpointSlices {
         if !selection::is_published(world, cached, &spec) {
             return Decision::nothing();
         }
-        let mut groups = endpoints::groups(world, cached, &spec);
-        let hinted = hints::add(world, cached, &spec, &mut groups, round);
-        let mut decision = publish(world, cached, &spec, groups);
-        if hints::is_automatic(cached) {
-            report_hints(world, cached, hinted, &mut decision, now);
+        let (mut families, mut primary) = (Vec::new(), None);
+        for family in Family::all_of(&spec) {
+            let mut groups = endpoints::groups(world, cached, &spec, family);
+            let hinted = hints::add(world, cached, &spec, &mut groups, round);
+            primary.get_or_insert((family, hinted));
+            families.push((family, groups));
+        }
+        let mut decision = publish(world, cached, &spec, families);
+        if let Some((family, hinted)) = primary.filter(|_| hints::is_automatic(cached)) {
+            report_hints(world, cached, family, hinted, &mut decision, now);
         }
         decision
     }
 }
 
-/// Records that automatic hints begin, or why there are none.
+/// Records that automatic hints begin, or why there are none, for the primary family.
 fn report_hints(
     world: &World,
     service: &CachedObject,
+    family: Family,
     hinted: Result<(), String>,
     decision: &mut Decision,
     now: Time,
@@ -105,7 +113,7 @@ fn report_hints(
         component: NAME,
         severity,
         reason,
-        message: format!("{message}, addressType: IPv4"),
+        message: format!("{message}, addressType: {}", family.name()),
     };
     let has_hints = |slice: &Arc<CachedObject>| {
         let slice = slice.object.to_value();
@@ -141,7 +149,7 @@ fn publish(
     world: &World,
     service: &CachedObject,
     spec: &ServiceSpec,
-    groups: Vec<endpoints::Group>,
+    families: Vec<(Family, Vec<endpoints::Group>)>,
 ) -> Decision {
     let existing: Vec<&Arc<CachedObject>> = world
         .controlled(service.object.uid(), resource::ENDPOINT_SLICES)
@@ -154,12 +162,22 @@ fn publish(
                     .is_some_and(|manager| &**manager == MANAGER)
         })
         .collect();
-    let slices = lay_out(&existing, groups);
+    // A slice's address type cannot change, so each family has slices of its own.
+    let mut slices = Vec::new();
+    for (family, groups) in families {
+        let mut own = existing.clone();
+        own.retain(|slice| family_of(slice) == family);
+        slices.extend(
+            lay_out(&own, groups)
+                .into_iter()
+                .map(|slice| (family, slice)),
+        );
+    }
     let mut expectations: Vec<Expectation> = Vec::new();
     let mut writes = Vec::new();
     let kept: BTreeSet<&Key> = slices
         .iter()
-        .filter_map(|slice| slice.cached.as_ref())
+        .filter_map(|(_, slice)| slice.cached.as_ref())
         .map(|cached| &cached.object.key)
         .collect();
     for slice in existing
@@ -170,7 +188,7 @@ fn publish(
         writes.push(delete(slice));
     }
     let mut made = 0_u64;
-    for slice in &slices {
+    for (family, slice) in &slices {
         match &slice.cached {
             Some(cached) => {
                 let before = cached.object.to_value();
@@ -183,6 +201,7 @@ fn publish(
             }
             None => {
                 let (key, mut object) = new_slice(world, service, &mut made);
+                object["addressType"] = json!(family.name());
                 fill(&mut object, slice, service, spec);
                 expectations.push(absent(&key));
                 writes.push(create(&key, object));
@@ -203,6 +222,16 @@ fn publish(
         expectations,
         writes,
     })
+}
+
+fn family_of(slice: &CachedObject) -> Family {
+    #[derive(Default, Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Typed {
+        address_type: String,
+    }
+    let slice: Typed = serde_json::from_slice(&slice.object.bytes).unwrap_or_default();
+    Family::named(&slice.address_type)
 }
 
 /// Writes a slice's labels, ports and endpoints.

@@ -40,7 +40,11 @@ pub fn is_published(world: &World, service: &CachedObject, spec: &ServiceSpec) -
 
 /// The Services that select a pod, before or after its change. A pod without an address is no endpoint.
 pub fn selecting_services(delta: &Delta, world: &World) -> Vec<Key> {
-    if !delta.versions().any(|pod| Backend::of(pod).is_some()) {
+    let is_backend = |cached: &CachedObject| {
+        let pod = cached.pod();
+        pod.is_some_and(|pod| !pod.finished() && !pod.ips.is_empty())
+    };
+    if !delta.versions().any(|pod| is_backend(pod)) {
         return Vec::new();
     }
     let distinct_versions = if delta.labels_changed() { 2 } else { 1 };
@@ -65,7 +69,37 @@ pub fn labels(service: &CachedObject, spec: &ServiceSpec) -> Map<String, Value> 
     labels
 }
 
-/// An unfinished pod that has an address.
+/// An IP family.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Family {
+    V4,
+    V6,
+}
+
+impl Family {
+    /// The Service's families, the primary one first. There is at least one.
+    pub fn all_of(spec: &ServiceSpec) -> Vec<Self> {
+        let names = spec.ip_families.iter().flatten();
+        let mut families = Vec::from_iter(names.map(|name| Self::named(name)));
+        if families.is_empty() {
+            families.push(Self::V4);
+        }
+        families
+    }
+
+    pub fn named(name: &str) -> Self {
+        if name == "IPv6" { Self::V6 } else { Self::V4 }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::V4 => "IPv4",
+            Self::V6 => "IPv6",
+        }
+    }
+}
+
+/// An unfinished pod that has an address of the wanted family.
 pub struct Backend<'a> {
     pub cached: &'a CachedObject,
     pub pod: &'a Pod,
@@ -76,18 +110,19 @@ pub fn backends<'a>(
     world: &'a World,
     service: &'a CachedObject,
     spec: &ServiceSpec,
+    family: Family,
 ) -> impl Iterator<Item = Backend<'a>> {
     let selector = LabelSelector::from_labels(spec.selector.iter().flatten());
     let pods = world.list(resource::PODS, Some(&service.object.key.namespace));
     pods.filter(move |cached| selector.matches(&cached.meta.labels))
-        .filter_map(|cached| Backend::of(cached))
+        .filter_map(move |cached| Backend::of(cached, family))
 }
 
 impl<'a> Backend<'a> {
-    fn of(cached: &'a CachedObject) -> Option<Self> {
+    fn of(cached: &'a CachedObject, family: Family) -> Option<Self> {
         let pod = cached.pod().filter(|pod| !pod.finished())?;
-        // Services are IPv4 only.
-        let address = pod.ips.iter().find(|ip| ip.contains('.'))?;
+        let mut ips = pod.ips.iter();
+        let address = ips.find(|ip| ip.contains(':') == (family == Family::V6))?;
         Some(Self {
             cached,
             pod,

@@ -1,6 +1,6 @@
 //! The `subsets` of a Service's Endpoints: its pods' addresses, grouped by the ports they listen on.
 
-use crate::controllers::endpoint_slice::selection::{self, Backend, protocol};
+use crate::controllers::endpoint_slice::selection::{self, Backend, Family, protocol};
 use crate::world::{CachedObject, World};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -22,7 +22,8 @@ pub fn of(world: &World, service: &CachedObject, spec: &ServiceSpec) -> (Vec<Val
     let publishes_all = spec.publish_not_ready_addresses == Some(true);
     let needs_port = spec.ports.iter().flatten().next().is_some();
     let mut subsets: BTreeMap<_, Subset> = BTreeMap::new();
-    for backend in selection::backends(world, service, spec) {
+    let primary = Family::all_of(spec)[0];
+    for backend in selection::backends(world, service, spec, primary) {
         let ports = backend.ports(spec);
         if backend.cached.object.is_terminating() && !publishes_all
             || needs_port && ports.is_empty()

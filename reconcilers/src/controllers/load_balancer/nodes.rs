@@ -1,6 +1,7 @@
 //! The node addresses that a LoadBalancer Service is published at.
 
 use super::services::{keeps_traffic_local, slices_of};
+use crate::controllers::endpoint_slice::selection::Family;
 use crate::world::{CachedObject, World};
 use eventstore::{Key, Text};
 use std::collections::BTreeSet;
@@ -24,15 +25,30 @@ impl IngressNodes {
         let nodes = world
             .nodes()
             .filter(|(cached, _)| all_simulated || !is_simulated(cached))
-            .filter_map(|(cached, _)| Some((cached.object.key.name.clone(), address(cached)?)));
+            .flat_map(|(cached, _)| {
+                let addresses = node_addresses(cached).into_iter().flatten();
+                addresses.map(move |address| (cached.object.key.name.clone(), address))
+            });
         Self(nodes.collect())
     }
 
     pub fn addresses(&self, world: &World, key: &Key, service: &Service) -> BTreeSet<IpAddr> {
         let local = keeps_traffic_local(service).then(|| nodes_with_endpoints(world, key));
+        let families = service
+            .spec
+            .as_ref()
+            .map(Family::all_of)
+            .unwrap_or_default();
         let mut addresses = BTreeSet::new();
         for (node, address) in &self.0 {
-            if local.as_ref().is_none_or(|local| local.contains(&**node)) {
+            let family = if address.is_ipv6() {
+                Family::V6
+            } else {
+                Family::V4
+            };
+            if families.contains(&family)
+                && local.as_ref().is_none_or(|local| local.contains(&**node))
+            {
                 addresses.insert(*address);
             }
             if addresses.len() == MAX_ADDRESSES {
@@ -44,23 +60,29 @@ impl IngressNodes {
 }
 
 /// Everything that `IngressNodes` reads of a Node.
-pub fn inputs(cached: &CachedObject) -> (Option<IpAddr>, bool) {
-    (address(cached), is_simulated(cached))
+pub fn inputs(cached: &CachedObject) -> ([Option<IpAddr>; 2], bool) {
+    (node_addresses(cached), is_simulated(cached))
 }
 
 fn is_simulated(cached: &CachedObject) -> bool {
     cached.meta.labels.contains_key(SIMULATED_LABEL)
 }
 
-/// None: the node receives no traffic.
-fn address(cached: &CachedObject) -> Option<IpAddr> {
+/// The IPv4 and the IPv6 address at which the node receives traffic.
+fn node_addresses(cached: &CachedObject) -> [Option<IpAddr>; 2] {
+    [false, true].map(|ipv6| address(cached, ipv6))
+}
+
+fn address(cached: &CachedObject, ipv6: bool) -> Option<IpAddr> {
     let node = cached.node()?;
     let eligible = node.ready.as_deref() == Some("True")
         && !cached.object.is_terminating()
         && !cached.meta.labels.contains_key(EXCLUDE_LABEL);
     let mut addresses = node.external_ips.iter().chain(&node.internal_ips).copied();
     addresses
-        .find(|address| address.is_ipv4() && !address.is_loopback() && !address.is_unspecified())
+        .find(|address| {
+            address.is_ipv6() == ipv6 && !address.is_loopback() && !address.is_unspecified()
+        })
         .filter(|_| eligible)
 }
 

@@ -1,4 +1,4 @@
-//! Node IPAM: gives each Node without a pod CIDR a /24 of the cluster CIDR, keeps the CIDRs that Nodes bring, and reports overlaps.
+//! Node IPAM: gives each Node without a pod CIDR a /24 or /64 of each cluster CIDR, keeps the CIDRs that Nodes bring, and reports overlaps.
 //!
 //! No range is allocated twice: decisions of one round draw from one `FreeCidrs`, a round sees the result of all earlier rounds, and
 //! apply rejects the proposals of a deposed leader. A CIDR that a client sets at the same moment is reported as a collision.
@@ -11,11 +11,11 @@ use crate::runtime::events::record_event_once;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Intent, Key, Time};
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 use overlap::{CidrHolder, overlapping};
 use serde_json::json;
 use types::events::{EventSpec, Severity, subject_name};
-use types::json::ensure_map;
+use types::json::{ensure_map, items, text};
 use types::write::Operation;
 
 use free::FreeCidrs;
@@ -27,8 +27,15 @@ const MAX_OVERLAPS: usize = 16;
 
 #[derive(Debug)]
 pub struct NodeIpam {
-    pub cluster_cidr: Option<Ipv4Net>,
-    pub service_cidr: Option<Ipv4Net>,
+    /// At most one of each IP family. Empty: nothing is allocated.
+    pub cluster_cidrs: Vec<IpNet>,
+    pub service_cidrs: Vec<IpNet>,
+}
+
+impl NodeIpam {
+    fn free(&self, world: &World) -> FreeCidrs {
+        FreeCidrs::read(world, &self.cluster_cidrs, &self.service_cidrs)
+    }
 }
 
 fn node_key(name: &str) -> Key {
@@ -88,13 +95,8 @@ impl Reconciler for NodeIpam {
         round: &mut RoundState,
         _: Time,
     ) -> bool {
-        drafts.iter().filter_map(assigned_cidr).all(|cidr| {
-            self.cluster_cidr.is_some_and(|cluster| {
-                let free =
-                    round.get_or_insert_with(|| FreeCidrs::read(world, cluster, self.service_cidr));
-                free.reserve(cidr)
-            })
-        })
+        let mut cidrs = drafts.iter().flat_map(assigned_cidrs);
+        cidrs.all(|cidr| round.get_or_insert_with(|| self.free(world)).reserve(cidr))
     }
 
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
@@ -107,19 +109,15 @@ impl Reconciler for NodeIpam {
                 None => Decision::nothing(),
             };
         }
-        let Some(cluster) = self
-            .cluster_cidr
-            .filter(|_| !cached.object.is_terminating())
-        else {
+        if self.cluster_cidrs.is_empty() || cached.object.is_terminating() {
             return Decision::nothing();
-        };
-        let free = round.get_or_insert_with(|| FreeCidrs::read(world, cluster, self.service_cidr));
-        match free.allocate() {
-            Some(cidr) => Decision::propose(assign(cached, cidr)),
-            None => {
+        }
+        match round.get_or_insert_with(|| self.free(world)).allocate() {
+            Ok(cidrs) => Decision::propose(assign(cached, &cidrs)),
+            Err(cluster) => {
                 let message = format!(
                     "The cluster CIDR {cluster} has no free /{} for this node. Delete unused nodes or start the servers with a wider --cluster-cidr.",
-                    free::NODE_PREFIX
+                    free::node_prefix(cluster)
                 );
                 warn(world, cached, "CIDRNotAvailable", message, now).waiting(Waiting::PodCidr)
             }
@@ -127,12 +125,13 @@ impl Reconciler for NodeIpam {
     }
 }
 
-/// The range that a draft of `assign` gives to its node.
-fn assigned_cidr(draft: &Draft) -> Option<Ipv4Net> {
-    let (_, Operation::Update(node)) = draft.writes.first()? else {
-        return None;
+/// The ranges that a draft of `assign` gives to its node.
+fn assigned_cidrs(draft: &Draft) -> Vec<IpNet> {
+    let Some((_, Operation::Update(node))) = draft.writes.first() else {
+        return Vec::new();
     };
-    node["spec"]["podCIDR"].as_str()?.parse().ok()
+    let cidrs = items(&node["spec"]["podCIDRs"]).iter();
+    cidrs.filter_map(|cidr| text(cidr).parse().ok()).collect()
 }
 
 /// Most changes of a Node are to its conditions, which do not matter here.
@@ -157,14 +156,15 @@ fn competing_nodes(delta: &Delta, world: &World) -> Vec<Key> {
         .collect()
 }
 
-fn assign(cached: &CachedObject, cidr: Ipv4Net) -> Draft {
+fn assign(cached: &CachedObject, cidrs: &[IpNet]) -> Draft {
+    let cidrs = Vec::from_iter(cidrs.iter().map(IpNet::to_string));
     let mut object = cached.object.to_value();
     let spec = ensure_map(&mut object["spec"]);
-    spec.insert("podCIDR".into(), json!(cidr.to_string()));
-    spec.insert("podCIDRs".into(), json!([cidr.to_string()]));
+    spec.insert("podCIDR".into(), json!(cidrs.first()));
+    spec.insert("podCIDRs".into(), json!(cidrs));
     Draft {
         intent: Intent::Reconcile {
-            what: format!("assign the pod CIDR {cidr}").into(),
+            what: format!("assign the pod CIDR {}", cidrs.join(",")).into(),
         },
         expectations: vec![unchanged(cached)],
         writes: vec![update(cached, object)],

@@ -34,10 +34,7 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words[..] {
         ["namespace", name] => bed.namespace(name),
-        ["cidrs", cluster, service] => bed.configure(|config| {
-            config.cluster_cidr = Some(cluster.parse().unwrap());
-            config.service_cidr = Some(service.parse().unwrap());
-        }),
+        ["cidrs", cluster, service] => bed.configure(|config| config.set_ranges(cluster, service)),
         ["node", name, cpu, ref taints @ ..] => {
             let mut object = node(name, cpu);
             let taint = |taint: &&str| {

@@ -41,10 +41,17 @@ pub struct Forked {
     pub at_time: String,
     /// The source's settings, as far as its log records them.
     pub cluster_cidr: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service_cidr: Option<String>,
     pub load_balancer: bool,
     /// The Secrets that cannot be decrypted, and which the fork therefore lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_secrets: Vec<String>,
+}
+
+/// As a server's flag takes them.
+fn joined(ranges: &[impl ToString]) -> Option<String> {
+    (!ranges.is_empty()).then(|| Vec::from_iter(ranges.iter().map(ToString::to_string)).join(","))
 }
 
 fn key() -> Key {
@@ -140,7 +147,8 @@ fn detach(
         source_cluster: source.cluster,
         at: source.revision,
         at_time: source.clock.milli(),
-        cluster_cidr: config.cluster_cidr.map(|range| range.to_string()),
+        cluster_cidr: joined(&config.cluster_cidrs()),
+        service_cidr: joined(&config.service_cidrs()),
         load_balancer: config.load_balancer,
         missing_secrets: secret_keys::names(&missing),
     };

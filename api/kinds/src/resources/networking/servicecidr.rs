@@ -9,6 +9,7 @@ use crate::resources::status::keep_all_but_status_and_managers;
 use crate::resources::strategy::keep_status;
 use crate::restore::{RestoreHooks, RestoreOrder};
 use crate::table::{AGE, NAME, age, column, name};
+use ipnet::IpNet;
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use types::json::{items, text};
@@ -18,8 +19,9 @@ pub const RESOURCE: &str = "networking.k8s.io/servicecidrs";
 /// The object that shows the range which the servers were started with.
 pub const DEFAULT_NAME: &str = "kubernetes";
 
-/// The sizes of IPv4 range that the allocator can use.
-pub const PREFIX_LENGTHS: RangeInclusive<u32> = 8..=30;
+/// The sizes of range that the allocator can use.
+const IPV4_PREFIX_LENGTHS: RangeInclusive<u8> = 8..=30;
+const IPV6_PREFIX_LENGTHS: RangeInclusive<u8> = 48..=126;
 
 pub static KIND: KindRow = KindRow {
     group: GROUP,
@@ -62,23 +64,28 @@ fn cells(range: &Value, now_ms: i64) -> Vec<Value> {
     ]
 }
 
-/// The CIDR that Services are allocated from, if the object has one.
-pub fn usable_range(range: &Value) -> Option<&str> {
-    let is_usable = |network: ipnet::IpNet| {
-        network.addr().is_ipv4() && PREFIX_LENGTHS.contains(&network.prefix_len().into())
-    };
-    let mut cidrs = items(&range["spec"]["cidrs"]).iter().map(text);
-    cidrs.find(|cidr| addresses::parse_cidr(cidr).is_some_and(is_usable))
+pub fn is_usable(range: IpNet) -> bool {
+    match range {
+        IpNet::V4(_) => IPV4_PREFIX_LENGTHS.contains(&range.prefix_len()),
+        IpNet::V6(_) => IPV6_PREFIX_LENGTHS.contains(&range.prefix_len()),
+    }
+}
+
+/// The object's CIDRs that Services can be allocated from.
+pub fn usable_ranges(range: &Value) -> Vec<IpNet> {
+    let cidrs = items(&range["spec"]["cidrs"]).iter().map(text);
+    let cidrs = cidrs.filter_map(addresses::parse_cidr);
+    cidrs.filter(|cidr| is_usable(*cidr)).collect()
 }
 
 /// The allocator reads the stored object, so a range is ready as soon as it is written.
 fn report_readiness(range: &mut Value, context: &Context) {
-    let (status, reason, message) = match usable_range(range) {
+    let (status, reason, message) = match usable_ranges(range).first() {
         Some(_) => ("True", "", "Kubernetes Service CIDR is ready"),
         None => (
             "False",
             "Unsupported",
-            "cluster IPs are allocated only from IPv4 ranges between /8 and /30",
+            "cluster IPs are allocated only from IPv4 ranges between /8 and /30, and IPv6 ranges between /48 and /126",
         ),
     };
     range["status"] = json!({"conditions": [
@@ -88,7 +95,7 @@ fn report_readiness(range: &mut Value, context: &Context) {
 
 fn prepare_update(old: &Value, new: &mut Value, context: &Context) {
     keep_status(old, new);
-    if usable_range(old) != usable_range(new) {
+    if usable_ranges(old) != usable_ranges(new) {
         report_readiness(new, context);
     }
 }
@@ -151,11 +158,12 @@ mod tests {
 
     #[test]
     fn a_range_is_ready_if_addresses_can_be_allocated_from_it() {
-        let ipv6 = Sample::new(&KIND, "{spec: {cidrs: ['fd00::/112']}}");
+        let ipv6 = Sample::new(&KIND, "{spec: {cidrs: ['fd00::/127']}}");
         for (range, ready) in [
             (ipv6.with("{spec: {cidrs: [10.0.0.0/31]}}"), "False"),
+            (ipv6.with("{spec: {cidrs: ['fd00::/112']}}"), "True"),
             (
-                ipv6.updated("{spec: {cidrs: ['fd00::/112', 10.0.0.0/24]}}"),
+                ipv6.updated("{spec: {cidrs: ['fd00::/127', 10.0.0.0/24]}}"),
                 "True",
             ),
             (ipv6, "False"),

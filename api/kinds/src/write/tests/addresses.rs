@@ -136,3 +136,68 @@ fn a_service_cidr_extends_the_range() {
             .contains("range is full")
     );
 }
+
+/// The Service's families and addresses, or why it was refused.
+fn families(written: Result<Value, String>) -> String {
+    let show = |service: Value| {
+        let lists = ["ipFamilies", "clusterIPs"].map(|list| service["spec"][list].to_string());
+        lists.join(" ").replace(['"', '[', ']'], "")
+    };
+    written.map_or_else(|refusal| refusal, show)
+}
+
+#[test]
+fn a_service_gets_the_families_of_its_policy_that_the_cluster_has() {
+    // Each range has one address to give.
+    let (ipv4, ipv6, dual) = ("10.0.0.0/30", "fd00::/126", "10.0.0.0/30,fd00::/126");
+    #[rustfmt::skip]
+    let rows = [
+        (dual, "type: ClusterIP", "IPv4 10.0.0.2"),
+        (ipv6, "type: ClusterIP", "IPv6 fd00::2"),
+        (dual, "ipFamilies: [IPv6]", "IPv6 fd00::2"),
+        (dual, "clusterIP: 'fd00::3'", "IPv6 fd00::3"),
+        (dual, "ipFamilyPolicy: PreferDualStack", "IPv4,IPv6 10.0.0.2,fd00::2"),
+        (ipv4, "ipFamilyPolicy: PreferDualStack", "IPv4 10.0.0.2"),
+        (dual, "ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6]", "IPv6,IPv4 fd00::2,10.0.0.2"),
+        (dual, "ipFamilyPolicy: RequireDualStack, clusterIP: None, selector: {a: b}", "IPv4,IPv6 None"),
+        (ipv4, "ipFamilyPolicy: RequireDualStack", "not configured for dual-stack services"),
+        (ipv4, "ipFamilies: [IPv6]", "not configured on this cluster"),
+        (ipv4, "clusterIP: 'fd00::3'", "IPv6 is not configured on this cluster"),
+        (dual, "clusterIP: 'fd01::3'", "The range of valid IPs is fd00::/126"),
+        (dual, "ipFamilyPolicy: SingleStack, ipFamilies: [IPv4, IPv6]", "when multiple IP families are specified"),
+    ];
+    for (ranges, fields, expected) in rows {
+        let mut cluster = Cluster::new(Origin::Client);
+        cluster.env.service_cidr = ranges.into();
+        let spec = format!("{{spec: {{ports: [{{port: 80}}], {fields}}}}}");
+        let written = cluster.create("services", "a", &spec);
+        let is_refused = written.is_err();
+        let found = families(written);
+        assert!(
+            found == expected || is_refused && found.contains(expected),
+            "{ranges} {fields}: {found}"
+        );
+    }
+}
+
+#[test]
+fn a_service_changes_its_families_only_when_its_policy_changes() {
+    let mut cluster = Cluster::new(Origin::Client);
+    cluster.env.service_cidr = "10.0.0.0/30".into();
+    let spec = "{spec: {ports: [{port: 80}], ipFamilyPolicy: PreferDualStack}}";
+    cluster.create("services", "a", spec).unwrap();
+    cluster.env.service_cidr = "10.0.0.0/30,fd00::/126".into();
+    #[rustfmt::skip]
+    let rows = [
+        ("{metadata: {labels: {a: b}}}", "IPv4 10.0.0.2", 1),
+        ("{spec: {ipFamilyPolicy: RequireDualStack}}", "IPv4,IPv6 10.0.0.2,fd00::2", 2),
+        ("{spec: {clusterIPs: [10.0.0.2]}}", "must be 'SingleStack' to release the secondary cluster IP", 2),
+        ("{spec: {ipFamilyPolicy: SingleStack}}", "IPv4 10.0.0.2", 1),
+    ];
+    for (patch, expected, addresses) in rows {
+        let service = patched(&cluster.get("services", "a"), patch);
+        let found = families(cluster.submit("services", "a", Update(service)));
+        assert!(found.contains(expected), "{patch}: {found}");
+        assert_eq!(shown(&cluster).len(), addresses, "{patch}");
+    }
+}

@@ -157,16 +157,13 @@ fn settle_families(object: &mut Value, cluster: &[bool]) {
         "SingleStack"
     };
     set_default(spec, "ipFamilyPolicy", policy);
-    let mut families = if asked.is_empty() { named } else { asked };
+    let mut families = asked;
+    families.extend(named.into_iter().skip(families.len()));
     if families.is_empty() {
         families.push(cluster.first().copied().unwrap_or(false));
     }
     let other = !families[0];
-    let wants_both = match spec["ipFamilyPolicy"].as_str() {
-        Some("RequireDualStack") => true,
-        Some("PreferDualStack") => cluster.contains(&other),
-        _ => false,
-    };
+    let wants_both = spec["ipFamilyPolicy"] != "SingleStack";
     if wants_both
         && families.len() == 1
         && (cluster.contains(&other) || (headless && without_selector))

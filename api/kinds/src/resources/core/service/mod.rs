@@ -1,6 +1,7 @@
 //! Service: a stable address for pods that come and go.
 
 mod claims;
+mod families;
 mod restore;
 mod validation;
 
@@ -12,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::json::{items, map_at, object_at, set_default, set_default_zero, text};
 
 pub use claims::{address_refused, address_taken, port_out_of_range, port_taken};
+pub use families::admit_families;
 
 pub static KIND: KindRow = KindRow {
     kind: "Service",
