@@ -282,7 +282,9 @@ impl Worker {
             .filter(|sandbox| sandbox.ready)
             .max_by_key(|sandbox| sandbox.attempt)
         {
-            Some(_) if self.desired.pod.spec.host_network => vec![self.context.host_ip.clone()],
+            Some(_) if self.desired.pod.spec.host_network => {
+                self.context.facts.network.host_ips(&self.context.host_ip)
+            }
             Some(sandbox) => sandbox.ips.clone(),
             None => Vec::new(),
         }

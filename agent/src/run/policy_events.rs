@@ -26,11 +26,9 @@ pub(super) async fn run(context: Arc<NodeContext>) {
             continue;
         };
         told.retain(|uid, at| now.selected.contains(uid) && at.elapsed() < REPEAT_INTERVAL);
-        let views = context.views.lock();
-        let views = views.expect("no holder of this lock can panic: it only moves values");
-        for view in now.selected.iter().filter_map(|uid| views.get(uid)) {
+        for view in context.pod_views() {
             let uid = &view.pod.metadata.uid;
-            if !told.contains_key(uid) {
+            if now.selected.contains(uid) && !told.contains_key(uid) {
                 told.insert(uid.clone(), Instant::now());
                 let message = format!("The pod's NetworkPolicies cannot be enforced: {problem}");
                 context.event(

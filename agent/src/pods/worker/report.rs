@@ -19,6 +19,8 @@ impl Worker {
                 mounts: self.context.facts.features.mount_support(&handler),
             };
             let mut status = status::pod_status(&self.input(now), host, &self.reported);
+            let network = &self.context.facts.network;
+            network.add_secondary_ip(&self.desired.pod, &mut status);
             if status["podIP"].is_null() && !self.reported["podIP"].is_null() && self.memory.ended {
                 // A pod that has ended keeps the address that it had.
                 status["podIP"] = self.reported["podIP"].clone();
