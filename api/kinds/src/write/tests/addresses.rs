@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::resources::networking::{ipaddress, servicecidr};
+use crate::resources::sample::patched;
 
 fn service(cluster: &mut Cluster, name: &str, address: &str) -> Result<Value, String> {
     let created = cluster.create(
