@@ -15,6 +15,8 @@ pub struct Downward<'a> {
     pub pod: &'a Pod,
     pub pod_ips: &'a [String],
     pub host_ip: &'a str,
+    /// The node's addresses, `host_ip` first.
+    pub host_ips: Vec<String>,
     /// The node's allocatable processor time in thousandths, and memory in bytes: the limits of a container without.
     pub allocatable_cpu_milli: i64,
     pub allocatable_memory: i64,
@@ -29,6 +31,7 @@ impl<'a> Downward<'a> {
             pod,
             pod_ips: &[],
             host_ip: "192.0.2.1",
+            host_ips: vec!["192.0.2.1".to_owned()],
             allocatable_cpu_milli: 4000,
             allocatable_memory: 1 << 30,
             allocatable_storage: 5 << 30,
@@ -200,7 +203,8 @@ pub fn field_value(path: &str, downward: &Downward<'_>) -> Result<String, EnvErr
         "spec.serviceAccountName" => pod.spec.service_account_name.clone(),
         "status.podIP" => downward.pod_ips.first().cloned().unwrap_or_default(),
         "status.podIPs" => downward.pod_ips.join(","),
-        "status.hostIP" | "status.hostIPs" => downward.host_ip.to_owned(),
+        "status.hostIP" => downward.host_ip.to_owned(),
+        "status.hostIPs" => downward.host_ips.join(","),
         _ => subscript(&pod.metadata.labels, "metadata.labels")
             .or_else(|| subscript(&pod.metadata.annotations, "metadata.annotations"))
             .ok_or_else(|| EnvError::Field(path.to_owned()))?,

@@ -56,6 +56,7 @@ impl NodeContext {
             pod,
             pod_ips,
             host_ip: &self.host_ip,
+            host_ips: self.facts.network.host_ips(&self.host_ip),
             allocatable_cpu_milli: self.allocatable_cpu_milli,
             allocatable_memory: self.allocatable_memory,
             allocatable_storage: self.allocatable_storage,
