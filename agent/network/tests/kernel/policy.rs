@@ -27,7 +27,7 @@ pub struct Enforcer<'a> {
 impl<'a> Enforcer<'a> {
     pub fn start(host: &'a Namespace, bridge: Option<&str>) -> Self {
         let config = PolicyConfig {
-            table: "policy".to_owned(),
+            table: "reckon-policy".to_owned(),
             node_name: "a".to_owned(),
             bridge: bridge.map(str::to_owned),
         };
@@ -291,7 +291,7 @@ fn rules_outlive_the_enforcer_and_are_repaired() {
         a.admit("shop/a2", &[]).unwrap_err().contains("too old")
     });
     check(&[(&net.a2, "10.244.1.11:8080", "dropped")]);
-    net.a.nft("delete table inet policy");
+    net.a.nft("delete table inet reckon-policy");
     eventually("a node without rules starts pods", || {
         a.admit("shop/a2", &[]).is_ok()
     });
@@ -301,7 +301,7 @@ fn rules_outlive_the_enforcer_and_are_repaired() {
 fn an_enforcer_that_cannot_enforce_says_so() {
     let host = Namespace::new();
     // A chain of this name with another hook makes every write fail.
-    host.nft("add table inet policy; add chain inet policy pod-forward { type filter hook output priority 0; }");
+    host.nft("add table inet reckon-policy; add chain inet reckon-policy pod-forward { type filter hook output priority 0; }");
     let mut a = Enforcer::start(&host, Some("pods1"));
     a.pod("shop/a1", "a", &[]);
     a.policy("a1", "ingress", json!([]));
@@ -310,7 +310,7 @@ fn an_enforcer_that_cannot_enforce_says_so() {
         refusal.contains("cannot be enforced: nft rejected"),
         "{refusal}"
     );
-    host.nft("delete table inet policy");
+    host.nft("delete table inet reckon-policy");
     eventually("the pod is admitted", || a.admit("shop/a1", &[]).is_ok());
     a.stop();
 
