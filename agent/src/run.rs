@@ -236,11 +236,17 @@ impl Agent {
                     installed,
                     &data.join("containerd"),
                     &names.id(),
-                    &network.cni_config_dir(),
-                    config.resources.cgroup_driver == Some(CgroupDriver::Systemd),
-                    images::PAUSE_IMAGE,
-                    &containerd::registries_dir(config.registries_dir.as_deref(), &data)?,
-                    &config.security.runtime_handlers,
+                    containerd::Options {
+                        cni_conf: &network.cni_config_dir(),
+                        systemd_cgroups: config.resources.cgroup_driver
+                            == Some(CgroupDriver::Systemd),
+                        sandbox_image: images::PAUSE_IMAGE,
+                        registries: &containerd::registries_dir(
+                            config.registries_dir.as_deref(),
+                            &data,
+                        )?,
+                        handlers: &config.security.runtime_handlers,
+                    },
                 )
                 .await?,
             ),

@@ -64,6 +64,15 @@ pub fn run_dir(dir: &Path, name: &str) -> PathBuf {
     }
 }
 
+/// The agent's settings that go into containerd's configuration.
+pub struct Options<'a> {
+    pub cni_conf: &'a Path,
+    pub systemd_cgroups: bool,
+    pub sandbox_image: &'a str,
+    pub registries: &'a Path,
+    pub handlers: &'a [super::options::HandlerConfig],
+}
+
 pub struct Containerd {
     installed: Installed,
     dir: PathBuf,
@@ -78,12 +87,15 @@ impl Containerd {
         installed: Installed,
         dir: &Path,
         name: &str,
-        cni_conf: &Path,
-        systemd_cgroups: bool,
-        sandbox_image: &str,
-        registries: &Path,
-        handlers: &[super::options::HandlerConfig],
+        options: Options<'_>,
     ) -> Result<Self, ContainerdError> {
+        let Options {
+            cni_conf,
+            systemd_cgroups,
+            sandbox_image,
+            registries,
+            handlers,
+        } = options;
         let io = |path: &Path| {
             let path = path.to_owned();
             move |error| ContainerdError::Io { path, error }

@@ -86,7 +86,7 @@ enum Command {
     /// Run a server (control plane member)
     Server(Box<server::Args>),
     /// Run a node agent, or simulated nodes
-    Agent(agent::Args),
+    Agent(Box<agent::Args>),
     /// Show the role, term, revision and digest of each server
     Status(status::Args),
     /// Open the web console in a browser, with the kubeconfig's identity
@@ -153,7 +153,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
     match cli.command {
         Command::Up(args) => up::run(*args),
         Command::Server(args) => server::run(*args),
-        Command::Agent(args) => agent::run(args),
+        Command::Agent(args) => agent::run(*args),
         Command::Status(args) => block_on(status::run(args)),
         Command::Console(args) => block_on(console::run(args)),
         Command::Member(args) => block_on(member::run(args)),
