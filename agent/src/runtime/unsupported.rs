@@ -168,9 +168,12 @@ impl Check<'_> {
     }
 
     fn se_linux(&mut self, options: Option<&SeLinuxOptions>, context_path: &str) {
-        // `spc_t` is the unconfined type, and charts often set `{}`.
+        // `spc_t` is the unconfined type, and charts often set `{}`. The level `s0` only gives up the categories that keep pods apart.
         let restricts = options.is_some_and(|options| {
-            options.kind != "spc_t" && *options != SeLinuxOptions::default()
+            let has_label = [&options.user, &options.role, &options.kind]
+                .iter()
+                .any(|part| !part.is_empty());
+            options.kind != "spc_t" && (has_label || !matches!(options.level.as_str(), "" | "s0"))
         });
         if restricts && !self.node.se_linux {
             self.add(

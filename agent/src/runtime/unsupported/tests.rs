@@ -37,6 +37,7 @@ fn settings_that_need_no_enforcement_pass() {
             "seLinuxOptions": {}, "appArmorProfile": {"type": "Unconfined"}, "supplementalGroupsPolicy": "Merge",
             "sysctls": [{"name": "net/ipv4/tcp_syncookies"}, {"name": "kernel.shm_rmid_forced"}],
         },
+        "initContainers": [{"securityContext": {"seLinuxOptions": {"level": "s0"}}}],
         "containers": [{
             "securityContext": {"seLinuxOptions": {"type": "spc_t", "level": "s0"}},
             "resources": {"limits": {"hugepages-2Mi": "0", "ephemeral-storage": "1Gi"}},
