@@ -215,7 +215,10 @@ async fn unenforceable_fields_block_the_pod(node: &mut Node) {
         .await;
     node.server.delete(&uid, 0);
     node.server.until_gone(&uid).await;
-    let never_started = |status: &Value| status["phase"] == "Pending" && status["podIP"].is_null();
+    // A pod that is deleted before it started ends as Failed.
+    let never_started = |status: &Value| {
+        matches!(status["phase"].as_str(), Some("Pending" | "Failed")) && status["podIP"].is_null()
+    };
     assert!(node.server.history(&uid).iter().all(never_started));
 
     let context = json!({"sysctls": [{"name": "net.core.somaxconn", "value": "1024"}]});
