@@ -4,6 +4,7 @@
 //! are the agent's business.
 
 pub(super) mod forward;
+mod links;
 mod node;
 mod proxy;
 

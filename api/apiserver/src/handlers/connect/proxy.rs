@@ -2,6 +2,7 @@
 //!
 //! A service leads only to pods: an endpoint counts only if it refers to a pod that has the endpoint's address.
 
+use super::links::Links;
 use super::{forward, invalid_port, node, open, port_number, tunnel_request};
 use crate::handlers::{read, review};
 use crate::request::{RequestContext, Target, query};
@@ -9,7 +10,7 @@ use crate::response::{self, Body, Reply};
 use crate::service_endpoints::{is_tcp, name_of, number_of, pod_of, ready_endpoints, service_port};
 use agent_protocol::proto::PodPort;
 use agent_protocol::proto::tunnel_request::Target as To;
-use http::{HeaderName, Method, Request, Response, StatusCode, Uri, header};
+use http::{HeaderName, Method, Request, Response, StatusCode, header};
 use kinds::error::StatusError;
 use kinds::kind::Subresource;
 use serde_json::{Value, json};
@@ -72,13 +73,12 @@ pub(super) async fn serve(
         true => ("the node", node::open(call, to).await?),
         false => ("the pod", open(call, to).await?),
     };
-    let mut response = forward::send(backend, tunnel, request, &path).await?;
-    let location = response.headers().get(header::LOCATION);
-    let location = location.and_then(|location| location.to_str().ok());
-    if let Some(location) = location.and_then(|location| through_proxy(location, &host, prefix)) {
-        forward::set(response.headers_mut(), header::LOCATION, location);
-    }
-    Ok(Reply::relayed(response))
+    let response = forward::send(backend, tunnel, request, &path).await?;
+    let links = Links {
+        host: &host,
+        prefix,
+    };
+    Ok(Reply::relayed(links.rewrite(response).await?))
 }
 
 /// Admits the connection, and returns the path to ask the backend for.
@@ -120,21 +120,6 @@ fn split_id(id: &str) -> Option<(bool, &str, &str)> {
         _ => return None,
     };
     (!name.is_empty()).then_some((tls, name, port))
-}
-
-/// A redirect within the backend, as a path that leads there through the proxy. `None` for any other.
-fn through_proxy(location: &str, host: &str, prefix: &str) -> Option<String> {
-    let path = if location.starts_with('/') && !location.starts_with("//") {
-        location.to_owned()
-    } else {
-        let url: Uri = location.parse().ok()?;
-        let own = url.scheme().is_some() && url.authority()?.as_str() == host;
-        url.path_and_query().filter(|_| own)?.to_string()
-    };
-    Some(match path.starts_with(prefix) {
-        true => path,
-        false => format!("{prefix}{path}"),
-    })
 }
 
 /// Without a port: the first that the pod declares, or 80.
@@ -189,21 +174,6 @@ mod tests {
             ("https:web:1:2", None),
         ] {
             assert_eq!(split_id(id), expected, "{id}");
-        }
-    }
-
-    #[test]
-    fn redirects_within_the_backend_stay_in_the_proxy() {
-        for (location, expected) in [
-            ("/login?next=a", Some("/p/proxy/login?next=a")),
-            ("http://api:6443/login", Some("/p/proxy/login")),
-            ("/p/proxy/login", Some("/p/proxy/login")),
-            ("login", None),
-            ("//other.test/login", None),
-            ("https://other.test/login", None),
-        ] {
-            let found = through_proxy(location, "api:6443", "/p/proxy");
-            assert_eq!(found.as_deref(), expected, "{location}");
         }
     }
 
