@@ -25,6 +25,7 @@ mod disaster;
 mod disk_full;
 mod disk_stalled;
 mod disks;
+mod dual_stack;
 mod eviction;
 mod fenced;
 mod five_hosts;

@@ -55,6 +55,10 @@ impl Networked {
     }
 
     pub fn start_server(&self, name: &str, program: &str) {
+        self.start_server_with(name, program, &[]);
+    }
+
+    pub fn start_server_with(&self, name: &str, program: &str, flags: &[&str]) {
         let host = self.hosts.host(name);
         let names = [name.to_string(), host.address.to_string()];
         let member = |name: &String| format!("{name}={}", self.address(name));
@@ -63,6 +67,7 @@ impl Networked {
         line.extend(self.certificate(name, name, "system:reckon:servers", &names));
         line.push(format!("--listen={}", self.address(name)));
         line.push(format!("--initial-cluster={}", members.join(",")));
+        line.extend(flags.iter().map(|flag| flag.to_string()));
         host.start("reckon", &line);
     }
 
