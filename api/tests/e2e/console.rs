@@ -31,7 +31,14 @@ fn servers_and_the_command_serve_the_console_and_refuse_other_sites() {
     let cluster = Cluster::servers();
     let server = format!("https://127.0.0.1:{}", cluster.port + 2);
     let policy = "content-security-policy: default-src 'none'; script-src 'self';";
-    let cross_site = ["-H", "Sec-Fetch-Site: cross-site", "--data", "{}"];
+    // Over HTTP/2, curl 7.88 may drop an answer that comes before the request's body was read.
+    let cross_site = [
+        "--http1.1",
+        "-H",
+        "Sec-Fetch-Site: cross-site",
+        "--data",
+        "{}",
+    ];
     expect(&format!("{server}/console"), &[], 200, policy);
     expect(
         &format!("{server}/console/console.js"),
