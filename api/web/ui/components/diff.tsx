@@ -118,13 +118,22 @@ export function SideBySide({ before, after, titles }: Props) {
 
 export const valueText = (value: unknown) => (typeof value === "string" ? visible(value) : toYaml(value).trimEnd());
 
+function breakableAtDots(path: string) {
+  return [...path.matchAll(/[^.]*\.|[^.]+/g)].map((part) => (
+    <span key={part.index}>
+      {part[0]}
+      <wbr />
+    </span>
+  ));
+}
+
 export function FieldChanges({ diff }: { diff: FieldChange[] }) {
   const shown = diff.filter(({ path }) => !/^metadata\.(resourceVersion|managedFields|generation)/.test(path));
   return (
     <dl className="field-changes">
       {shown.slice(0, FIELDS_MAX).map(({ path, from, to }) => (
         <div key={path}>
-          <dt>{visible(path)}</dt>
+          <dt>{breakableAtDots(visible(path))}</dt>
           {from !== undefined && from !== null && <dd className="removed">{valueText(from)}</dd>}
           {to !== undefined && to !== null && <dd className="added">{valueText(to)}</dd>}
         </div>

@@ -187,7 +187,7 @@ function LatestActs() {
   return (
     <section className="stack">
       <h2>
-        <Link to="history">Latest acts</Link>
+        <Link to="history">Latest changes by people</Link>
       </h2>
       <Loaded query={query} what="history">
         {({ items }) => (

@@ -58,6 +58,7 @@ export function Logs({ pod }: { pod: KubeObject }) {
   const [attempt, setAttempt] = useState(0);
   const query = { container, previous: !!previous, follow: !previous, timestamps: true, tailLines: LINES_MAX };
   const url = withQuery(`${pathOf(PODS, pod.metadata.namespace, pod.metadata.name)}/log`, query);
+  if (!pod.spec?.nodeName) return <Notice title="There is no log yet, because the pod has no node" />;
   return (
     <>
       <div className="toolbar">

@@ -51,7 +51,7 @@ export function Why({ of }: { of: Key }) {
           {at && <p className="muted">This tab explains the object's latest state, wherever the slider is.</p>}
           {state.waiting.length > 0 && (
             <section className="card">
-              <h2>It waits</h2>
+              <h2>Waiting</h2>
               {state.waiting.map(({ reason, message }) => (
                 <p key={reason + message}>
                   <Badge text={reason} tone="warn" /> {visible(message)}
