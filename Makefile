@@ -17,6 +17,7 @@ export RECKON_CACHE := $(CACHE)
 # shown in the clone as `target`, where one looks for it. A new one begins with others' packages from another clone's (`.ci/target`).
 export CARGO_TARGET_DIR := $(CACHE)/target/$(shell printf %s '$(CURDIR)' | cksum | cut -d' ' -f1)
 export ROCKSDB_STATIC := 1
+export RUSTC_WRAPPER ?= $(CURDIR)/.ci/rustc
 # These would override what .cargo/config.toml sets, and build everything twice.
 unexport RUSTFLAGS CC CXX
 
