@@ -91,12 +91,15 @@ fn measure(cluster: &Networked, node: &str, pids: &[u32]) -> Usage {
         hosts.kubectl(&["config", "view", "--raw", "--flatten"]),
     )
     .unwrap();
-    let api = Api::new(
-        &kubeconfig,
-        &format!("https://{}", cluster.address("server-1")),
-    );
+    // Each phase has its own client, because the server closes an idle connection.
+    let connect = || {
+        Api::new(
+            &kubeconfig,
+            &format!("https://{}", cluster.address("server-1")),
+        )
+    };
     let path = format!("/api/v1/namespaces/{node}/pods");
-    let create = |name: &str| {
+    let create = |api: &Api, name: &str| {
         let body = pod(name, node).to_string().into_bytes();
         let answer = api
             .send(Method::POST, &path, "application/json", body, 30)
@@ -106,7 +109,7 @@ fn measure(cluster: &Networked, node: &str, pids: &[u32]) -> Usage {
 
     // One pod shows that the image is unpacked, and that the network and the watch work.
     let watch = Watch::start(cluster, &path);
-    create("warm-up");
+    create(&connect(), "warm-up");
     watch.until_running(1, "warm-up");
     hosts.kubectl(&["delete", "pod", "warm-up", &namespace]);
     println!(
@@ -116,12 +119,12 @@ fn measure(cluster: &Networked, node: &str, pids: &[u32]) -> Usage {
 
     let (mut created, mut running) = (BTreeMap::new(), BTreeMap::new());
     let starting = Usage::during(pids, || {
-        let begin = Instant::now();
+        let (api, begin) = (connect(), Instant::now());
         for number in 0..PODS {
             // Counted from when it is due, so that a slow answer hides no delay.
             let (name, due) = (format!("web-{number}"), begin + CREATE_INTERVAL * number);
             sleep(due.saturating_duration_since(Instant::now()));
-            create(&name);
+            create(&api, &name);
             created.insert(name, due);
         }
         running = watch.until_running(created.len(), "web-");
