@@ -209,11 +209,12 @@ impl Reply {
             );
         }
         through(objects.len(), || {
-            let values: Vec<Value> = objects.iter().map(|object| object.to_value()).collect();
+            // Lazy, because a decoded object is many times the size of its row.
+            let values = objects.iter().map(|object| object.to_value());
             let list = match accept.form {
-                Form::Table => table::table(kind, &values, metadata, include, true, now_ms),
-                Form::Partial => table::partial_list(&values, metadata),
-                Form::Whole => list_value(kind, metadata, values),
+                Form::Table => table::table(kind, values, metadata, include, true, now_ms),
+                Form::Partial => table::partial_list(values, metadata),
+                Form::Whole => list_value(kind, metadata, values.collect()),
             };
             Self::value(accept, 200, &list)
         })

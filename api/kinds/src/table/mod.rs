@@ -6,6 +6,7 @@ use crate::age::since;
 use crate::error::StatusError;
 use crate::kind::Kind;
 use serde_json::{Map, Value, json};
+use std::borrow::Borrow;
 use types::json::{entries, items};
 use types::selector::LabelSelector;
 
@@ -41,9 +42,9 @@ impl IncludeObject {
 
 /// A table of these objects. `metadata` is the list's (`resourceVersion`, `continue` …), or for a single object what
 /// `single_metadata` makes. A watch sends the columns with its first event alone: `with_columns`.
-pub fn table<'a>(
+pub fn table(
     kind: &Kind,
-    objects: impl IntoIterator<Item = &'a Value>,
+    objects: impl IntoIterator<Item = impl Borrow<Value>>,
     metadata: Value,
     include: IncludeObject,
     with_columns: bool,
@@ -51,7 +52,7 @@ pub fn table<'a>(
 ) -> Value {
     let rows: Vec<Value> = objects
         .into_iter()
-        .map(|object| row(kind, object, include, now_ms))
+        .map(|object| row(kind, object.borrow(), include, now_ms))
         .collect();
     json!({
         "kind": "Table",
@@ -76,8 +77,14 @@ pub fn partial(object: &Value) -> Value {
     json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": object["metadata"]})
 }
 
-pub fn partial_list<'a>(objects: impl IntoIterator<Item = &'a Value>, metadata: Value) -> Value {
-    let items: Vec<Value> = objects.into_iter().map(partial).collect();
+pub fn partial_list(
+    objects: impl IntoIterator<Item = impl Borrow<Value>>,
+    metadata: Value,
+) -> Value {
+    let items: Vec<Value> = objects
+        .into_iter()
+        .map(|object| partial(object.borrow()))
+        .collect();
     json!({"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "metadata": metadata, "items": items})
 }
 
