@@ -44,8 +44,8 @@ function bounds({ start, end, follows, oldest }: Range): Query {
   return { since: since > (oldest ?? 0) ? iso(since) : "", until: follows ? "" : iso(until) };
 }
 
-/** Stops after `limit` changes. */
-export function useMarks(filter: Query, range: Range, limit: number) {
+/** Stops after `limit` changes. While `isPaused`, it asks for no further page. */
+export function useMarks(filter: Query, range: Range, limit: number, isPaused = false) {
   const search: Query = { ...filter, ...bounds(range), limit: PAGE };
   const queryKey = ["marks", search];
   const queryFn = async ({ signal }: { signal: AbortSignal }): Promise<Marks> => {
@@ -72,7 +72,7 @@ export function useMarks(filter: Query, range: Range, limit: number) {
   const { data, isPlaceholderData, isError, refetch } = query;
   const isLoadingOlder = !!data?.rest && data.read < limit && !isPlaceholderData && !isError;
   useEffect(() => {
-    if (data && isLoadingOlder) void refetch({ cancelRefetch: false });
-  }, [data, isLoadingOlder, refetch]);
+    if (data && isLoadingOlder && !isPaused) void refetch({ cancelRefetch: false });
+  }, [data, isLoadingOlder, isPaused, refetch]);
   return { query, isLoadingOlder };
 }

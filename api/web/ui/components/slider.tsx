@@ -1,6 +1,6 @@
 // The time slider, which sets the moment for every view. People's acts are marked on its track.
 
-import { useMutation } from "@tanstack/react-query";
+import { useIsFetching, useMutation } from "@tanstack/react-query";
 import { scaleUtc } from "d3-scale";
 import { useState } from "react";
 import { firstChange } from "../api/queries";
@@ -87,7 +87,9 @@ export function Slider() {
 }
 
 function Acts({ range }: { range: Range }) {
-  const { query } = useMarks({ namespace: useParams().ns }, range, ACTS_MAX);
+  // A search of a long range keeps the server busy, so the view's own reads go first.
+  const isViewLoading = useIsFetching({ predicate: ({ queryKey }) => queryKey[0] !== "marks" }) > 0;
+  const { query } = useMarks({ namespace: useParams().ns }, range, ACTS_MAX, isViewLoading);
   const scale = scaleUtc([range.start, range.end], [0, 200]);
   const acts = query.data?.marks.filter(({ byPerson, time }) => byPerson && time >= range.start && time <= range.end);
   const places = new Set(acts?.map(({ time }) => Math.round(scale(time))));

@@ -24,7 +24,8 @@ interface Live {
 
 let live: Live = { revision: 0, now: Date.now() };
 let skew = 0;
-let refreshed = { revision: 0, at: Date.now(), notBefore: 0 };
+/** The first poll would otherwise repeat every read while the page is still being drawn. */
+let refreshed = { revision: 0, at: Date.now(), notBefore: Date.now() + 2 * POLL_MS };
 const listeners = new Set<() => void>();
 
 export const serverNow = () => Date.now() + skew;
