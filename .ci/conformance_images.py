@@ -114,13 +114,14 @@ def busybox() -> Layer:
 
 
 def shell() -> Layer:
-    """The shell of busybox 1.35 drops variables with names such as `data-1`, and runs its own nc and ip in place of any others."""
-    return program("bin/bash", installed("bash")) | {"bin/sh": Entry(link="bash")}
+    """bash is the first `sh` in PATH, because the shell of busybox 1.35 drops variables with names such as `data-1`."""
+    return program("usr/local/bin/sh", installed("bash"))
 
 
 def tools() -> Layer:
-    layer = shell() | {"etc/nsswitch.conf": text("hosts: files dns\n"), "etc/os-release": text(OS_RELEASE)}
-    for name in ["curl", "dig", "getent", "hostname", "ip", "nslookup", "printenv", "ss"]:
+    """bash is the shell, because busybox's would run its own nc and ip in place of these."""
+    layer = {"bin/sh": Entry(link="bash"), "etc/nsswitch.conf": text("hosts: files dns\n"), "etc/os-release": text(OS_RELEASE)}
+    for name in ["bash", "curl", "dig", "getent", "hostname", "ip", "nslookup", "printenv", "ss"]:
         layer |= program(f"bin/{name}", installed(name))
     return layer | program("bin/nc", installed("nc.openbsd"))
 
