@@ -113,8 +113,8 @@ target:
 clean:
 	rm -rf $(CARGO_TARGET_DIR)
 
-exchanges: build packages-test
-	@.ci/exchanges $(RECKON)
+exchanges: build packages-test sudo
+	@.ci/isolated .ci/exchanges $(RECKON)
 
 # Variables on make's command line reach the script through its environment.
 conformance: build packages-run packages-test packages-conformance sudo

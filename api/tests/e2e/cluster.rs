@@ -26,8 +26,8 @@ const STOP_S: u64 = 100;
 /// Bytes of each log that are shown of a cluster whose test failed.
 const SHOWN_LOG: usize = 6_000;
 
-/// Has sudo pass on the eviction thresholds that `.ci/isolated` sets.
-pub const KEEP_THRESHOLDS: &str = "--preserve-env=RECKON_EVICTION_HARD";
+/// Has sudo pass on the disk reserve and the eviction thresholds that `.ci/isolated` sets.
+pub const KEEP_THRESHOLDS: &str = "--preserve-env=RECKON_DISK_RESERVE,RECKON_EVICTION_HARD";
 
 static MACHINE: Mutex<()> = Mutex::new(());
 static PROGRAM: LazyLock<String> = LazyLock::new(|| {

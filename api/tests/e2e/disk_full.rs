@@ -98,8 +98,9 @@ fn users_writes_stop_at_the_reserve_and_go_on_when_there_is_room() {
     let mut cluster = Cluster::prepare(Options {
         agents: 0,
         simulated_nodes: 2,
-        flags: &["--disk-reserve", RESERVE],
+        flags: &[],
     });
+    cluster.environment(&[("RECKON_DISK_RESERVE", RESERVE)]);
     // After the cluster, so that it goes before the cluster's folder does.
     let disks: Vec<Disk> = (1..=3)
         .map(|number| Disk::in_memory(cluster.path(&format!("server-{number}"))))

@@ -42,7 +42,7 @@ pub struct TunableArgs {
     pub snapshot_keep_bytes: u64,
     /// The disk space to keep free. Below it, users' writes are rejected with HTTP 507 and everything else continues. Below a quarter of
     /// it, the server stops storing log entries until space is freed
-    #[arg(long, value_name = "PERCENT|SIZE", default_value = "5%", value_parser = reserve)]
+    #[arg(long, value_name = "PERCENT|SIZE", env = "RECKON_DISK_RESERVE", default_value = "5%", value_parser = reserve)]
     pub disk_reserve: DiskReserve,
     /// The range for pod addresses, or an IPv4 and an IPv6 range; each node gets a /24 or a /64 of each [default: 10.44.0.0/14; a joining
     /// server uses the cluster's range, and 'reckon up' skips ranges that this machine has routes for]

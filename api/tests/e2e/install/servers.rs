@@ -65,7 +65,9 @@ fn servers_join_with_one_command_and_outlive_the_first() {
     }
     site.wait_for_voters(2, 2);
     let created = site.admin_json(2, "token create server");
-    assert_eq!(created["flags"], json!(["--cluster-cidr=10.60.0.0/16"]));
+    // The reserve comes from the environment of `.ci/isolated`.
+    let flags = ["--disk-reserve=104857600", "--cluster-cidr=10.60.0.0/16"];
+    assert_eq!(created["flags"], json!(flags));
     let later = created["token"].as_str().unwrap();
     let through = format!("{},{}", site.url(1), site.url(3));
     let fourth = site.server(
