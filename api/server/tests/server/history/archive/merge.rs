@@ -366,6 +366,8 @@ async fn several_may_do_it_while_others_read() {
 async fn who_began_to_read_before_reads_on() {
     let mut scene = Scene::begin().await;
     let cluster = scene.server.replica().view().cluster;
+    // Otherwise the first write shares a file with default objects, whose order and size vary.
+    scene.archive().await;
     many(&mut scene, 10).await;
     let before = scene.chains().await.all.remove(0);
     many(&mut scene, 10).await;

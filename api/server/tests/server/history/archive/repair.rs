@@ -112,7 +112,8 @@ async fn a_damaged_file_in_the_way() {
         scene.write(&number.to_string()).await;
     }
     archived_anew(&scene).await;
-    let another = fs::read(&scene.files("events")[3]).unwrap();
+    // One of the writes above. The default objects come in no fixed order, and their largest file is too large to be merged with small ones.
+    let another = fs::read(scene.files("events").iter().nth_back(30).unwrap()).unwrap();
     // What is there instead; how many files come behind it.
     let rows: [(&str, &[u8], usize); 4] = [
         ("nothing", b"", 20),
