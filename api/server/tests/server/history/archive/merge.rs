@@ -206,12 +206,9 @@ async fn names(archive: &Archive, cluster: Uuid) -> Vec<String> {
     contents.segments.keys().map(ToString::to_string).collect()
 }
 
-/// How many files begin after the default roles. Their event is too large to be merged with a test's few writes, and so keeps the files
-/// before it apart as well.
-fn after_roles(scene: &Scene, names: &[String]) -> usize {
-    let view = scene.server.replica().view();
-    let roles = view.last_change(kinds::rbac::CLUSTER_ROLE_BINDINGS);
-    let is_later = |name: &&String| name[..20].parse::<u64>().unwrap() > roles;
+/// How many files begin at or after a test's first write. The files of the default objects vary in number and size.
+fn files_since(first: &Was, names: &[String]) -> usize {
+    let is_later = |name: &&String| name[..20].parse::<u64>().unwrap() >= first.revision;
     names.iter().filter(is_later).count()
 }
 
@@ -260,7 +257,7 @@ async fn many_small_files_become_few() {
     );
     merge(&archive, cluster, &mut from, || true).await.unwrap();
     let after = names(&archive, cluster).await;
-    assert!(after_roles(&scene, &after) <= 8, "{after:?}");
+    assert!(files_since(&moments[0], &after) <= 8, "{after:?}");
     assert_eq!(after.last(), before.last(), "the newest is as it was");
     is_whole(&scene, &archive).await;
     for was in [&moments[0], &moments[7], &moments[29]] {
@@ -276,7 +273,7 @@ async fn many_small_files_become_few() {
         is_whole(&scene, &archive).await;
     }
     let after = names(&archive, cluster).await;
-    assert!(after_roles(&scene, &after) <= 12, "{after:?}");
+    assert!(files_since(&moments[0], &after) <= 12, "{after:?}");
 }
 
 /// As a server does that archives.
@@ -284,7 +281,7 @@ async fn many_small_files_become_few() {
 async fn whoever_leads_makes_them_few() {
     let mut scene = Scene::begin().await;
     let cluster = scene.server.replica().view().cluster;
-    many(&mut scene, 20).await;
+    let moments = many(&mut scene, 20).await;
     let (replica, archive) = (scene.server.replica().clone(), scene.archive.clone());
     let keeping = tokio::spawn(async move {
         let often = Duration::from_millis(20);
@@ -292,7 +289,7 @@ async fn whoever_leads_makes_them_few() {
         merge::run_every(often, &replica, opener).await;
     });
     let few = async {
-        while after_roles(&scene, &names(&scene.archive, cluster).await) > 8 {
+        while files_since(&moments[0], &names(&scene.archive, cluster).await) > 8 {
             sleep(Duration::from_millis(20)).await;
         }
     };
