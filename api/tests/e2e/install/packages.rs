@@ -1,4 +1,4 @@
-//! The Debian package, the tarball and `cargo install`: outside the checkout, each one's `reckon up` runs a pod.
+//! The Debian package, the tarball and `cargo install`: outside the checkout, each one's `reckon up` runs a pod and serves the console.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -75,6 +75,10 @@ fn runs_a_pod(site: &Site) {
     )));
     let version = wait::until("the pod to answer", 30, || image::version_at(&address));
     assert_eq!(version, "1");
+
+    let fetch = |path: &str| stdout(site.kubectl(&format!("get {admin} --raw {path}")));
+    assert!(fetch("/console/").contains("console.js"));
+    assert!(fetch("/console/console.js").contains("/reckon/v1/"));
 }
 
 #[test]
