@@ -28,6 +28,7 @@ mod disks;
 mod dual_stack;
 mod eviction;
 mod fenced;
+mod findings;
 mod five_hosts;
 mod fork;
 mod from_backup;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use types::conditions::find;
 
 use crate::cluster::{Cluster, Options, run, said_by};
-use crate::{image, wait};
+use crate::{findings, image, wait};
 
 const PODS: &str = r#"
 apiVersion: v1
@@ -103,6 +103,24 @@ fn full_debug_resize_restart_and_drain() {
         left.contains("retried_") && !left.contains("app_"),
         "{left}"
     );
+    cluster.stop();
+}
+
+#[test]
+fn log_and_probe_scenarios_exit_with_0() {
+    let Some(folder) = findings::scenarios() else {
+        return;
+    };
+    let mut cluster = Cluster::prepare(Options {
+        agents: 1,
+        simulated_nodes: 0,
+        flags: &[],
+    });
+    image::provide(&cluster, findings::IMAGE_VERSION);
+    cluster.up();
+    // One after the other, because the second must see a state that lasts three seconds.
+    findings::pass(&cluster, &folder, ["23-long-log-lines.sh"]);
+    findings::pass(&cluster, &folder, ["25-probes-while-terminating.sh"]);
     cluster.stop();
 }
 

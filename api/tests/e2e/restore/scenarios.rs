@@ -1,10 +1,7 @@
-//! Runs the scenarios about restores and quantities in `../shared/findings/scenarios`, shell scripts that were written from public bug reports.
+//! The scenarios about restores and quantities in `../shared/findings/scenarios`.
 
-use std::path::Path;
-use std::process::Command;
-
-use crate::cluster::{Cluster, Options, reckon, run, said_by};
-use crate::hosts::shared;
+use crate::cluster::{Cluster, Options, said_by};
+use crate::findings;
 
 const SCENARIOS: [&str; 5] = [
     "15-restore-service-ports.sh",
@@ -14,11 +11,9 @@ const SCENARIOS: [&str; 5] = [
     "03-quantities.sh",
 ];
 
-/// Each script has its own namespace. They run at the same time, because one of them spends 30 s waiting for a terminating namespace.
 #[test]
 fn restore_scenarios_exit_with_0() {
-    let Some(folder) = shared("findings/scenarios") else {
-        eprintln!("skipped: ../shared/findings/scenarios is not beside the checkout");
+    let Some(folder) = findings::scenarios() else {
         return;
     };
     let mut cluster = Cluster::start(Options {
@@ -26,22 +21,7 @@ fn restore_scenarios_exit_with_0() {
         simulated_nodes: 2,
         flags: &[],
     });
-    let programs = Path::new(reckon()).parent().unwrap().display();
-    let path = format!("{programs}:{}", std::env::var("PATH").unwrap());
-    let commands = SCENARIOS.map(|name| {
-        let mut bash = Command::new("bash");
-        bash.arg(folder.join(name))
-            .env("PATH", &path)
-            // So that kubectl has no cached discovery of another cluster.
-            .env("HOME", cluster.path(""))
-            .env("KUBECONFIG", cluster.kubeconfig())
-            .env("PATIENCE", "3");
-        bash
-    });
-    let outputs = std::thread::scope(|scope| {
-        let running = commands.map(|mut bash| scope.spawn(move || run(&mut bash, "")));
-        running.map(|thread| thread.join().unwrap())
-    });
+    let outputs = findings::pass(&cluster, &folder, SCENARIOS);
     let said = said_by(&outputs[2]);
     for part in [
         "Waiting for the deletion of namespaces/",
@@ -49,9 +29,6 @@ fn restore_scenarios_exit_with_0() {
         "the restore is incomplete",
     ] {
         assert!(said.contains(part), "{said}");
-    }
-    for (name, output) in SCENARIOS.iter().zip(&outputs) {
-        assert!(output.status.success(), "{name}: {}", said_by(output));
     }
     cluster.stop();
 }
