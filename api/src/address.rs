@@ -2,10 +2,12 @@
 
 pub mod ranges;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 
 use anyhow::{Context, Result, bail};
 use rustls_pki_types::DnsName;
+
+pub const DEFAULT_PORT: u16 = 6443;
 
 /// In lower case.
 pub fn hostname() -> Result<String> {
@@ -67,6 +69,23 @@ pub fn towards(server_url: &str) -> Result<IpAddr> {
         Err(last)
     };
     find().with_context(|| format!("failed to find a route to {server_url}"))
+}
+
+/// The wildcard that a server must listen on to be reached at `host:port`. On Linux, that of IPv6 also accepts IPv4.
+pub fn wildcard_for(advertised: &str) -> IpAddr {
+    match host_of(advertised).parse::<Ipv6Addr>() {
+        Ok(_) => Ipv6Addr::UNSPECIFIED.into(),
+        Err(_) => Ipv4Addr::UNSPECIFIED.into(),
+    }
+}
+
+/// The default of `--listen`. A machine without IPv6 may still advertise the IPv6 address of a proxy.
+pub fn default_listener(advertised: &str) -> SocketAddr {
+    let wildcard = wildcard_for(advertised);
+    match UdpSocket::bind((wildcard, 0)) {
+        Ok(_) => (wildcard, DEFAULT_PORT).into(),
+        Err(_) => (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(),
+    }
 }
 
 /// The address at which this machine reaches its own listener.

@@ -91,9 +91,10 @@ pub struct Args {
     /// The directory for the Raft log and the database
     #[arg(long, value_name = "DIR", default_value = DATA_DIR)]
     data_dir: PathBuf,
-    /// The address to listen on for API clients, agents and other servers
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "0.0.0.0:6443")]
-    listen: SocketAddr,
+    /// The address to listen on for API clients, agents and other servers [default: 0.0.0.0:6443, or [::]:6443 if it advertises an IPv6
+    /// address]
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    listen: Option<SocketAddr>,
     /// The address at which other machines reach this server [default: its registered member address, or --listen, or this machine's
     /// address]
     #[arg(long, value_name = "HOST[:PORT]")]
@@ -143,6 +144,19 @@ pub struct Args {
     /// Exit when the parent process with this PID exits
     #[arg(long, value_name = "PID", hide = true)]
     follow_parent: Option<i32>,
+}
+
+impl Args {
+    fn port(&self) -> u16 {
+        self.listen
+            .map_or(address::DEFAULT_PORT, |listen| listen.port())
+    }
+
+    /// The address to listen on, for a server that advertises this `host:port`.
+    fn listener(&self, advertised: &str) -> SocketAddr {
+        self.listen
+            .unwrap_or_else(|| address::default_listener(advertised))
+    }
 }
 
 pub fn run(args: Args) -> Result<ExitCode> {

@@ -2,7 +2,7 @@
 //!
 //! The manifest is the published one, unchanged. `guestbook/` assembles images of its names from this machine's Redis and busybox.
 
-mod install;
+pub mod install;
 mod queries;
 mod streams;
 mod traffic;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard};
@@ -20,6 +20,7 @@ use crate::{unwell, wait};
 
 /// The test's own address on the link, and the hosts' default gateway. No route leads on from it.
 pub const WORKSTATION: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 254);
+const WORKSTATION_IPV6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0xfe);
 const BRIDGE: &str = "hosts";
 /// An agent may take a minute to stop its pods.
 const STOP: Duration = Duration::from_secs(100);
@@ -72,6 +73,23 @@ impl Hosts {
                 daemons: Mutex::default(),
             });
             all.host(name).create();
+        }
+        all
+    }
+
+    /// Hosts that have no IPv4 address but loopback. Each is at its [`Host::ipv6`].
+    pub fn with_ipv6_only(names: &[&str]) -> Self {
+        let all = Self::new(names);
+        let own = format!("address add {WORKSTATION_IPV6}/64 dev {BRIDGE} nodad");
+        ip(as_root("ip"), &own);
+        for host in &all.hosts {
+            let (ipv4, ipv6) = (host.address, host.ipv6());
+            let batch = format!(
+                "address delete {ipv4}/24 dev eth0
+                 address add {ipv6}/64 dev eth0 nodad
+                 route add ::/0 via {WORKSTATION_IPV6}"
+            );
+            ip(host.command("ip"), &batch);
         }
         all
     }
@@ -156,6 +174,13 @@ impl Drop for Hosts {
 }
 
 impl Host {
+    /// Its address among [`Hosts::with_ipv6_only`]: 2001:db8::1, ::2 and so on.
+    pub fn ipv6(&self) -> Ipv6Addr {
+        let mut octets = WORKSTATION_IPV6.octets();
+        octets[15] = self.address.octets()[3];
+        octets.into()
+    }
+
     /// A path in this host's directory.
     pub fn path(&self, name: &str) -> String {
         self.folder.join(name).display().to_string()

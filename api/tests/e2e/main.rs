@@ -36,6 +36,7 @@ mod hosts;
 mod image;
 mod ingress;
 mod install;
+mod ipv6_only;
 mod kill_loop;
 mod kubeconfigs;
 mod kubectl_input;

@@ -1,5 +1,6 @@
 //! `reckon member add`: invites a server and prints the command that starts it.
 
+use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -7,6 +8,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{Connection, server_message};
+use crate::address::{DEFAULT_PORT, wildcard_for};
 use crate::input::duration;
 use crate::output::{self, shell_quote};
 
@@ -61,12 +63,16 @@ fn text(added: &Value) -> String {
         .map(|flag| format!(" \\\n      {}", shell_quote(flag)))
         .collect();
     let (name, address) = (shown("name"), shown("address"));
-    let port = address.rsplit_once(':').map_or("6443", |(_, port)| port);
+    let port = address
+        .rsplit_once(':')
+        .and_then(|(_, port)| port.parse().ok());
+    let listen = SocketAddr::new(wildcard_for(&address), port.unwrap_or(DEFAULT_PORT));
+    let listen = shell_quote(&listen.to_string());
     let mut text = format!(
         "{name} is invited as member {}. On its machine, with an empty data directory, run:\n\n  reckon server --data-dir \
-         /var/lib/reckon --listen 0.0.0.0:{port} \\\n      --join {} \\\n      --token {}{like}\n\nThe token is valid until {}.",
+         /var/lib/reckon --listen {listen} \\\n      --join {} \\\n      --token {}{like}\n\nThe token is valid until {}.",
         added["id"],
-        servers.join(","),
+        shell_quote(&servers.join(",")),
         shown("token"),
         shown("expires"),
     );
@@ -95,6 +101,13 @@ fn text(added: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_with_an_ipv6_address_listens_on_ipv6() {
+        let said = text(&json!({"address": "[fd00::4]:7000", "servers": ["https://[fd00::1]:1"]}));
+        assert!(said.contains(" --join 'https://[fd00::1]:1' "), "{said}");
+        assert!(said.contains(" --listen '[::]:7000' "), "{said}");
+    }
 
     #[test]
     fn the_command_has_what_makes_it_like_the_others() {

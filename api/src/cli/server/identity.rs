@@ -97,10 +97,10 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Membership> {
                     "{shown} already contains a server's log: a server must join with an empty data directory"
                 );
             }
-            // A server that cannot start must not become a member.
-            TcpListener::bind(args.listen)
-                .with_context(|| format!("failed to listen on {}", args.listen))?;
             let (token, name, address) = (&token, &*name(args)?, &*advertised(args)?);
+            // A server that cannot start must not become a member.
+            let listen = args.listener(address);
+            TcpListener::bind(listen).with_context(|| format!("failed to listen on {listen}"))?;
             join_cluster(JoinCredential::ServerToken {
                 token,
                 name,
@@ -123,12 +123,12 @@ fn name(args: &Args) -> Result<String> {
 
 /// `host:port` for a new member.
 fn advertised(args: &Args) -> Result<String> {
-    let port = args.listen.port();
+    let port = args.port();
     if let Some(text) = &args.advertise {
         return address::with_port(text, port).context("invalid --advertise");
     }
-    let host = if !args.listen.ip().is_unspecified() {
-        Ok(args.listen.ip())
+    let host = if let Some(listen) = args.listen.filter(|listen| !listen.ip().is_unspecified()) {
+        Ok(listen.ip())
     } else {
         let routes = args.join.iter().map(|server| address::towards(server));
         routes.reduce(Result::or).unwrap_or_else(address::primary)

@@ -35,13 +35,14 @@ pub async fn config(args: Args) -> Result<Config> {
         None
     };
     let (name, advertise) = name_and_address(&args, membership.as_ref())?;
+    let listen = args.listener(&advertise);
     let (cluster_cidr, service_cidr) = address_ranges(&args, membership.as_ref())?;
     let api_address = ranges::api_address(&service_cidr);
     let (files, ca_key) = match (given, &membership) {
         (Some(files), _) => (files, None),
         (None, Some(membership)) if membership.has_authority_key => {
             let names = Vec::from_iter(args.tls_san.iter().chain(&api_address).cloned());
-            let ca_key = issue_own_credentials(&args.data_dir, args.listen, &names, membership)?;
+            let ca_key = issue_own_credentials(&args.data_dir, listen, &names, membership)?;
             (join::files(&args.data_dir), Some(ca_key))
         }
         (None, Some(_)) => (join::files(&args.data_dir), None),
@@ -79,7 +80,7 @@ pub async fn config(args: Args) -> Result<Config> {
     let config = Config {
         name,
         data_dir: args.data_dir,
-        listen: args.listen,
+        listen,
         advertise,
         initial_cluster: members.collect(),
         joined,
@@ -148,8 +149,7 @@ fn address_ranges(args: &Args, membership: Option<&Membership>) -> Result<(Strin
 fn name_and_address(args: &Args, membership: Option<&Membership>) -> Result<(String, String)> {
     // A new member's address was validated when it was chosen. Here the flag only overrides what clients are told.
     let advertise = args.advertise.clone();
-    let advertise =
-        advertise.map(|text| address::with_port(&text, args.listen.port()).unwrap_or(text));
+    let advertise = advertise.map(|text| address::with_port(&text, args.port()).unwrap_or(text));
     let Some(membership) = membership else {
         let name = args.name.clone().context("--name is required")?;
         let mut members = args.initial_cluster.iter();
