@@ -58,6 +58,15 @@ export class Cluster {
     return execFileSync(RECKON, args, { env: { ...process.env, KUBECONFIG: this.kubeconfig }, encoding: "utf8", stdio: "pipe" });
   }
 
+  /** Runs a shell script in a pod, and waits until that is ready. The cluster must have an agent. */
+  runScript(name: string, script: string, ...args: string[]) {
+    this.reckon("demo-image", "shell:1", "--to", join(this.folder, "data/images"));
+    const command = ["sh", "-c", script, ...args];
+    const containers = [{ name: "shell", image: "reckon.local/shell:1", imagePullPolicy: "Never", command }];
+    this.apply([{ apiVersion: "v1", kind: "Pod", metadata: { name }, spec: { terminationGracePeriodSeconds: 0, containers } }]);
+    this.kubectl(`wait pod/${name} --for condition=Ready --timeout 90s`);
+  }
+
   revision(): number {
     return JSON.parse(this.kubectl("get --raw /reckon/v1/revision")).revision;
   }

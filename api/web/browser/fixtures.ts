@@ -45,6 +45,9 @@ export const test = base.extend<object, { upFlags: string; issuer: Issuer; clust
   },
 });
 
+/** For a test that runs containers. */
+export const withAgent = test.extend<object>({ upFlags: ["--servers 1 --agents 1", { scope: "worker" }] });
+
 export async function openView(page: Page, name: string) {
   await page.getByRole("navigation", { name: "Views" }).getByRole("link", { name }).click();
 }

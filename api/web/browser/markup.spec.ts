@@ -1,8 +1,7 @@
 // Users' text stays text. The `page` fixture also fails a test if a script runs, or if the content security policy had to stop one.
 
-import { join } from "node:path";
 import { expect, type Page } from "@playwright/test";
-import { enter, openTab, openView, test } from "./fixtures";
+import { enter, openTab, openView, test, withAgent } from "./fixtures";
 import { BERTHS, berth, namespace } from "./objects";
 
 /** It has no slash, so it is a valid name for a Role. */
@@ -44,17 +43,8 @@ test("markup in names, users, annotations and columns is not executed", async ({
   await expectAsText(page, NAME);
 });
 
-const withAgent = test.extend<object>({ upFlags: ["--servers 1 --agents 1", { scope: "worker" }] });
-
 withAgent("markup in a container's live log is not executed", async ({ page, cluster }) => {
-  cluster.reckon("demo-image", "shell:1", "--to", join(cluster.folder, "data/images"));
-  const command = ["sh", "-c", 'n=0; while :; do n=$((n + 1)); echo "line $n: $0"; sleep 1; done', NAME + SCRIPT];
-  const spec = {
-    terminationGracePeriodSeconds: 0,
-    containers: [{ name: "shell", image: "reckon.local/shell:1", imagePullPolicy: "Never", command }],
-  };
-  cluster.apply([{ apiVersion: "v1", kind: "Pod", metadata: { name: "talker" }, spec }]);
-  cluster.kubectl("wait pod/talker --for condition=Ready --timeout 90s");
+  cluster.runScript("talker", 'n=0; while :; do n=$((n + 1)); echo "line $n: $0"; sleep 1; done', NAME + SCRIPT);
   await page.goto((await cluster.console()).url("object?resource=pods&namespace=default&name=talker&tab=logs"));
   await expectAsText(page, `line 1: ${NAME}${SCRIPT}`);
   const shown = await page.getByRole("region", { name: "Log" }).locator("time").count();

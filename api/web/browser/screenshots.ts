@@ -1,14 +1,22 @@
 // Stages an incident, and saves a screenshot of every view in both themes in test-results/screenshots.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect } from "@playwright/test";
+import { expect, type Page } from "@playwright/test";
 import { as } from "./cluster";
-import { test } from "./fixtures";
+import { test, withAgent } from "./fixtures";
 import { badRollout, configMap, deployment, namespace } from "./objects";
 
-test.use({ upFlags: "--servers 3 --agents 0 --simulated-nodes 6 --archive file://FOLDER/backup" });
+const upFlags = "--servers 3 --agents 0 --simulated-nodes 6 --archive file://FOLDER/backup";
+const withArchive = test.extend<object>({ upFlags: [upFlags, { scope: "worker" }] });
 
-test("screenshots", async ({ page, cluster }) => {
+async function save(page: Page, name: string) {
+  for (const colorScheme of ["light", "dark"] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.screenshot({ path: `test-results/screenshots/${name}-${colorScheme}.png` });
+  }
+}
+
+withArchive("an incident", async ({ page, cluster }) => {
   test.setTimeout(600_000);
   const act = async (user: string, command: string) => {
     await sleep(3000);
@@ -51,17 +59,12 @@ test("screenshots", async ({ page, cluster }) => {
     summary: web,
     node: "object?resource=nodes&name=simulated-1",
     yaml: `${web}&tab=yaml`,
+    "object-history": `${web}&tab=history`,
     blame: `${web}&tab=blame`,
     events: `${pending}&tab=events`,
-    logs: `${pending}&tab=logs`,
+    "logs-pending": `${pending}&tab=logs`,
     why: `${pod("-l app=payments")}&tab=why`,
     "why-pending": `${pending}&tab=why`,
-  };
-  const save = async (name: string) => {
-    for (const colorScheme of ["light", "dark"] as const) {
-      await page.emulateMedia({ colorScheme });
-      await page.screenshot({ path: `test-results/screenshots/${name}-${colorScheme}.png` });
-    }
   };
   const open = async (url: string) => {
     await page.goto(url);
@@ -73,17 +76,32 @@ test("screenshots", async ({ page, cluster }) => {
   const { url } = await cluster.console();
   for (const [name, view] of Object.entries(views)) {
     await open(url(view));
-    await save(name);
+    await save(page, name);
   }
   await open(url(views.restore));
   await page.getByRole("button", { name: "Restore…" }).click();
   await expect(page.getByRole("dialog")).toBeVisible();
-  await save("restore-confirm");
+  await save(page, "restore-confirm");
   await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
   await expect(page.getByText("Restored:")).toBeVisible();
-  await save("restore-done");
+  await save(page, "restore-done");
+  await open(url(views.nodes));
+  await page.context().setOffline(true);
+  await expect(page.getByRole("alert").first()).toContainText("Disconnected");
+  await save(page, "disconnected");
+  await page.context().setOffline(false);
   await open((await cluster.console("ann")).url());
-  await save("forbidden");
+  await save(page, "forbidden");
   await open(`${cluster.server}/console`);
-  await save("sign-in");
+  await save(page, "sign-in");
+});
+
+withAgent("a live log", async ({ page, cluster }) => {
+  cluster.runScript("orders", 'n=1000; while :; do n=$((n + 1)); echo "POST /orders 201 id=$n"; sleep 1; done');
+  await sleep(8000);
+  const view = `object?resource=pods&namespace=default&name=orders&tab=logs&at=${new Date().toISOString()}`;
+  await sleep(5000);
+  await page.goto((await cluster.console()).url(view));
+  await expect(page.getByRole("region", { name: "Log" }).locator(".later").first()).toBeVisible();
+  await save(page, "logs");
 });
