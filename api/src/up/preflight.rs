@@ -9,12 +9,11 @@ use nix::unistd::geteuid;
 use super::directory::{ClusterLayout, Directory};
 use super::specs::port;
 use super::{Request, orphans, pod_range, ports, restored};
-use crate::address::ranges;
+use crate::address::{DEFAULT_PORT, ranges};
 use crate::output::eprint_line;
 
 /// The default of a directory that has none recorded.
 const SERVERS: u32 = 3;
-const API_PORT: u16 = 6443;
 
 /// Returns what the servers are built on. Makes nothing.
 pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
@@ -92,7 +91,7 @@ fn resolve_layout(request: &Request, recorded: Option<ClusterLayout>) -> Result<
             servers: request.servers.unwrap_or(SERVERS),
             removed: Vec::new(),
             first_members: None,
-            api_port: request.api_port.unwrap_or(API_PORT),
+            api_port: request.api_port.unwrap_or(DEFAULT_PORT),
             host: host.to_string(),
             cluster_cidr: None,
             service_cidr: None,
