@@ -1,0 +1,104 @@
+#!/usr/bin/env python3
+"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule] [--json OUT].
+
+Needs the peers (see README.md) and kubebench on PATH, and an otherwise idle machine. Kubernetes has three etcd members and one API server;
+Reckon has three servers. A ratio above 1 means that Reckon is better.
+"""
+import argparse, contextlib, json, os, pathlib, subprocess, sys, tempfile, time
+
+HERE = pathlib.Path(__file__).resolve().parent
+# (row, kubebench arguments, field, whether more is better)
+LOADS = {
+    "api": [
+        ("creates/s, 1 client", "create -n 1000 -c 1 -prefix one-", "ops_per_sec", True),
+        ("creates/s, 16 clients", "create -n 4000 -c 16", "ops_per_sec", True),
+        ("creates/s, 64 clients", "create -n 6000 -c 64 -prefix many-", "ops_per_sec", True),
+        ("gets/s, 16 clients", "get -n 10000 -objs 1000 -c 16", "ops_per_sec", True),
+        ("updates/s, 16 clients", "update -n 4000 -objs 1000 -c 16", "ops_per_sec", True),
+        ("watch p99 ms, 100 watchers", "watch -ns watched -watchers 100 -rate 100 -seconds 5", "deliver_p99_ms", False),
+    ],
+    # What informers, kubectl, Helm and operators send.
+    "clients": [
+        ("pods bound/s, 100 nodes", "schedule -nodes 100 -pods 3000 -c 32", "bound_per_sec", True),
+        ("pod list, protobuf, ms", "list -kind pod -repeat 10 -c 1 -proto", "p50_ms", False),
+        ("pod list, protobuf, gzip, ms", "list -kind pod -repeat 10 -c 1 -proto -gzip", "p50_ms", False),
+        ("pod table, pages of 500, ms", "list -kind pod -repeat 10 -c 1 -table -limit 500", "p50_ms", False),
+        ("pod list by label, ms", "list -kind pod -repeat 50 -c 1 -labels app=other", "p50_ms", False),
+        ("pod list by node, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=other", "p50_ms", False),
+        ("pod creates/s", "create -ns patched -kind pod -n 1000 -c 16", "ops_per_sec", True),
+        ("pod patches/s", "patch -ns patched -kind pod -n 2000 -objs 1000 -c 16", "ops_per_sec", True),
+        ("Secret creates/s", "create -kind secret -size 16384 -n 1000 -c 16", "ops_per_sec", True),
+        ("Secret list, protobuf, ms", "list -kind secret -repeat 10 -c 1 -proto", "p50_ms", False),
+        ("custom resource creates/s", "create -kind widget -n 1000 -c 16", "ops_per_sec", True),
+        ("custom resource applies/s", "apply -kind widget -n 1000 -c 16", "ops_per_sec", True),
+        ("custom resource list, ms", "list -kind widget -repeat 10 -c 1", "p50_ms", False),
+    ],
+    "schedule": [
+        ("pods bound/s, 1,000 nodes", "schedule -nodes 1000 -pods 5000 -c 64", "bound_per_sec", True),
+        ("list of 5,000 pods, p50 ms", "list -kind pod -repeat 10 -c 1", "p50_ms", False),
+        ("1,000 replicas bound, s", "rollout -ns rolled -replicas 1000", "seconds_all_bound", False),
+    ],
+}
+
+
+@contextlib.contextmanager
+def kubernetes(folder):
+    env = os.environ | {"RUN": str(folder), "ETCD_MEMBERS": "3", "NODE_GRACE": "1h"}
+    subprocess.run([HERE / "cluster.sh", "up"], env=env, check=True)
+    try:
+        yield [line.split()[0] for line in (folder / "pids").read_text().splitlines()]
+    finally:
+        subprocess.run([HERE / "cluster.sh", "down"], env=env, check=True)
+
+
+@contextlib.contextmanager
+def reckon(folder, program):
+    up = subprocess.Popen([program, "up", "--data-dir", folder, "--agents", "0", "--api-port", "26543", "--node-grace", "1h"],
+                          stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+    try:
+        if not any(line.startswith("ready: ") for line in up.stdout):
+            sys.exit("reckon up did not get ready")
+        yield [file.read_text().strip() for file in folder.glob("server-*.pid")]
+    finally:
+        up.terminate()
+        up.wait(30)
+
+
+def resident_mb(pids):
+    return sum(int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids) * os.sysconf("SC_PAGE_SIZE") / 2**20
+
+
+def measure(start, part):
+    with tempfile.TemporaryDirectory() as scratch, start(pathlib.Path(scratch)) as pids:
+        time.sleep(3)
+        figures = {"memory MB, empty": resident_mb(pids)}
+        for row, arguments, field, _ in LOADS[part]:
+            done = subprocess.run(["kubebench", *arguments.split(), "-kubeconfig", f"{scratch}/admin.kubeconfig"], capture_output=True, text=True)
+            result = json.loads(done.stdout.splitlines()[-1]) if done.stdout.strip() else {"errors": done.stderr}
+            if any(result.get(key) for key in ("errors", "node_errors", "timeout")) or field not in result:
+                sys.exit(f"{row}: {result}")
+            figures[row] = result[field]
+        figures[f"memory MB, after {part}"] = resident_mb(pids)
+        return figures
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("--only", choices=LOADS)
+    parser.add_argument("--json", type=pathlib.Path)
+    args = parser.parse_args()
+    more_is_better = {row for loads in LOADS.values() for row, _, _, more in loads if more}
+    ratios = {}
+    print(f"{'':32}{'Kubernetes':>12}{'Reckon':>12}{'ratio':>8}")
+    for part in [args.only] if args.only else LOADS:
+        theirs, ours = measure(kubernetes, part), measure(lambda folder: reckon(folder, args.program), part)
+        for row in theirs:
+            ratios[row] = ours[row] / theirs[row] if row in more_is_better else theirs[row] / ours[row]
+            print(f"{row:32}{theirs[row]:12.1f}{ours[row]:12.1f}{ratios[row]:8.2f}", flush=True)
+    if args.json:
+        args.json.write_text(json.dumps(ratios, indent=1))
+
+
+if __name__ == "__main__":
+    main()
