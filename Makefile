@@ -10,6 +10,7 @@ endif
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
+MAKEFLAGS += --no-print-directory
 
 CACHE := $(or $(RECKON_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/reckon)
 export RECKON_CACHE := $(CACHE)
@@ -17,18 +18,26 @@ export RECKON_CACHE := $(CACHE)
 # shown in the clone as `target`, where one looks for it. A new one begins with others' packages from another clone's (`.ci/target`).
 export CARGO_TARGET_DIR := $(CACHE)/target/$(shell printf %s '$(CURDIR)' | cksum | cut -d' ' -f1)
 export ROCKSDB_STATIC := 1
-export RUSTC_WRAPPER ?= $(CURDIR)/.ci/rustc
+# Where .ci/fetch puts the tools.
+export PATH := $(CACHE)/bin:$(subst $(CACHE)/bin:,,$(PATH))
+# Each test runs in its package's folder.
+override RECKON_REFERENCE := $(abspath $(RECKON_REFERENCE))
+export RECKON_REFERENCE
 # These would override what .cargo/config.toml sets, and build everything twice.
 unexport RUSTFLAGS CC CXX
 
 # Development builds link a prebuilt RocksDB where one can be had. Release builds compile it for the target CPU.
-WITH_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb-prebuilt) && export ROCKSDB_LIB_DIR &&
-WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(.ci/rocksdb) && export ROCKSDB_LIB_DIR &&
-WITH_TEST_TOOLS := RECKON_KUBECTL=$$(.ci/kubectl) && RECKON_MOTO=$$(.ci/moto) && RECKON_DUCKDB=$$(.ci/duckdb) && \
-	RECKON_HELM=$$(.ci/helm) && RECKON_PYTHON_CLIENT=$$(.ci/python-client) && \
-	export RECKON_KUBECTL RECKON_MOTO RECKON_DUCKDB RECKON_HELM RECKON_PYTHON_CLIENT && $(WITH_ROCKSDB)
+WITH_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb-prebuilt) && export ROCKSDB_LIB_DIR &&
+WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb) && export ROCKSDB_LIB_DIR &&
+COMMA := ,
+WAIVED := $(subst $(COMMA), ,$(RECKON_SKIP))
+WITH_RELEASED := $(if $(filter released,$(WAIVED)),,RECKON_RELEASED=$$(packaging/build-commit 242065c4) && \
+	RECKON_RELEASED_0_1=$$(packaging/build-commit b235368) && export RECKON_RELEASED RECKON_RELEASED_0_1 &&)
+WITH_INSTALLED := $(if $(filter installed,$(WAIVED)),,RECKON_INSTALLED=$$(packaging/cargo-install) && export RECKON_INSTALLED &&)
+FETCH := .ci/fetch >/dev/null
 # The log's benchmarks need etcd's client and other features of common dependencies, so only `test-full` builds them.
 PACKAGES := --workspace --exclude reckon-benchmarks
+END_TO_END := .ci/tests $(PACKAGES) --locked --test e2e
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
 RELEASE := $(CARGO_TARGET_DIR)/release/reckon
@@ -38,73 +47,83 @@ ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-full quick test-release test-release-pgo build build-tests lint exchanges compatibility conformance release release-pgo \
-	package bench-log bench-network bench-node clean target packages-build packages-run packages-test packages-conformance packages-release sudo \
-	test-console bench-console packages-browser
+.PHONY: help up test test-full test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit exchanges \
+	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-console clean target sudo \
+	packages-build packages-run packages-test packages-browser packages-conformance packages-release
 
 help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
 	@echo "make test              lint, build, and run the tests, end-to-end ones included"
 	@echo "make test-full         the same, and the long suites: 100 seeds, the rolling upgrade, the packages, the browser"
+	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
 	@echo "make test-console      test the web console in Chromium"
-	@echo "make quick P=PACKAGE   build one package without optimisation and run its tests (ARGS: a filter)"
+	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter)"
 	@echo "make build             build the program, target/debug/reckon"
-	@echo "make lint              formatting, clippy, and the linters of the scripts and of the console"
+	@echo "make lint              formatting, clippy, and the linters of the scripts, the console and the dependencies"
+	@echo "make audit             check the dependencies against the security advisories; needs the internet"
+	@echo "make compatibility     only the checks against Kubernetes' answers, real manifests and released data"
 	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
 	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/compatibility.md)"
 	@echo "make release           build the program for production, target/release/reckon"
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
 	@echo "make package           build a .deb and a tarball of the release build, in target/packages"
 	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
+	@echo "make bench-kubernetes  measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
 	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
 	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
 	@echo "make bench-console     measure the console with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
+# The tour finds kubectl beside the program.
 up: $(if $(AGENTLESS),,packages-run) build
-	$(if $(AGENTLESS),,$(SUDO)) $(RECKON) up $(ARGS)
+	@$(if $(AGENTLESS),,$(FETCH) containerd)
+	@$(FETCH) kubectl && ln -sfr "$$(command -v kubectl)" $(dir $(RECKON))kubectl || echo "starting without kubectl"
+	@$(if $(AGENTLESS),,$(SUDO) env PATH="$$PATH:/usr/sbin:/sbin") $(RECKON) up $(ARGS)
 
-# The tests come last, so that the output ends with the runner's summary.
-test: packages-run packages-test sudo lint compatibility
-	@$(WITH_TEST_TOOLS) .ci/tests short $(PACKAGES)
+test: build-tests
+	@$(WITH_ROCKSDB) .ci/tests --beside 'make lint' $(PACKAGES) --locked
 
-test-full: packages-run packages-test sudo lint compatibility test-console
+test-full: build-tests
+	@$(FETCH) traefik prometheus
 	@$(WITH_ROCKSDB) cargo check --locked
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
-	@$(WITH_ROCKSDB) cargo test --locked --package reckon-benchmarks
-	@$(WITH_TEST_TOOLS) RECKON_RELEASED=$$(.ci/released) && RECKON_INSTALLED=$$(.ci/installed) && \
-	RECKON_TRAEFIK=$$(.ci/traefik) && RECKON_PROMETHEUS=$$(.ci/debian-program prometheus prometheus) && \
-	export RECKON_RELEASED RECKON_INSTALLED RECKON_TRAEFIK RECKON_PROMETHEUS && .ci/tests full $(PACKAGES)
+	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks
+	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' $(PACKAGES) --locked --profile full
 
-test-console: build-tests packages-run packages-test packages-browser sudo
-	@.ci/console tests $(RECKON)
+test-upgrade: build tools
+	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(END_TO_END) --profile full released_upgrade::
 
-quick: packages-build packages-run packages-test target
-	@$(WITH_TEST_TOOLS) .ci/quick $(P) $(ARGS)
+test-console: build tools
+	@api/tests/console tests $(RECKON)
 
+compatibility: build tools
+	@$(WITH_ROCKSDB) $(END_TO_END) --success-output immediate compatibility::
+
+# With the package `reckon` selected too, the dependencies have the same features as in `make test`.
+quick: tools target
+	@selection=$$(cargo metadata --no-deps --format-version 1 | python3 api/tests/quick_targets.py '$(P)' $(ARGS)) && \
+	$(WITH_ROCKSDB) .ci/tests --locked --package reckon $$selection $(ARGS)
+
+# --examples makes cargo resolve the features of the tests, so that `make test` compiles nothing again.
 build: packages-build target
-	@$(WITH_ROCKSDB) cargo build --locked
+	@$(WITH_ROCKSDB) cargo build $(PACKAGES) --bin reckon --examples --locked
 
-# Builds the program too. Tests turn on features of their own, so `build` beside this would compile our packages a second time.
-build-tests: packages-build target
-	@$(WITH_ROCKSDB) cargo test $(PACKAGES) --locked --no-run
+# The tools are downloaded during the build.
+build-tests: sudo packages-build target
+	@$(FETCH) nextest
+	@make tools & trap wait EXIT; $(WITH_ROCKSDB) cargo-nextest nextest run $(PACKAGES) --locked --no-run && wait $$!
 
-# With kube-apiserver's recorded and live answers, with real projects' manifests, and with the data and flags of earlier releases.
-compatibility: build-tests packages-test sudo
-	@.ci/isolated .ci/exchanges $(RECKON)
-	@.ci/access-reviews $(RECKON)
-	@.ci/manifests $(RECKON)
-	@.ci/compatibility $(RECKON)
-	@PYTHONDONTWRITEBYTECODE=1 .ci/isolated python3 .ci/conformance_test.py
+tools: sudo packages-build packages-run packages-test packages-browser
+	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny
+	@api/tests/console install
 
 lint: packages-build packages-test target
-	cargo fmt --all --check
-	@.ci/lint-scripts
-	@.ci/console lint
-	@.ci/alerts
+	@.ci/lint
 	@$(WITH_ROCKSDB) cargo clippy $(PACKAGES) --all-targets --locked -- -D warnings
-	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
+
+audit: packages-build
+	@$(FETCH) cargo-deny && cargo-deny --locked check advisories
 
 # A real directory of that name was made by cargo without make, and is left alone.
 target:
@@ -113,47 +132,57 @@ target:
 clean:
 	rm -rf $(CARGO_TARGET_DIR)
 
-exchanges: build packages-test sudo
-	@.ci/isolated .ci/exchanges $(RECKON)
+exchanges: build packages-run sudo
+	@.ci/isolated api/tests/compatibility/exchanges $(RECKON)
 
 # Variables on make's command line reach the script through its environment.
-conformance: build packages-run packages-test packages-conformance sudo
-	@.ci/conformance $(RECKON)
+conformance: release packages-run packages-test packages-conformance sudo
+	@api/tests/conformance/run $(RELEASE)
 
 release: packages-build target
 	@$(WITH_RELEASE_ROCKSDB) cargo build --release --locked
 	@echo $(RELEASE)
 
 release-pgo: packages-build packages-release target
-	@$(WITH_RELEASE_ROCKSDB) .ci/release-pgo
+	@$(WITH_RELEASE_ROCKSDB) packaging/release-pgo
 
 package: release
 	@packaging/build $(RELEASE) $(CARGO_TARGET_DIR)/packages
 
 test-release: PROGRAM := $(RELEASE)
 test-release-pgo: PROGRAM := $(RELEASE_PGO)
-test-release test-release-pgo: test-%: % packages-run packages-test sudo
-	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(PROGRAM) .ci/tests short $(PACKAGES) --test e2e
+test-release test-release-pgo: test-%: % tools
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(PROGRAM) $(END_TO_END)
 
 # Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
+bench-kubernetes: release packages-run packages-test sudo
+	@$(FETCH) kubectl kube-apiserver etcd go
+	@CGO_ENABLED=0 GOCACHE=$(CACHE)/go go build -C simulations/benchmarks/kubebench -buildvcs=false -o $(CACHE)/bin/kubebench .
+	@.ci/isolated simulations/benchmarks/peers/compare.py $(RELEASE) $(ARGS)
+
 BENCH := all
 bench-log: release-pgo
-	@etcd=$$(.ci/etcd) && echo "etcd: $$etcd" && $(WITH_RELEASE_ROCKSDB) cargo build --release --locked -p reckon-benchmarks && \
-	RECKON_ETCD=$$etcd $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE_PGO) $(BENCH)
+	@$(FETCH) etcd && $(WITH_RELEASE_ROCKSDB) cargo build --release --locked -p reckon-benchmarks && \
+	RECKON_ETCD=$$(command -v etcd) $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE_PGO) $(BENCH)
 
-bench-network: release packages-run packages-test sudo
-	@$(WITH_TEST_TOOLS) RECKON_PROGRAM=$(RELEASE) cargo test $(PACKAGES) --locked --test kernel --test e2e -- full_bench_ --skip full_bench_node --nocapture --test-threads 1
+# The Service proxy and the DNS server run inside their test programs, so those are release builds too.
+bench-network: release tools
+	@$(WITH_RELEASE_ROCKSDB) .ci/tests --release --locked --package reckon-agent-network --package reckon-agent-dns --test kernel --profile bench --no-capture
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node
 
-bench-node: release packages-run packages-test sudo
-	@$(WITH_TEST_TOOLS) RECKON_KUBELET=$${RECKON_KUBELET-$$(.ci/kubelet)} RECKON_PROGRAM=$(RELEASE) \
-	cargo test $(PACKAGES) --locked --test e2e -- full_bench_node --nocapture
+bench-node: release tools
+	@$(FETCH) kubelet
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_node
 
-bench-console: release packages-test packages-browser sudo
-	@.ci/console benchmark $(RELEASE)
+bench-console: release tools
+	@api/tests/console benchmark $(RELEASE)
 
 packages-build packages-run packages-test packages-browser packages-conformance packages-release: packages-%:
 	@.ci/packages $*
 
-# Asked for once, at the beginning, and not in the middle of a test.
+# Asks for the password once, and keeps it valid until make ends, because a test cannot ask.
 sudo:
-	@[ -z "$(SUDO)" ] || sudo -n true 2>/dev/null || { echo "sudo: the end-to-end tests run containers"; sudo -v; }
+ifneq ($(SUDO),)
+	@sudo -n true 2>/dev/null || { echo "sudo: containers and network namespaces need root"; sudo -v; }
+	@while kill -0 $$PPID && sudo -n true; do sleep 50; done >/dev/null 2>&1 &
+endif

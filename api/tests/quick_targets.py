@@ -1,4 +1,4 @@
-"""Prints the cargo options that select one package's tests, unoptimised. Reads `cargo metadata` on standard input."""
+"""Prints the cargo options that select one package's tests. Reads `cargo metadata` on standard input."""
 
 import json
 import os
@@ -19,10 +19,6 @@ def main(wanted: str, options: list[str]) -> None:
         for target in package["targets"]:
             flags = {"lib": ["--lib"], "bin": ["--bins"], "test": ["--test", target["name"]]}
             selection += flags.get(target["kind"][0], [])
-    for name in sorted(package["name"] for package in packages):
-        # The other member is a patch that openraft depends on.
-        if name.startswith("reckon"):
-            selection += ["--config", f"profile.dev.package.{name}.opt-level=0"]
     print(*selection)
 
 

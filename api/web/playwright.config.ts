@@ -1,4 +1,4 @@
-// Runs the files in browser/ in the machine's own Chromium. `.ci/console` sets up what they need.
+// Runs the files in browser/ in the machine's own Chromium. `api/tests/console` sets up what they need.
 
 import { defineConfig } from "@playwright/test";
 
