@@ -1,40 +1,25 @@
 //! The node agent: runs the pods assigned to a node as containers, over CRI.
 //!
-//! `session` talks to a server, `pods` plans and runs each pod with `runtime`, `volumes` and `network`, and `run` wires them together.
+//! `session` talks to a server, `pods` plans and runs each pod with `runtime`, `storage`, `resources` and `network`, and `node` wires them together.
 //! `simulated` speaks the same protocol without running anything. This package knows nothing of the log or the reconcilers.
 
-pub mod admission;
-mod cloud;
-pub mod csi;
-pub mod devices;
 pub mod env;
-mod eviction;
-mod garbage;
-pub mod images;
-pub mod monitoring;
 pub mod network;
 pub mod node;
-pub mod objects;
-pub mod plugins;
 pub mod pods;
 pub mod resources;
-mod run;
 pub mod runtime;
 pub mod session;
-pub mod shutdown;
 pub mod simulated;
 mod state_file;
-pub mod static_pods;
-pub mod streaming;
-pub mod tokens;
+pub mod storage;
 mod unix_grpc;
 pub mod unverified_tls;
-pub mod volumes;
 
 use std::sync::Arc;
 
-pub use cloud::CloudConfig;
-pub use run::{AgentConfig, AgentError, NodeConfig, StopMode, preflight, run};
+pub use node::cloud::CloudConfig;
+pub use node::run::{AgentConfig, AgentError, NodeConfig, StopMode, preflight, run};
 pub use session::dial::{Connection, Credentials, DialError, Dialer, TonicDialer};
 pub use simulated::{SimulatedConfig, run_simulated, run_simulated_node};
 

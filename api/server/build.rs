@@ -1,4 +1,4 @@
-//! Compiles `log.proto` and `kms.proto` with protox, as the agent's own protocol is: no `protoc` is needed.
+//! Compiles `log.proto` with protox, as the agent's own protocol is: no `protoc` is needed.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=log.proto");
@@ -7,10 +7,5 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .compile_fds(files)?;
-    println!("cargo:rerun-if-changed=kms.proto");
-    // The server is for the tests.
-    tonic_prost_build::configure()
-        .btree_map(".")
-        .compile_fds(protox::compile(["kms.proto"], ["."])?)?;
     Ok(())
 }

@@ -8,7 +8,7 @@ use agent::{
 };
 use async_trait::async_trait;
 use futures::StreamExt;
-use server::agents::AgentIdentity;
+use nodes::AgentIdentity;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -86,7 +86,7 @@ impl Dialer for SimDialer {
         };
         let (up, up_out) = mpsc::channel::<AgentMessage>(QUEUE);
         let (up_in, inbound) = mpsc::channel::<AgentMessage>(QUEUE);
-        let (outbound, down_out) = server::agents::outbound();
+        let (outbound, down_out) = nodes::outbound();
         let (down_in, down) = mpsc::channel::<ServerMessage>(QUEUE);
         let wire = |from: &str, to: &str| Wire {
             net: self.net.clone(),

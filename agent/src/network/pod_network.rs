@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use types::pod::Pod;
 
-use crate::admission::is_static;
 use crate::network::config::NetworkConfig;
+use crate::resources::admission::is_static;
 
 /// Whether the node can give a pod an address. `dns` is where the agent's DNS server listens.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -19,7 +19,7 @@ pub struct Host<'a> {
     pub ip: &'a str,
     /// The scheme of container IDs.
     pub runtime: &'a str,
-    pub mounts: crate::volumes::MountSupport,
+    pub mounts: crate::storage::volumes::MountSupport,
 }
 
 /// The inputs of one status.

@@ -6,7 +6,7 @@ use std::path::Path;
 use types::pod::{EmptyDir, Pod};
 
 use crate::runtime::logs;
-use crate::volumes::{DiskUsage, PodDirs};
+use crate::storage::volumes::{DiskUsage, PodDirs};
 
 #[derive(Debug, Default)]
 pub struct PodStorage {

@@ -10,7 +10,7 @@ use types::pod::{Container, Pod};
 use super::features::NodeFeatures;
 use super::*;
 use crate::runtime::observed::spec_hash;
-use crate::volumes;
+use crate::storage::volumes;
 pub use security::check_non_root;
 
 /// What of the node goes into a pod's configuration.

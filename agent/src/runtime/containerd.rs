@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use crate::runtime::ContainerRuntime;
 use crate::runtime::cri::CriRuntime;
 use crate::runtime::features;
-use crate::volumes;
+use crate::storage::volumes;
 pub use installed::{Installed, find_installed};
 
 /// A unix socket's path has at most this many bytes (sun_path, less the NUL); containerd makes one more with `.ttrpc` appended.

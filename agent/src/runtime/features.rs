@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::options::SecurityOptions;
 use super::{HandlerFeatures, RuntimeStatus, isolation};
-use crate::volumes::{ImageSupport, MountSupport};
+use crate::storage::volumes::{ImageSupport, MountSupport};
 
 #[derive(Debug, Clone, Default)]
 pub struct NodeFeatures {

@@ -15,8 +15,8 @@ use types::pod::Pod;
 
 use super::features::NodeFeatures;
 use super::unsupported;
-use crate::objects::Objects;
-use crate::volumes::PodDirs;
+use crate::session::objects::Objects;
+use crate::storage::volumes::PodDirs;
 
 const FILE: &str = "isolation.json";
 const IDS_PER_POD: u32 = 1 << 16;
@@ -166,7 +166,7 @@ mod tests {
         };
         let objects = Objects::default();
         let key = |name: &str| ObjectKey {
-            resource: crate::objects::RUNTIME_CLASSES.into(),
+            resource: crate::session::objects::RUNTIME_CLASSES.into(),
             namespace: String::new(),
             name: name.into(),
         };

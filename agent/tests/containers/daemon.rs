@@ -3,7 +3,8 @@
 use std::fs;
 use std::io::Write;
 
-use agent::{StopMode, images};
+use agent::StopMode;
+use agent::runtime::images;
 use serde_json::{Value, json};
 
 use crate::node::{Node, eventually, with_node};

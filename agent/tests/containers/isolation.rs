@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use agent::images;
+use agent::runtime::images;
 use agent::runtime::options::SecurityOptions;
 use serde_json::{Value, json};
 
@@ -234,7 +234,7 @@ async fn a_runtime_class_chooses_the_handler(node: &mut Node) {
     for handler in ["second", "missing"] {
         let class = Some(json!({"handler": handler}));
         node.server
-            .object(agent::objects::RUNTIME_CLASSES, handler, class);
+            .object(agent::session::objects::RUNTIME_CLASSES, handler, class);
         node.run_once(
             handler,
             json!({"runtimeClassName": handler, "containers": [container("c", "echo ran")]}),

@@ -17,7 +17,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent::{AgentConfig, StopMode, Timestamp, images};
+use agent::runtime::images;
+use agent::{AgentConfig, StopMode, Timestamp};
 use serde_json::{Value, json};
 use server::Server;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -4,7 +4,8 @@ use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use agent::{StopMode, images};
+use agent::StopMode;
+use agent::runtime::images;
 use futures::FutureExt;
 use serde_json::{Value, json};
 use tokio::time::Instant;

@@ -326,7 +326,7 @@ fn object_message(resource: &str, name: &str, object: Option<&Value>, revision: 
     Down::Object(proto::Object {
         resource: resource.into(),
         namespace: match resource {
-            agent::objects::RUNTIME_CLASSES => String::new(),
+            agent::session::objects::RUNTIME_CLASSES => String::new(),
             _ => "default".into(),
         },
         name: name.into(),

@@ -1,8 +1,8 @@
 //! Bearer tokens: each authenticator is asked in turn.
 
 use async_trait::async_trait;
-use kinds::access::User;
 use std::sync::Arc;
+use types::access::User;
 
 #[async_trait]
 pub trait TokenAuthenticator: Send + Sync {

@@ -2,8 +2,8 @@
 
 use eventstore::Rejection;
 use eventstore_disk::{ReadError, StoreError};
-use kinds::error::StatusError;
 use replica::{ProposeError, TooLarge, Unavailable};
+use types::error::StatusError;
 
 /// What a caller is told to wait before it asks a server again that has no leader.
 const NO_LEADER_RETRY_S: u32 = 1;

@@ -8,10 +8,10 @@ use crate::registry::read_at::Moment;
 use crate::request::RequestContext;
 use crate::request::request_info::ResourcePath;
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::error::StatusError;
 
 /// How long discovery waits for a majority, before it answers from this server's state.
 const DISCOVERY_WAIT: Duration = Duration::from_secs(1);

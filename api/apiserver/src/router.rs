@@ -29,14 +29,14 @@ use crate::state::{ApiState, ReadinessCheck, Security, Settings};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response, header};
-use kinds::access::Decision;
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::kind::{ALL_VERBS, Kind, Subresource};
 use prometheus_client::collector::Collector;
 use replica::AUDIT_ID;
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
+use types::access::Decision;
+use types::error::StatusError;
 
 /// The API of one server. Cheap to clone.
 #[derive(Clone)]

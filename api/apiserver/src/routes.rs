@@ -3,7 +3,7 @@
 use crate::request::RequestContext;
 use crate::response::Reply;
 use futures::future::BoxFuture;
-use kinds::error::StatusError;
+use types::error::StatusError;
 
 pub trait Routes: Send + Sync {
     /// A path that ends in `/` matches everything below it; any other matches only itself. The longest match wins.

@@ -1,9 +1,9 @@
 //! Finds a Service's ready endpoints, for the Service proxy and for webhooks.
 
 use eventstore::{Key, View};
-use kinds::error::StatusError;
 use replica::Replica;
 use serde_json::Value;
+use types::error::StatusError;
 use types::json::items;
 
 const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";

@@ -11,7 +11,7 @@ use apiserver::filters::own_routes::{SECRET_HISTORY, namespace_of, own};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use futures::future::BoxFuture;
-use kinds::error::StatusError;
+use types::error::StatusError;
 
 /// Serves `/reckon/v1/…`, apart from the paths that other routes claim.
 pub struct HistoryRoutes {

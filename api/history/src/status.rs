@@ -4,8 +4,8 @@ use crate::archive;
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
-use kinds::error::StatusError;
 use serde_json::json;
+use types::error::StatusError;
 
 /// An archive that is behind by so much is late, though nothing has failed.
 const LATE_S: u64 = 30;

@@ -5,25 +5,20 @@
 //! `custom/` makes a resource from a CustomResourceDefinition.
 //! `write/` turns operations on objects into a proposal, through the plugins of `admission/`. `cel/` compiles and evaluates CEL expressions.
 
-pub mod access;
-pub mod admission;
 pub mod age;
-pub mod authentication_config;
 pub mod catalog;
-pub mod cel;
 mod claim;
 pub mod custom;
 pub mod discovery;
-pub mod error;
+pub mod in_use_protection;
 pub mod kind;
-pub mod node_access;
+pub mod mask;
 pub mod openapi;
 pub mod patch;
 pub mod rbac;
 pub mod resources;
 pub mod restore;
-pub mod schema;
 pub mod selector;
 pub mod table;
-mod uri;
-pub mod write;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;

@@ -3,9 +3,9 @@
 #[cfg(test)]
 mod tests;
 
-use crate::error::StatusError;
 use crate::kind::Kind;
 use std::fmt;
+use types::error::StatusError;
 
 /// Terms `field=value` and `field!=value`, all of which must hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl FieldSelector {
             Some(term) if kind.selectable().is_empty() && !kind.is_custom() => {
                 Err(StatusError::bad_request(format!(
                     "{} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"",
-                    crate::error::go_quote(&term.field)
+                    encoding::go::go_quote(&term.field)
                 )))
             }
             Some(term) => Err(StatusError::bad_request(format!(

@@ -8,15 +8,16 @@ mod roles;
 mod storage_class;
 
 use crate::config::Config;
-use crate::encryption;
+use admission::plugins::IMMORTAL_NAMESPACES;
+use admission::write::claims;
 use apiserver::ReadinessCheck;
-use apiserver::registry::{Plan, Planner, Registry, WriteError, Writer};
-use eventstore::{Actor, Cause, Command, Intent, Key, Rejection, View};
-use kinds::admission::IMMORTAL_NAMESPACES;
+use apiserver::registry::{Plan, Registry, WriteError};
+use apiserver::server_write;
+use eventstore::{Command, Intent, Key, Rejection, View};
 use kinds::resources::core::namespace::SYSTEM_NAMESPACES;
-use kinds::write::{Origin, claims};
-use replica::{Draft, ProposeError, Replica, Request, log_version};
+use replica::{Draft, ProposeError, Replica, log_version};
 use roles::Scope;
+use security::encryption;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -98,7 +99,11 @@ async fn bootstrap(
             },
         };
         match replica
-            .propose(&mut request(replica), draft, Instant::now() + STEP_TIMEOUT)
+            .propose(
+                &mut server_write::request(replica),
+                draft,
+                Instant::now() + STEP_TIMEOUT,
+            )
             .await
         {
             // Another leader has done it.
@@ -176,7 +181,7 @@ async fn repair_addresses(registry: &Registry) -> Result<(), WriteError> {
             };
             Ok(Plan::new(intent, writes.collect::<Result<_, _>>()?))
         };
-        write(registry, &mut planner).await?;
+        server_write::objects(registry, &mut planner).await?;
         if count == 0 {
             break;
         }
@@ -191,29 +196,7 @@ async fn ensure(registry: &Registry, key: Key, object: Value) -> Result<(), Writ
         let write = view.get(&key).is_none().then(create).transpose()?;
         Ok(Plan::new(Intent::Create, Vec::from_iter(write)))
     };
-    write(registry, &mut planner).await
-}
-
-/// Writes objects in this server's own name.
-pub(crate) async fn write(
-    registry: &Registry,
-    planner: &mut Planner<'_>,
-) -> Result<(), WriteError> {
-    let writer = Writer {
-        origin: Origin::Server,
-        requester: None,
-        request: &mut request(registry.replica()),
-        deadline: Instant::now() + STEP_TIMEOUT,
-        dry_run: false,
-    };
-    registry.write(writer, planner).await.map(drop)
-}
-
-fn request(replica: &Replica) -> Request {
-    let actor = Actor::Server {
-        name: replica.name().into(),
-    };
-    replica.request(actor, Cause::default())
+    server_write::objects(registry, &mut planner).await
 }
 
 /// It selects no pods: `api_endpoints` writes its EndpointSlices.

@@ -1,23 +1,11 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
-pub mod audit;
-mod authentication;
-mod authorization;
-mod encryption;
-mod security;
-mod signing;
-
-pub use apiserver::service_accounts::TokenSettings;
-pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
-pub use authorization::AuthorizationConfig;
-pub use encryption::EncryptionConfig;
-pub use security::SecurityConfig;
-pub use signing::SigningConfig;
-
 use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention, Retain};
 use seams::Peer;
+use security::config::SecurityConfig;
+use security::tls::IdentityFiles;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -125,6 +113,14 @@ impl Config {
     pub const SERVICE_CIDR: &'static str = "10.96.0.0/16";
     /// Room for 1,024 nodes of a /24 each.
     pub const CLUSTER_CIDR: &str = "10.44.0.0/14";
+
+    pub(crate) fn identity_files(&self) -> IdentityFiles {
+        IdentityFiles {
+            ca: self.ca.clone(),
+            cert: self.cert.clone(),
+            key: self.key.clone(),
+        }
+    }
 
     /// What `reckon server` takes to make another server like this one, which is to lead as this one would: all that is not as it is
     /// without a flag, and not of this machine alone.

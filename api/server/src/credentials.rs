@@ -3,13 +3,13 @@
 //! The certificate, its key, the CA bundle and the CA's key are reloaded together, because a new one of each may need the others.
 
 use crate::Config;
-use crate::authority::{Authority, CurrentTrust, Issued, Trust, check, renewal};
-use crate::revocation::{Connections, PeerVerifier, RevocationList};
-use crate::tls::{Acceptor, Identity, TlsError};
 use raft_grpc::TonicNetwork;
 use replica::Replica;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, UnixTime};
+use security::authority::{Authority, CurrentTrust, Issued, Trust, check, renewal};
+use security::revocation::{Connections, PeerVerifier, RevocationList};
+use security::tls::{Acceptor, Identity, TlsError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -141,7 +141,10 @@ impl Credentials {
     async fn reload(&self, before: &Loaded) -> Result<Option<Loaded>, String> {
         let config = self.config.clone();
         let read = move || -> Result<Loaded, TlsError> {
-            let (identity, ca_key) = (Identity::read(&config)?, read_ca_key(&config)?);
+            let (identity, ca_key) = (
+                Identity::read(&config.identity_files())?,
+                read_ca_key(&config)?,
+            );
             Ok(Loaded { identity, ca_key })
         };
         let after = spawn_blocking(read).await;

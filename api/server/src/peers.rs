@@ -1,12 +1,10 @@
 //! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs, tunnels, nodes' usage, leadership,
 //! log version, digests, disk usage, backup pins and the archive's position.
 
-use crate::agents::{
-    Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, METHOD_USAGE, WeakHub,
-};
 use async_trait::async_trait;
 use bytes::Bytes;
 use history::archive::{self, METHOD_ARCHIVED};
+use nodes::{Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, METHOD_USAGE, WeakHub};
 use replica::disk_check::{self, METHOD_DISK_USAGE};
 use replica::hash_check::{self, METHOD_DIGEST};
 use replica::log_version::{self, METHOD_LOG_VERSION};

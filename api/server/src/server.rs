@@ -1,29 +1,21 @@
 //! One server as a process: its parts started in order, one HTTPS port for API, agents, peers and the plain log, and a clean stop.
 
-use crate::agents::Hub;
-use crate::authority::{self, Authority, CurrentTrust, Trust};
-use crate::checkpoint::CheckpointRoutes;
 use crate::controller_loop::{self, BrokenDecisions, LeaderError};
 use crate::credentials::Credentials;
-use crate::encryption;
-use crate::kms::{KmsClient, KmsHealth};
 use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
 use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
-use crate::revocation::{self, Connections};
-use crate::security::service_accounts::{DiscoveryRoutes, KeyRoutes};
-use crate::signer::Signers;
-use crate::tls::{self, FrontProxyCa, TlsError};
 use crate::webhook_client::HttpsWebhookClient;
-use crate::{Config, aggregation, bootstrap, peer_certificates};
+use crate::{Config, aggregation, bootstrap};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::{Api, Extensions, Settings};
 use history::HistoryRoutes;
 use history::archive;
 use history::restore::new_cluster::{FirstStartError, begin};
+use nodes::Hub;
 use raft::DiskIdentity;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
@@ -34,6 +26,15 @@ use replica::{
     hash_check, log_version,
 };
 use seams::{DiskError, Seams, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime};
+use security::authority::{self, Authority, CurrentTrust, Trust};
+use security::checkpoint::CheckpointRoutes;
+use security::encryption;
+use security::kms::{KmsClient, KmsHealth};
+use security::peer_certificates;
+use security::revocation::{self, Connections};
+use security::service_accounts::{DiscoveryRoutes, KeyRoutes};
+use security::signer::Signers;
+use security::tls::{self, FrontProxyCa, TlsError};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -131,7 +132,7 @@ pub async fn run_on(
     config: Config,
     stop: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
-    let identity = tls::Identity::read(&config)?;
+    let identity = tls::Identity::read(&config.identity_files())?;
     let mut background = Vec::new();
     let front_proxy = config.security.authentication.front_proxy.as_ref();
     let front_proxy =
@@ -259,8 +260,11 @@ impl Parts {
         root_ca_pem: String,
         tamper: Option<Tamper>,
     ) -> Result<Self, RunError> {
-        let plugins =
-            crate::security::admission_config::plugins(config).map_err(RunError::Place)?;
+        let plugins = security::admission_config::plugins(
+            &config.security,
+            config.default_not_ready_toleration_s,
+        )
+        .map_err(RunError::Place)?;
         let cluster = authority::digest(&root_ca_pem);
         let store = eventstore_disk::StoreConfig {
             max_supported_version: config.max_supported_version,
@@ -320,8 +324,13 @@ impl Parts {
         let mut background = Vec::new();
         let encryption = encryption::start(&config.security.encryption, &registry, &mut background);
         let encryption = encryption.await.map_err(RunError::Place)?;
-        let security =
-            crate::security::start(config, &registry, &mut background).map_err(RunError::Place)?;
+        let security = security::start(
+            &config.security,
+            &config.data_dir,
+            &registry,
+            &mut background,
+        )
+        .map_err(RunError::Place)?;
         let accounts = security.service_accounts.clone();
         let mut extensions = Extensions {
             security,
@@ -330,7 +339,7 @@ impl Parts {
                 Box::new(members),
                 Box::new(history),
                 encryption,
-                Box::new(CheckpointRoutes(config.clone())),
+                Box::new(CheckpointRoutes(config.identity_files())),
             ],
             readiness: vec![bootstrap::readiness()],
             collectors: vec![Box::new(collector)],

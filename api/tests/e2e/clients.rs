@@ -40,7 +40,7 @@ pub fn tool(variable: &str, script: &str) -> Option<String> {
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/e2e/clients")
+        .join("../tests/e2e/clients")
         .join(name)
 }
 

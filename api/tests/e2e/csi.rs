@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use agent::csi::testing::{Driver, NAME, NODE_ID, ZONE_LABEL};
+use agent::storage::csi::testing::{Driver, NAME, NODE_ID, ZONE_LABEL};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Options};

@@ -354,7 +354,7 @@ pub fn succeed(command: &mut Command, input: &str) -> String {
 
 /// A path in `../shared`, the inputs that lie beside the checkout, if it exists.
 pub fn shared(name: &str) -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared");
+    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared");
     Some(beside.join(name)).filter(|path| path.exists())
 }
 

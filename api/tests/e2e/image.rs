@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use agent::images::{build_archive, busybox_image};
+use agent::runtime::images::{build_archive, busybox_image};
 
 use crate::cluster::Cluster;
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::Ipv6Addr;
 
-use agent::images::{build_archive, busybox_image};
+use agent::runtime::images::{build_archive, busybox_image};
 
 use crate::cluster::{reckon, run};
 use crate::five_hosts::install::data_file;

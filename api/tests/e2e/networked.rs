@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use agent::images::{build_archive, busybox_image};
+use agent::runtime::images::{build_archive, busybox_image};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
 };

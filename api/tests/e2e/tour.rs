@@ -19,7 +19,7 @@ fn the_tour_can_be_pasted() {
     let clone = tempfile::tempdir().unwrap();
     let at = |name: &str| clone.path().join(name);
     symlink(cluster.path(""), at("reckon-data")).unwrap();
-    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
+    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples");
     symlink(examples, at("examples")).unwrap();
     std::fs::create_dir_all(at("target/debug")).unwrap();
     symlink(reckon(), at("target/debug/reckon")).unwrap();

@@ -11,39 +11,52 @@ const LAYERS: &[(&str, &str)] = &[
     ("raft", "seams"),
     ("eventstore", ""),
     ("eventstore-disk", "eventstore seams"),
-    ("types", ""),
-    ("kinds", "eventstore types"),
-    ("reconcilers", "eventstore types"),
+    ("encoding", ""),
+    ("types", "encoding"),
+    ("schema", "encoding types"),
+    ("cel", "encoding schema types"),
+    ("kinds", "cel encoding eventstore schema types"),
+    ("reconcilers", "encoding eventstore types"),
     ("agent-protocol", ""),
     ("agent-network", "types"),
     ("agent-dns", "agent-network"),
     ("agent-streaming", "agent-protocol"),
     (
         "agent",
-        "agent-dns agent-network agent-protocol agent-streaming types",
+        "agent-dns agent-network agent-protocol agent-streaming encoding types",
     ),
     ("replica", "eventstore eventstore-disk raft seams"),
+    ("admission", "cel encoding eventstore kinds schema types"),
     (
         "apiserver",
-        "agent-protocol eventstore eventstore-disk kinds replica seams types",
+        "admission agent-protocol cel encoding eventstore eventstore-disk kinds replica schema seams types",
     ),
     (
         "history",
-        "apiserver eventstore eventstore-disk kinds raft raft-storage reconcilers replica seams types",
+        "admission apiserver encoding eventstore eventstore-disk kinds raft raft-storage reconcilers replica schema seams types",
+    ),
+    (
+        "security",
+        "admission agent-protocol apiserver cel encoding eventstore kinds raft-grpc reconcilers replica seams types",
+    ),
+    (
+        "nodes",
+        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security types",
     ),
     (
         "server",
-        "agent-protocol apiserver eventstore eventstore-disk history kinds raft raft-grpc raft-storage reconcilers replica seams types",
+        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes raft raft-grpc raft-storage reconcilers replica seams security types",
     ),
     (
         "simulations",
-        "agent apiserver eventstore eventstore-disk history kinds raft reconcilers replica seams server types",
+        "agent apiserver eventstore eventstore-disk history nodes raft replica seams security server types",
     ),
     ("benchmarks", ""),
     ("web", ""),
+    ("client", "eventstore kinds types web"),
     (
         "reckon",
-        "agent apiserver eventstore eventstore-disk history raft-storage replica seams server simulations types web",
+        "agent apiserver client eventstore eventstore-disk history nodes replica seams security server simulations types web",
     ),
 ];
 
@@ -54,7 +67,7 @@ const CONFINED: &[(&str, &str)] = &[
     ("object_store", "history"),
     (
         "tonic",
-        "raft-grpc agent-protocol agent-streaming agent server simulations benchmarks",
+        "raft-grpc agent-protocol agent-streaming agent security nodes server simulations benchmarks",
     ),
 ];
 
@@ -110,4 +123,26 @@ fn dependencies_point_one_way() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// So that these commands can be built for a laptop.
+#[test]
+fn the_client_depends_on_no_agent_storage_engine_or_linux_call() {
+    let packages = super::workspace_packages();
+    let (mut reached, mut next) = (BTreeSet::new(), vec!["reckon-client"]);
+    while let Some(name) = next.pop() {
+        let own = packages.iter().find(|package| package["name"] == name);
+        if let (true, Some(package)) = (reached.insert(short(name)), own) {
+            let dependencies = package["dependencies"].as_array().unwrap().iter();
+            let linked = dependencies.filter(|dependency| dependency["kind"].is_null());
+            next.extend(linked.map(|dependency| dependency["name"].as_str().unwrap()));
+        }
+    }
+    assert!(
+        reached.contains("schema") && reached.contains("kube"),
+        "{reached:?}"
+    );
+    for name in ["agent", "rocksdb", "nix", "libc", "rustix", "rtnetlink"] {
+        assert!(!reached.contains(name), "the client depends on {name}");
+    }
 }

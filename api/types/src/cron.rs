@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::json::go_quote;
+use encoding::go::go_quote;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Schedule {

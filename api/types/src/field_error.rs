@@ -1,6 +1,6 @@
 //! Validation errors of single fields. Clients match on their texts, so these are exactly kube-apiserver's.
 
-use crate::json::{go_json, go_quote};
+use encoding::go::{go_json, go_quote};
 use serde_json::{Value, json};
 use std::fmt;
 

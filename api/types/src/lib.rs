@@ -2,12 +2,15 @@
 //!
 //! The package is pure: it does no I/O and knows no store. Time and randomness arrive as arguments.
 
+pub mod access;
+pub mod audit;
 pub mod conditions;
 pub mod cron;
 pub mod csi;
 pub mod decode;
 pub mod definition;
 pub mod deletion;
+pub mod error;
 pub mod events;
 pub mod field_error;
 pub mod json;

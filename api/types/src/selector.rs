@@ -9,7 +9,8 @@ mod requirement;
 mod tests;
 
 use crate::Text;
-use crate::json::{entries, go_quote, items, or_default, text};
+use crate::json::{entries, items, or_default, text};
+use encoding::go::go_quote;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use serde::Deserialize;
 use serde_json::Value;

@@ -1,8 +1,9 @@
 //! Controllers and admission: refused writes, decisions that a webhook delayed, and defaults that only a ReplicaSet has.
 
 use crate::testbed::{Bed, deployment, node, pod};
+use admission::plugins::{self as admission, Chain};
+use admission::{Attributes, Effects, Overlay, Plugin};
 use eventstore::Key;
-use kinds::admission::{self, Attributes, Chain, Effects, Overlay, Plugin};
 use kinds::kind::Checked;
 use reconcilers::resource::{DEPLOYMENTS, EVENTS, NODES, PODS, REPLICA_SETS, SERVICE_ACCOUNTS};
 use reconcilers::{Decided, Limits, RoundState, confirm, run_round};

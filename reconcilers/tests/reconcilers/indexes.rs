@@ -3,11 +3,11 @@
 use crate::testbed::Bed;
 use eventstore::{Intent, Key, Text, Time};
 use kinds::kind;
-use kinds::schema::SchemaSet;
 use reconcilers::change::{unchanged, update_status};
 use reconcilers::{
     Decision, Draft, Index, Reconciler, Reconcilers, RoundState, Triggers, World, resource,
 };
+use schema::SchemaSet;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //!
 //! | seed | what was wrong | test |
 //! |---|---|---|
-//! | 1 | a session just opened was taken for one that nobody vouches for, and stayed lost | `server::agents::session_liveness` |
+//! | 1 | a session just opened was taken for one that nobody vouches for, and stayed lost | `nodes::session_liveness` |
 //! | 10 | a restore wrote what was being deleted at its moment into what has its name now | `history::restore::what_was_being_deleted_is_not_wanted_back` |
 //! | 77 | a message that begins the transfer of a snapshot came again, and took away the database that the snapshot had become | `raft::snapshot::a_transfer_begins_once_however_often_it_is_said` |
 //! | 78 | a message of proposals that came twice was read twice | `replica::forward::a_message_that_comes_again_is_not_read` |

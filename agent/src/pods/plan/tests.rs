@@ -15,7 +15,7 @@ use crate::runtime::observed::spec_hash;
 const HOST: Host<'static> = Host {
     ip: "192.0.2.1",
     runtime: "containerd",
-    mounts: crate::volumes::MountSupport {
+    mounts: crate::storage::volumes::MountSupport {
         recursive_read_only_mounts: false,
         se_linux: false,
         runtime_mounts_images: false,

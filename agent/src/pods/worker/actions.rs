@@ -24,8 +24,8 @@ use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Prob
 use crate::runtime::isolation::Isolation;
 use crate::runtime::logs;
 use crate::runtime::{PodSummary, RuntimeError, configs};
-use crate::tokens::{PodTokens, TokenSource};
-use crate::volumes::{self, PodDirs};
+use crate::session::tokens::{PodTokens, TokenSource};
+use crate::storage::volumes::{self, PodDirs};
 pub(super) use restart_all::read_superseded;
 
 /// How long a pod waits for its tokens before its status says so.

@@ -4,8 +4,8 @@ use chrono::TimeDelta;
 
 use super::Worker;
 use crate::Timestamp;
-use crate::admission::Fit;
 use crate::pods::resize::{self, InProgress, Pending};
+use crate::resources::admission::Fit;
 
 /// How often a deferred resize asks again.
 const DEFERRED_RETRY_S: i64 = 3;

@@ -8,17 +8,17 @@ use serde_json::Value;
 use types::pod::Pod;
 
 use super::Handle;
-use crate::admission::Admission;
 use crate::env::Downward;
-use crate::images::Importer;
-use crate::objects::Objects;
-use crate::plugins::Plugins;
+use crate::pods::plugins::Plugins;
+use crate::resources::admission::Admission;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
+use crate::runtime::images::Importer;
 use crate::runtime::observed::Observed;
+use crate::session::objects::Objects;
 use crate::session::outbox::Outbox;
-use crate::tokens::TokenClient;
-use crate::volumes::LocalVolumes;
+use crate::session::tokens::TokenClient;
+use crate::storage::volumes::LocalVolumes;
 use crate::{Timestamp, WallClock};
 
 /// What all workers of a node share.

@@ -10,10 +10,10 @@ use types::pod::{Container, Pod};
 use types::quantity::Quantity;
 
 use super::{Handle, NodeContext};
-use crate::admission::is_critical;
 use crate::pods::storage::{self, disk_volumes};
+use crate::resources::admission::is_critical;
 use crate::resources::pod::{limit_in, peak};
-use crate::volumes::DiskUsage;
+use crate::storage::volumes::DiskUsage;
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 

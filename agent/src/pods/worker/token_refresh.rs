@@ -1,7 +1,7 @@
 //! Runs the task that keeps a pod's service account tokens, from its worker's start until the pod has ended.
 
 use super::Worker;
-use crate::tokens::TokenSource;
+use crate::session::tokens::TokenSource;
 
 impl Worker {
     pub(super) fn watch_tokens(&mut self) {

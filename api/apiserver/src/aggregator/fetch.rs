@@ -5,10 +5,10 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, header};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper_util::rt::TokioIo;
-use kinds::access::User;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
+use types::access::User;
 use types::json::text;
 
 /// As in Kubernetes.

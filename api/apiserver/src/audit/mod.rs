@@ -4,12 +4,11 @@
 //! refused request is recorded whatever the policy says. The server supplies the backends.
 
 mod backend;
-mod event;
 mod policy;
 
 pub use backend::{Audit, Backend, Counters};
-pub use event::{Event, Level, Stage};
 pub use policy::Policy;
+pub use types::audit::{Event, Level, Stage};
 
 /// Set through `Requester::annotate`, it marks a request as refused, whatever its status code.
 pub const REFUSED_BY: &str = "reckon.dev/refused-by";

@@ -1,10 +1,10 @@
 //! The `audit.k8s.io/v1` Policy. The first rule that matches a request gives its level.
 
 use super::{Level, Stage};
-use kinds::access::{Access, User};
-use kinds::schema::yaml;
+use encoding::yaml;
 use serde::Deserialize;
 use serde_json::Value;
+use types::access::{Access, User};
 
 #[derive(Debug)]
 pub struct Policy(Vec<Rule>);

@@ -1,7 +1,7 @@
 //! What is allowed without any RBAC object.
 
-use kinds::access::{Access, User};
-use kinds::rbac::Policy;
+use admission::rbac::Policy;
+use types::access::{Access, User};
 
 pub(super) const AUTHENTICATED: &str = "system:authenticated";
 const MASTERS: &str = "system:masters";

@@ -3,13 +3,14 @@
 use super::baseline;
 use super::followed::{Compiled, Followed};
 use super::webhook::{Answer, Webhook};
+use admission::node_access::{self, Graph};
+use admission::rbac;
+use admission::rbac::Policy;
 use eventstore::Key;
 use eventstore_disk::Store;
-use kinds::access::{Access, Decision, User};
-use kinds::node_access::{self, Graph};
-use kinds::rbac::{self, Policy};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use types::access::{Access, Decision, User};
 
 pub struct Chain(pub Vec<Authorizer>);
 

@@ -15,9 +15,9 @@ pub use chain::{Authorizer, Chain};
 
 use chain::{Answers, Stored};
 use freshness::{Freshness, Need};
-use kinds::access::{Access, Decision, HeldRules, User};
 use replica::Replica;
 use std::sync::Arc;
+use types::access::{Access, Decision, HeldRules, User};
 
 /// Cheap to clone. The default is the Node authorizer, then RBAC.
 #[derive(Clone)]

@@ -4,11 +4,11 @@ use super::{Catalogs, assemble, lock};
 use crate::errors;
 use eventstore_disk::ReadError;
 use kinds::catalog::{Catalog, Definitions};
-use kinds::error::StatusError;
 use seams::blocking;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use types::definition::DEFINITIONS;
+use types::error::StatusError;
 
 /// Past catalogs that stay compiled. One kubectl command under `/at/` makes several requests for the same revision.
 const MAX_CACHED: usize = 4;

@@ -2,10 +2,10 @@
 
 use super::{CHUNK, restamp, webhook};
 use eventstore::Object;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use serde_json::Value;
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// One call of a conversion webhook takes this many objects, and is closed once it has this many bytes.
 const MAX_REVIEW_OBJECTS: usize = 500;

@@ -7,10 +7,10 @@ mod custom;
 pub(crate) mod webhook;
 
 use eventstore::{Body, Object};
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use serde_json::Value;
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// Objects that are converted between two yields to the runtime.
 const CHUNK: usize = 100;
@@ -67,7 +67,7 @@ mod tests {
     use eventstore::{Key, Salt, Stamps, Time};
     use futures::FutureExt;
     use kinds::kind::{Resource, Version};
-    use kinds::schema::SchemaSet;
+    use schema::SchemaSet;
     use serde_json::json;
 
     fn stored(version: &str) -> Arc<Object> {

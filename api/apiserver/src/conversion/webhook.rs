@@ -1,9 +1,9 @@
 //! Calls conversion webhooks: for a batch of a read, and for the conversions that a pure step of a write has asked for.
 
 use kinds::custom::review::Review;
-use kinds::error::StatusError;
 use kinds::kind::{Conversions, Kind};
 use serde_json::Value;
+use types::error::StatusError;
 
 /// How often one step of a write is run again with more conversions. A server-side apply needs about three for each version that the
 /// object's managers use.

@@ -5,7 +5,7 @@ use crate::request::headers::text;
 use crate::request::{Caller, User};
 use eventstore::Actor;
 use http::{HeaderMap, header};
-use kinds::error::StatusError;
+use types::error::StatusError;
 
 /// What is kept of a User-Agent.
 const CLIENT_CHARS_MAX: usize = 200;

@@ -15,12 +15,12 @@ use eventstore::Time;
 use http::request::Parts;
 use http::{HeaderMap, Response, header};
 use http_body_util::BodyExt;
-use kinds::access::{Access, Decision, User};
-use kinds::error::StatusError;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock, PoisonError};
 use tokio::time::Instant;
+use types::access::{Access, Decision, User};
+use types::error::StatusError;
 
 /// Of a text that the client chooses, such as its User-Agent or the request's URI, and of an error.
 const MAX_TEXT_BYTES: usize = 4_096;

@@ -11,9 +11,9 @@ use crate::state::ApiState;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::{HeaderMap, HeaderName, header};
-use kinds::access::{Access, Decision};
-use kinds::error::StatusError;
 use std::sync::atomic::Ordering;
+use types::access::{Access, Decision};
+use types::error::StatusError;
 
 pub(crate) const ANONYMOUS: &str = "system:anonymous";
 pub(crate) const UNAUTHENTICATED: &str = "system:unauthenticated";

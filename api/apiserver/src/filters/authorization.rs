@@ -7,9 +7,10 @@ use crate::errors;
 use crate::request::User;
 use crate::request::request_info::RequestInfo;
 use crate::state::ApiState;
-use kinds::access::{Access, Decision};
-use kinds::error::{StatusError, go_quote};
+use encoding::go::go_quote;
 use kinds::selector::FieldSelector;
+use types::access::{Access, Decision};
+use types::error::StatusError;
 use types::names;
 
 pub(crate) use crate::authorizers::is_master;

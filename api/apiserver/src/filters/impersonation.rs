@@ -8,11 +8,12 @@ use super::authorization;
 use super::front_proxy::{add_extra, values};
 use crate::request::User;
 use crate::state::ApiState;
+use encoding::go::go_quote;
 use http::HeaderMap;
-use kinds::access::{Access, Decision};
-use kinds::error::{StatusError, go_quote};
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
+use types::access::{Access, Decision};
+use types::error::StatusError;
 use types::names;
 
 const API_GROUP: &str = "authentication.k8s.io";

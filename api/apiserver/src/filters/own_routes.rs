@@ -4,7 +4,7 @@
 
 use crate::request::Query;
 use crate::request::request_info::RequestInfo;
-use kinds::access::Access;
+use types::access::Access;
 
 pub const GROUP: &str = "reckon.dev";
 pub const PREFIX: &str = "/reckon/v1/";

@@ -9,10 +9,10 @@ use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
 use crate::state::ApiState;
 use eventstore::{ChangeRecord, Key, Object, View};
-use kinds::access::{Access, Decision, User};
-use kinds::error::StatusError;
 use seams::Order;
 use std::sync::Arc;
+use types::access::{Access, Decision, User};
+use types::error::StatusError;
 
 /// The events since the start of a watch are searched up to this size: about 20,000 events.
 const MAX_SCAN_BYTES: usize = 4 << 20;

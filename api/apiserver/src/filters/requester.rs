@@ -3,9 +3,9 @@
 use super::authorization;
 use crate::state::ApiState;
 use futures::future::BoxFuture;
-use kinds::access::{Access, Decision, HeldRules, Requester, User};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use types::access::{Access, Decision, HeldRules, Requester, User};
 
 /// The annotations of one request's audit event.
 pub(crate) type Annotations = Arc<Mutex<BTreeMap<String, String>>>;

@@ -3,11 +3,11 @@
 use super::seats::{Limits, Queuing};
 use crate::request::User;
 use eventstore::View;
-use kinds::access::Access;
 use kinds::resources::flowcontrol::defaults::{self, CATCH_ALL, EXEMPT};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use types::access::Access;
 use types::json::{items, text};
 
 const FLOW_SCHEMAS: &str = "flowcontrol.apiserver.k8s.io/flowschemas";

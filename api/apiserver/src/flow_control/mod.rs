@@ -16,13 +16,13 @@ use eventstore::View;
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::Body as _;
-use kinds::access::Access;
-use kinds::error::StatusError;
 use lane::Lane;
 use seats::{Rejected, Seat, Seats};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
+use types::access::Access;
+use types::error::StatusError;
 
 /// Heavy requests in flight on one server, exempt ones included.
 const MAX_HEAVY_REQUESTS: usize = 1_000;

@@ -9,11 +9,11 @@ use crate::response::{Body, Reply};
 use crate::state::ApiState;
 use http::{HeaderValue, Request, StatusCode, header};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use replica::AUDIT_ID;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+use types::error::StatusError;
 
 /// How long a request for an unknown group version waits for this server to catch up.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);

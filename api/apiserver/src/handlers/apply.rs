@@ -7,9 +7,9 @@ use crate::request::query::options_invalid;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use eventstore::Intent;
-use kinds::error::{FieldError, StatusError};
 use kinds::patch::apply::{Apply, apply as merge};
 use serde_json::Value;
+use types::error::{FieldError, StatusError};
 
 /// Retries when another client creates the object between the update and the create.
 const RACES_MAX: usize = 5;

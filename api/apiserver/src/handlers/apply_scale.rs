@@ -5,13 +5,14 @@ use super::{apply, body};
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
+use encoding::yaml;
 use eventstore::Intent;
-use kinds::error::StatusError;
 use kinds::patch::apply::{Apply, apply as merge};
 use kinds::resources::scale;
-use kinds::schema::decode::{Body, decode};
-use kinds::schema::{Schema, yaml};
+use schema::Schema;
+use schema::decode::{Body, decode};
 use serde_json::{Value, json};
+use types::error::StatusError;
 use types::json::take_from;
 
 pub(super) async fn serve(

@@ -2,10 +2,10 @@
 
 use crate::request::negotiate::{Encoding, body_encoding};
 use crate::request::{RequestContext, Target};
-use kinds::error::StatusError;
-use kinds::schema::Schema;
-use kinds::schema::decode::{self, FieldValidation};
+use schema::Schema;
+use schema::decode::{self, FieldValidation};
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 /// The body as an object of this schema, in canonical form, and warnings about it.
 pub(super) fn decode_body(

@@ -6,11 +6,11 @@ use crate::registry::{Committed, Planner, Writer};
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::{Reply, ResponseObject};
+use admission::write::{Effect, Origin, Written};
 use eventstore::{Deletion, Intent, View};
-use kinds::error::StatusError;
-use kinds::write::{Effect, Origin, Written};
 use replica::Request;
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 /// What a client's write has left.
 pub(super) struct Outcome {

@@ -5,7 +5,6 @@
 use crate::request::negotiate::Form;
 use crate::request::{RequestContext, Target};
 use crate::response::{Reply, ResponseObject, list_value};
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use kinds::resources::core::componentstatus;
 use kinds::selector::FieldSelector;
@@ -13,6 +12,7 @@ use kinds::table;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
+use types::error::StatusError;
 use types::selector::LabelSelector;
 
 const LEADER_WAIT: Duration = Duration::from_secs(2);

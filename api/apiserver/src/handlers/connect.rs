@@ -18,9 +18,9 @@ use agent_protocol::proto::{PortForward, RemoteCommand, TunnelRequest, tunnel_re
 use http::Request;
 use http_body_util::{BodyExt, Limited};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::kind::Subresource;
 use serde_json::{Value, json};
+use types::error::StatusError;
 use types::json::{items, text};
 
 /// As much of an agent's refusal as is passed on.

@@ -7,10 +7,10 @@ use crate::registry::Plan;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
+use admission::write::Write;
 use eventstore::{Intent, View};
-use kinds::error::StatusError;
-use kinds::write::Write;
 use serde_json::Value;
+use types::error::StatusError;
 use types::json::text;
 use types::write::Operation;
 

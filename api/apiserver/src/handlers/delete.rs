@@ -5,10 +5,10 @@ use super::delete_options::DeleteRequest;
 use crate::registry::Plan;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
+use admission::write::Write;
 use eventstore::{Intent, View};
-use kinds::error::StatusError;
-use kinds::write::Write;
 use serde_json::{Value, json};
+use types::error::StatusError;
 use types::write::Operation;
 
 pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {

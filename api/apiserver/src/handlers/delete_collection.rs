@@ -10,9 +10,9 @@ use crate::request::{RequestContext, Target};
 use crate::response::{Reply, in_form, list_value};
 use eventstore::Intent;
 use futures::{StreamExt, TryStreamExt};
-use kinds::error::StatusError;
 use kinds::table;
 use serde_json::Value;
+use types::error::StatusError;
 
 /// Deletions under way at once.
 const AT_ONCE: usize = 32;

@@ -3,11 +3,12 @@
 use crate::request::negotiate::{Encoding, body_encoding};
 use crate::request::query::options_invalid;
 use crate::request::{RequestContext, Target};
+use encoding::{json as json_schema, yaml};
 use eventstore::Intent;
-use kinds::error::{FieldError, StatusError};
-use kinds::schema::{SchemaSet, json as json_schema, protobuf, yaml};
+use schema::{SchemaSet, protobuf};
 use serde_json::{Value, json};
 use types::deletion::{DeleteOptions, Propagation};
+use types::error::{FieldError, StatusError};
 
 const DELETE_OPTIONS: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions";
 

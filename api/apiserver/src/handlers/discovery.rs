@@ -7,10 +7,10 @@ use crate::request::negotiate::{Accept, Encoding};
 use crate::request::request_info::ResourcePath;
 use crate::response::Reply;
 use kinds::discovery::{self, Aggregated, version};
-use kinds::error::StatusError;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
+use types::error::StatusError;
 use types::json::items;
 
 /// Less than those who probe wait for an answer.

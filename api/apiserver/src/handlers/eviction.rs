@@ -7,13 +7,13 @@ use crate::registry::Plan;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
+use admission::write::Write;
 use eventstore::{Intent, View};
-use kinds::error::StatusError;
 use kinds::kind::Subresource;
 use kinds::resources::core::pod::binding;
 use kinds::resources::policy::eviction;
-use kinds::write::Write;
 use serde_json::json;
+use types::error::StatusError;
 use types::json::text;
 use types::write::Operation;
 

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
-use kinds::error::{FieldError, StatusError};
 use serde_json::Value;
+use types::error::{FieldError, StatusError};
 
 /// An error of an agent or the hub, as a `Status`.
 pub(crate) fn refusal(code: u16, message: String) -> StatusError {

@@ -6,10 +6,10 @@ use crate::request::negotiate::{Accept, Encoding};
 use crate::response::Reply;
 use bytes::Bytes;
 use http::header::IF_NONE_MATCH;
-use kinds::error::StatusError;
 use kinds::openapi::protobuf;
 use seams::blocking;
 use serde_json::Value;
+use types::error::StatusError;
 use types::json::ensure_map;
 
 /// `path` is what follows `/openapi/`. None for an unknown version.

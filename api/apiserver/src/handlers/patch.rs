@@ -7,9 +7,9 @@ use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use eventstore::Intent;
-use kinds::error::StatusError;
 use kinds::patch::{self, PatchType};
 use serde_json::Value;
+use types::error::StatusError;
 
 pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     change(call, target, Part::Whole).await

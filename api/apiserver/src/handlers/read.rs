@@ -16,10 +16,10 @@ use crate::request::{RequestContext, Target};
 use crate::response::{Reply, ResponseObject, errors};
 use continue_token::ContinueToken;
 use eventstore::{Object, Time, View};
-use kinds::error::{FieldError, StatusError};
 use page::page;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::error::{FieldError, StatusError};
 
 pub(crate) async fn get(
     call: &RequestContext,

@@ -3,10 +3,10 @@
 use crate::registry::Unstored;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
-use kinds::error::StatusError;
+use admission::write::RequestOptions;
 use kinds::kind::Subresource;
-use kinds::write::RequestOptions;
 use serde_json::Value;
+use types::error::StatusError;
 
 pub(super) fn options(call: &RequestContext) -> RequestOptions {
     RequestOptions {

@@ -9,13 +9,13 @@ use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use eventstore::Intent;
-use kinds::error::StatusError;
 use kinds::kind::Subresource;
 use kinds::patch::PatchType;
 use kinds::resources::core::pod::binding;
 use kinds::resources::scale;
-use kinds::schema::{Schema, SchemaSet};
+use schema::{Schema, SchemaSet};
 use serde_json::json;
+use types::error::StatusError;
 
 pub(crate) async fn serve(
     call: &RequestContext,

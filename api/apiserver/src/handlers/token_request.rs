@@ -8,9 +8,9 @@ use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use crate::service_accounts::{BoundObject, TokenSpec};
 use eventstore::Object;
-use kinds::error::{FieldError, StatusError};
 use kinds::kind::Subresource;
 use serde_json::{Value, json};
+use types::error::{FieldError, StatusError};
 use types::json::{items, text};
 
 const GROUP: &str = "authentication.k8s.io";

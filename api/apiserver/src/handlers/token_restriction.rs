@@ -3,11 +3,12 @@
 use crate::filters::authorization;
 use crate::request::RequestContext;
 use crate::service_accounts::{ACCOUNTS, TokenSpec};
+use encoding::go::go_quote;
 use eventstore::{Key, View};
-use kinds::access::Access;
-use kinds::error::StatusError;
 use serde_json::Value;
-use types::json::{go_quote, items, text};
+use types::access::Access;
+use types::error::StatusError;
+use types::json::{items, text};
 
 pub(super) async fn check(
     call: &RequestContext,

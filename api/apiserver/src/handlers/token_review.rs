@@ -3,9 +3,10 @@
 use crate::bearer;
 use crate::filters::authentication::AUTHENTICATED;
 use crate::request::RequestContext;
-use kinds::error::StatusError;
+use encoding::go::go_quote;
 use serde_json::{Value, json};
-use types::json::{go_quote, items, text};
+use types::error::StatusError;
+use types::json::{items, text};
 
 pub(super) async fn status(call: &RequestContext, review: &Value) -> Result<Value, StatusError> {
     let token = text(&review["spec"]["token"]);

@@ -7,11 +7,11 @@ use crate::registry::Plan;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
+use admission::write::Write;
 use eventstore::{Intent, View};
-use kinds::error::{FieldError, StatusError};
 use kinds::kind::{Conversions, Subresource};
-use kinds::write::Write;
 use serde_json::{Value, json};
+use types::error::{FieldError, StatusError};
 use types::json::text;
 use types::write::Operation;
 

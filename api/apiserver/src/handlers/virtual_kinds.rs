@@ -5,10 +5,10 @@ use crate::request::options::WriteOptions;
 use crate::request::request_info::ResourcePath;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
-use kinds::error::StatusError;
 use kinds::kind::VirtualKind;
-use kinds::schema::SchemaSet;
+use schema::SchemaSet;
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 pub(crate) async fn serve(
     call: &RequestContext,

@@ -17,11 +17,11 @@ use eventstore_disk::{ReadError, WatchRequest};
 use feed::{BOOKMARK_EVERY, Feed, ends, expired};
 use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
-use kinds::error::{FieldError, StatusError};
 use printer::Printer;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use types::error::{FieldError, StatusError};
 
 /// A watch that names no end is ended after this long, and up to as long again (Kubernetes: `min-request-timeout`), so that clients spread.
 const TIMEOUT_S: u64 = 1_800;

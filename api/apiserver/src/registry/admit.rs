@@ -1,4 +1,4 @@
-//! The one write path, up to the proposal: the pure stages of `kinds::write`, with policies and webhooks between them.
+//! The one write path, up to the proposal: the pure stages of `admission::write`, with policies and webhooks between them.
 //!
 //! ```text
 //! mutating plugins ▸ policies ▸ webhooks ▸ (if those changed anything: the plugins, and those that ask for it, once more)
@@ -7,8 +7,8 @@
 
 use super::reviewer::{Halt, Reviewer, Rounds};
 use super::{Answers, Registry, Webhooks};
+use admission::write::{Origin, Pending, Refusal, Review, Stage, Transaction, Write, Written};
 use futures::FutureExt;
-use kinds::write::{Origin, Pending, Refusal, Review, Stage, Transaction, Write, Written};
 
 impl Registry {
     /// Admits one write into a transaction. Unless the result is `Ok(Some(_))`, the transaction is unchanged.

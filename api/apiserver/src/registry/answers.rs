@@ -5,10 +5,10 @@
 
 use super::Registry;
 use super::webhook::{Response, Webhook};
+use admission::Random;
+use admission::write::Environment;
 use eventstore::{Digest, Time};
-use kinds::admission::Random;
 use kinds::kind::Kind;
-use kinds::write::Environment;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,9 +1,9 @@
 //! The compiled webhooks and policies. They are derived from the store's state, by the first write that finds them outdated.
 
 use super::webhook::{MUTATING, VALIDATING, WebhookMetrics, WebhookSet};
+use admission::dynamic::{self, OpenSecret, Policies};
+use admission::write::{Overlay, Sealer, version_key};
 use eventstore::{Expectation, View};
-use kinds::admission::dynamic::{self, OpenSecret, Policies};
-use kinds::write::{Overlay, Sealer, version_key};
 use seams::blocking;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 

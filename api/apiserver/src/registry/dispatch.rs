@@ -3,13 +3,14 @@
 use super::answers::{Answer, CallFailure, Question};
 use super::reviewer::{Halt, Reviewer, Webhooks};
 use super::webhook::{Outcome, Response, Webhook};
-use kinds::error::{StatusError, go_quote};
+use admission::write::{Review, Stage};
+use encoding::go::go_quote;
 use kinds::kind::{Checked, Kind};
-use kinds::write::{Review, Stage};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+use types::error::StatusError;
 
 /// Room for a patch that replaces the largest object, in base64.
 const MAX_ANSWER_BYTES: usize = 8 << 20;

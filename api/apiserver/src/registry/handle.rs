@@ -6,13 +6,14 @@ use super::webhook::WebhookSet;
 use super::{WebhookClient, WebhookMetrics, outbound};
 use crate::catalogs::Catalogs;
 use crate::secrets::Secrets;
+use admission::Random;
+use admission::dynamic::Operation as Verb;
+use admission::plugins::Chain;
+use admission::write::{Authorizer, Dynamic, Environment, Origin, Write};
 use eventstore::{Actor, Key};
-use kinds::admission::dynamic::Operation as Verb;
-use kinds::admission::{Chain, Random};
-use kinds::error::StatusError;
-use kinds::write::{Authorizer, Dynamic, Environment, Origin, Write};
 use replica::Replica;
 use std::sync::{Arc, OnceLock};
+use types::error::StatusError;
 use types::json::text;
 use types::write::Operation;
 

@@ -3,12 +3,12 @@
 use crate::errors::{past as past_error, unavailable};
 use eventstore::{Key, Object, Text, Time, View};
 use eventstore_disk::Store;
-use kinds::error::StatusError;
 use replica::Replica;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::error::StatusError;
 
 /// A revision further ahead of the cluster than this is a mistake, and is not waited for.
 const AHEAD_MAX: u64 = 10_000;

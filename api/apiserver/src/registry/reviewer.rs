@@ -4,16 +4,17 @@ use super::dispatch::{Invocation, refused};
 use super::webhook::{Response, Webhook, WebhookSet, any_names};
 use super::{Answers, Registry};
 use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
+use admission::dynamic::Operation;
+use admission::write::mutations::Mutator;
+use admission::write::{Environment, Overlay, Refusal, Review, Stage};
+use encoding::go::go_quote;
 use futures::future::{BoxFuture, join_all};
-use kinds::access::Requester;
-use kinds::admission::dynamic::Operation;
-use kinds::error::{StatusError, go_quote};
 use kinds::kind::{Checked, Kind};
-use kinds::write::mutations::Mutator;
-use kinds::write::{Environment, Overlay, Refusal, Review, Stage};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
+use types::access::Requester;
+use types::error::StatusError;
 
 const MAX_AUTHORIZATION_ROUNDS: usize = 32;
 

@@ -3,15 +3,15 @@
 use super::reviewer::{Halt, Reviewer, Rounds};
 use super::{Answers, Registry, Webhooks};
 use crate::errors;
+use admission::write::{Origin, Overlay, RequestOptions, Review, Stage};
 use eventstore::{Actor, Key};
 use futures::FutureExt;
-use kinds::access::Requester;
-use kinds::error::StatusError;
 use kinds::kind::{Kind, Subresource};
-use kinds::write::{Origin, Overlay, RequestOptions, Review, Stage};
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::time::Instant;
+use types::access::Requester;
+use types::error::StatusError;
 
 pub struct Unstored<'a> {
     /// Of the object whose subresource is asked for.

@@ -5,18 +5,18 @@
 
 use super::{Answers, Registry, Webhooks};
 use crate::errors;
+use admission::write::{Origin, Overlay, Prepared, Refusal, Stage, Transaction, Write, Written};
+use admission::{Attributes, Verb};
 use eventstore::{Event, Intent, Key, Object, Rejection, View};
 use futures::future::BoxFuture;
-use kinds::access::Requester;
-use kinds::admission::{Attributes, Verb};
-use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::write::{Origin, Overlay, Prepared, Refusal, Stage, Transaction, Write, Written};
 use replica::{ATTEMPTS_MAX, Draft, ProposeError, Request};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use types::access::Requester;
+use types::error::StatusError;
 
 /// How long a create waits for an object that a controller is about to make, such as a new namespace's ServiceAccount.
 const EARLY_WAIT: Duration = Duration::from_secs(5);

@@ -9,14 +9,14 @@ use crate::state::ApiState;
 use bytes::Bytes;
 use eventstore::Key;
 use http::{HeaderMap, header};
-use kinds::access::Requester;
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use kinds::table::IncludeObject;
 use replica::{Replica, Request};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::time::Instant;
+use types::access::Requester;
+use types::error::StatusError;
 
 pub struct RequestContext {
     pub api: Arc<ApiState>,

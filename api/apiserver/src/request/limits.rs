@@ -6,10 +6,10 @@ use bytes::{Bytes, BytesMut};
 use http::Method;
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
-use kinds::error::StatusError;
 use std::io;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::error::StatusError;
 
 /// The most a request's body may have (Kubernetes: 3 MiB).
 pub const BODY_BYTES_MAX: usize = 3 << 20;

@@ -13,7 +13,7 @@ pub(crate) mod selection;
 
 pub use caller::{Caller, ClientCertificate, Credential};
 pub use context::{RequestContext, Target};
-pub use kinds::access::User;
 pub use on_authenticated::OnAuthenticated;
 pub use options::duration;
 pub use query::Query;
+pub use types::access::User;

@@ -4,8 +4,8 @@
 //! watches no YAML. The error texts are kube-apiserver's, which name all three encodings in any case.
 
 use kinds::discovery::Aggregated;
-use kinds::error::StatusError;
 use kinds::patch::PatchType;
+use types::error::StatusError;
 
 const JSON: &str = "application/json";
 const YAML: &str = "application/yaml";

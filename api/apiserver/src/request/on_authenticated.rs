@@ -1,7 +1,7 @@
 //! Tells the listener that a request without a client certificate has authenticated, so that it can lift its limits.
 
-use kinds::access::User;
 use std::sync::Arc;
+use types::access::User;
 
 /// A request extension. The router calls it before it reads the body, unless the user is anonymous.
 #[derive(Clone)]

@@ -3,10 +3,10 @@
 use super::RequestContext;
 use super::query::options_invalid;
 use http::header;
-use kinds::error::{FieldError, StatusError};
 use kinds::patch::managed::manager_name;
-use kinds::schema::decode::FieldValidation;
+use schema::decode::FieldValidation;
 use std::time::Duration;
+use types::error::{FieldError, StatusError};
 
 /// The longest name of a field manager (Kubernetes: `FieldManagerMaxLength`).
 const MANAGER_CHARS_MAX: usize = kinds::patch::managed::MAX_MANAGER_BYTES;

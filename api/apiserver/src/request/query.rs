@@ -1,6 +1,6 @@
 //! The query of a request, decoded once: `?labelSelector=a%3Db&watch=1`.
 
-use kinds::error::{FieldError, StatusError};
+use types::error::{FieldError, StatusError};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query(Vec<(String, String)>);
@@ -50,7 +50,7 @@ impl Query {
             Some(text) => text.parse().map(Some).map_err(|_| {
                 StatusError::bad_request(format!(
                     "strconv.ParseInt: parsing {}: invalid syntax",
-                    kinds::error::go_quote(text)
+                    encoding::go::go_quote(text)
                 ))
             }),
         }

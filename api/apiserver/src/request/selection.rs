@@ -4,11 +4,11 @@
 
 use super::{Query, Target};
 use eventstore::Object;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use kinds::selector::{FieldSelector, FieldTerm};
 use serde::Deserialize;
 use serde_json::Value;
+use types::error::StatusError;
 use types::selector::LabelSelector;
 
 #[derive(Clone)]

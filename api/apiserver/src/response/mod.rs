@@ -15,24 +15,24 @@ pub(crate) use json_list::list_value;
 
 use crate::request::negotiate::{Accept, Encoding, Form};
 use bytes::Bytes;
+use encoding::yaml;
 use eventstore::Object;
 use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
 use json_list::ListPieces;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::schema::protobuf::{self, Encoder};
-use kinds::schema::yaml;
 use kinds::table::{self, IncludeObject};
 use pretty::Indenter;
 use protobuf_list::ProtobufList;
 use replica::AUDIT_ID;
+use schema::protobuf::{self, Encoder};
 use seams::blocking;
 use serde_json::Value;
 use std::io::Write;
 use std::sync::Arc;
+use types::error::StatusError;
 
 pub type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 
@@ -262,7 +262,7 @@ impl Reply {
             insert(&mut headers, name, value);
         }
         for warning in &self.warnings {
-            let text = format!("299 - {}", kinds::error::go_quote(warning));
+            let text = format!("299 - {}", encoding::go::go_quote(warning));
             if let Ok(value) = HeaderValue::from_str(&text) {
                 headers.append(header::WARNING, value);
             }

@@ -6,7 +6,7 @@
 use super::json_list::PIECE_BYTES;
 use bytes::Bytes;
 use eventstore::Object;
-use kinds::schema::protobuf::Encoder;
+use schema::protobuf::Encoder;
 use serde_json::Value;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -16,20 +16,20 @@ mod sealed;
 mod tests;
 mod wrapping;
 
+pub use admission::write::{SEALED, SECRETS};
 pub use key_file::KeyFile;
 pub use keyring::{Keyring, KeyringHeader};
-pub use kinds::write::{SEALED, SECRETS};
 pub use sealed::{generation_of, is_sealed};
 pub use wrapping::{KeyWrapper, Provider, WrappedKey, Wrappers};
 
+use admission::write::Sealer;
 use eventstore::{Body, Expectation, Key, Object, View};
-use kinds::error::StatusError;
-use kinds::write::Sealer;
 use records::{Shred, State};
 use replica::membership::stored::unchanged;
 use seams::{Entropy, SystemEntropy};
 use serde_json::Value;
 use std::sync::{Arc, PoisonError, RwLock};
+use types::error::StatusError;
 
 /// A longer page is opened off the runtime's worker.
 const MAX_OPENED_INLINE: usize = 100;

@@ -1,14 +1,15 @@
 //! Secrets through the write path and apply, with the keyring of one server.
 
 use super::*;
+use admission::Random;
+use admission::plugins::Chain;
+use admission::write::{Environment, Origin, Overlay, Prepared, Transaction, Write};
 use eventstore::{
     Actor, Cause, Change, Command, Entry, Intent, Outcome, Position, Proposal, ProposalId, Salt,
     Time,
 };
 use futures::FutureExt;
-use kinds::admission::{Chain, Random};
 use kinds::catalog::Catalog;
-use kinds::write::{Environment, Origin, Overlay, Prepared, Transaction, Write};
 use replica::membership::stored;
 use serde_json::json;
 use types::write::Operation;

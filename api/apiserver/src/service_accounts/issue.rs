@@ -2,11 +2,12 @@
 
 use super::claims::{Binding, Claims, Reference, user_name};
 use super::{ACCOUNTS, SECRETS, ServiceAccounts, TokenSettings};
+use encoding::go::go_quote;
 use eventstore::{Key, Time, View};
-use kinds::error::StatusError;
 use serde_json::json;
 use tokio::time::Instant;
-use types::json::{go_quote, text};
+use types::error::StatusError;
+use types::json::text;
 
 /// The lifetime that admission gives the automatic token. Some clients never read that file again, so such a token lasts a year, or
 /// until its pod is deleted.

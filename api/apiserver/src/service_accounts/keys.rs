@@ -4,12 +4,12 @@
 
 use eventstore::{Change, Intent, Key, Object, Time, View};
 use jsonwebtoken::jwk::Jwk;
-use kinds::error::StatusError;
 use replica::membership::stored::{self, WriteError};
 use replica::{Draft, Replica, Request};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tokio::time::Instant;
+use types::error::StatusError;
 
 pub const RESOURCE: &str = "~token-keys";
 /// A rotation is refused once the cluster has this many keys.

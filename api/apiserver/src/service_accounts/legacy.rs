@@ -4,16 +4,16 @@ use super::ServiceAccounts;
 use super::claims::{LEGACY_ISSUER, LegacyClaims, user_name};
 use super::verified::Legacy;
 use crate::registry::{Plan, Registry, WriteError, Writer};
+use admission::write::Origin;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use eventstore::{Actor, Cause, Expectation, Intent, Key, Object, Time, View};
-use kinds::error::StatusError;
-use kinds::write::Origin;
 use serde_json::json;
 use std::sync::PoisonError;
 use std::time::Duration;
 use tokio::time::Instant;
+use types::error::StatusError;
 use types::json::text;
 use types::write::Operation;
 

@@ -10,7 +10,6 @@ use aws_lc_rs::rsa::{KeyPair, KeySize};
 use eventstore::{Actor, Cause, Intent, View};
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse, ThumbprintHash};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
-use kinds::error::StatusError;
 use replica::Replica;
 use replica::membership::stored;
 use serde_json::Value;
@@ -22,6 +21,7 @@ use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
+use types::error::StatusError;
 use zeroize::Zeroizing;
 
 /// The one algorithm that every cloud's identity federation accepts.

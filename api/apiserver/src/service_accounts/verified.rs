@@ -4,16 +4,16 @@ use super::claims::{Claims, LEGACY_ISSUER, LegacyClaims, Reference, user_name};
 use super::keys::{self, PublicKey};
 use super::signer::ALGORITHM;
 use super::{ACCOUNTS, SECRETS, TokenSettings};
+use encoding::go::go_quote;
 use eventstore::{Key, Object, Time, View};
 use jsonwebtoken::{DecodingKey, Validation};
-use kinds::access::User;
 use replica::membership::stored;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Mutex;
-use types::json::go_quote;
+use types::access::User;
 
 /// How far servers may disagree about the time of issue, and how long a token outlives its object's deletion timestamp.
 const LEEWAY_S: i64 = 60;

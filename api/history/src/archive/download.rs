@@ -6,11 +6,11 @@ use apiserver::filters::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore_disk::backup::Continue;
-use kinds::error::StatusError;
 use replica::pins;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use types::error::StatusError;
 
 const FILE: &str = "application/octet-stream";
 /// How long a request waits for the keyring to follow a shred or a rotation.

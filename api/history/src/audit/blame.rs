@@ -6,18 +6,18 @@ mod leaves;
 
 use super::compare::moment_or_now;
 use super::event_json::Restores;
-use super::mask;
 use super::query::named;
 use super::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
 use eventstore::{Envelope, Object};
-use kinds::error::StatusError;
 use kinds::kind::Kind;
+use kinds::mask;
 use leaves::leaves;
 use seams::blocking;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::error::StatusError;
 
 /// Versions read at once.
 const BATCH: usize = 50;

@@ -2,19 +2,19 @@
 //!
 //! It compares the two states and reads no events, so its cost follows the number of objects and not the time between the moments.
 
-use super::mask;
 use super::resource::is_known;
 use super::viewer::Viewer;
 use apiserver::registry::read_at::{Moment, Place};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use eventstore::{Key, Object, Text};
-use kinds::error::StatusError;
 use kinds::kind::{Kind, Nature};
+use kinds::mask;
 use seams::blocking;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use types::error::StatusError;
 
 const LIMIT: u64 = 100;
 const LIMIT_MAX: u64 = 1_000;

@@ -1,7 +1,7 @@
 //! Field-level differences between two versions of an object, for people who read history.
 
-pub(crate) use kinds::write::mutations::below;
 use serde_json::{Value, json};
+use types::json::below;
 
 /// What is shown of one change at most.
 pub(crate) const LINES_MAX: usize = 20;

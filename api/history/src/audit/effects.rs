@@ -10,9 +10,9 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::Envelope;
 use eventstore_disk::{ReadError, Store};
-use kinds::error::StatusError;
 use seams::{Order, blocking};
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 const DEFAULT_LIMIT: u64 = 200;
 const MAX_LIMIT: u64 = 10_000;

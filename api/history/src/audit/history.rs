@@ -9,10 +9,10 @@ use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId, Rejection};
-use kinds::error::StatusError;
 use replica::called;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::error::StatusError;
 use uuid::Uuid;
 
 const LIMIT: u64 = 100;

@@ -6,11 +6,11 @@ use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, propose_error, unavailable};
 use eventstore::{Command, Intent, Rejection, View};
-use kinds::error::StatusError;
 use replica::{Draft, ProposeError};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::error::StatusError;
 
 /// A name is said in commands and messages.
 const NAME_CHARS_MAX: usize = 253;

@@ -10,7 +10,6 @@ pub(crate) mod effects;
 pub(crate) mod event_json;
 pub(crate) mod history;
 pub(crate) mod holds;
-pub mod mask;
 pub(crate) mod mutations;
 pub(crate) mod query;
 pub(crate) mod resource;
@@ -18,5 +17,4 @@ pub mod verify;
 pub(crate) mod viewer;
 mod viewer_objects;
 
-pub use apiserver::audit::{Event as AuditEvent, Level as AuditLevel};
 pub use history::of_hidden_key as object_history;

@@ -1,8 +1,8 @@
 //! Adds to a change the admission policies and webhooks that mutated its object.
 
+use admission::write::mutations;
 use eventstore::{Envelope, Key};
 use eventstore_disk::{ReadError, Store};
-use kinds::write::mutations;
 use serde_json::Value;
 use types::json::text;
 

@@ -2,9 +2,10 @@
 
 use apiserver::filters::own_routes::{GROUP, HISTORY};
 use apiserver::request::RequestContext;
+use encoding::go::go_quote;
 use eventstore::Key;
-use kinds::error::{StatusError, go_quote};
 use kinds::kind::Kind;
+use types::error::StatusError;
 
 /// The kind that the query's `resource` names.
 pub(super) fn kind(call: &RequestContext) -> Result<&Kind, StatusError> {

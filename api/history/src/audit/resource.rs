@@ -7,9 +7,9 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::Key;
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use serde_json::json;
+use types::error::StatusError;
 
 fn find<'a>(catalog: &'a Catalog, word: &str) -> Option<&'a Kind> {
     catalog.by_resource(word).or_else(|| catalog.by_word(word))

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use eventstore_disk::VerifyError;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
-use kinds::error::StatusError;
 use replica::Replica;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
+use types::error::StatusError;
 
 /// Between two lines of progress, in revisions.
 const PROGRESS_REVISIONS: u64 = 1_000;

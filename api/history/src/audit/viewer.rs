@@ -10,10 +10,10 @@ use apiserver::request::RequestContext;
 use apiserver::response::unavailable;
 use apiserver::secrets::Secrets;
 use eventstore::{Actor, Envelope, Key, Text};
-use kinds::access::{Access, Decision, User};
-use kinds::error::StatusError;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use types::access::{Access, Decision, User};
+use types::error::StatusError;
 
 /// Answers that are remembered. A full memo starts again.
 const MAX_ANSWERS: usize = 100_000;

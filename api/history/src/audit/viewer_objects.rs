@@ -2,10 +2,10 @@
 //!
 //! Whether the caller sees the object at all is decided before, by [`Viewer::sees`].
 
-use super::mask;
 use super::viewer::Viewer;
 use eventstore::{Key, Object};
 use kinds::catalog::Catalog;
+use kinds::mask;
 use reconcilers::Waiting;
 use serde_json::Value;
 

@@ -27,7 +27,7 @@ pub async fn of_backup(
     folder: &Path,
     on_progress: impl Fn(Progress),
 ) -> Result<Replay, ArchiveError> {
-    let refused = |error: kinds::error::StatusError| ArchiveError::Refused(error.message.clone());
+    let refused = |error: types::error::StatusError| ArchiveError::Refused(error.message.clone());
     // Loading can take long, so mistakes in the request are reported first. Only the backup knows a breakpoint's custom kind.
     if request.break_on.is_none() {
         request.selection(&Catalog::builtin()).map_err(refused)?;

@@ -3,11 +3,11 @@
 use super::{Reason, ReplayedRound, Verdict};
 use crate::audit::diff::{full_diff, without_noise};
 use crate::audit::event_json::{of_envelope, shown_intent};
-use crate::audit::mask;
 use crate::audit::viewer::Viewer;
 use eventstore::{Key, Time};
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
+use kinds::mask;
 use reconcilers::{Decision, World};
 use serde_json::{Value, json};
 use types::write::Operation;

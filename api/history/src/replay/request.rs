@@ -4,9 +4,9 @@ use crate::archive::Moment;
 use eventstore::Key;
 use eventstore_disk::{ReadError, Store};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use reconcilers::{Config, Decision};
 use std::ops::RangeInclusive;
+use types::error::StatusError;
 
 #[derive(Clone, Debug, Default)]
 pub struct Request {

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures::StreamExt;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
-use kinds::error::StatusError;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
+use types::error::StatusError;
 
 /// Each replay takes a core, and memory for a copy of the cluster's objects.
 const MAX_REPLAYS: usize = 2;

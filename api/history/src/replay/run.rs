@@ -7,7 +7,6 @@ use crate::audit::viewer::Viewer;
 use eventstore::Key;
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use seams::Worker;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, VecDeque};
@@ -16,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
+use types::error::StatusError;
 
 /// Rounds that are replayed, or decisions that are rendered, in one step.
 const STEP_ITEMS: usize = 64;

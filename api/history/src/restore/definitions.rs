@@ -7,11 +7,11 @@ use apiserver::catalogs::Catalogs;
 use apiserver::registry::read_at::Moment;
 use eventstore::{Key, Object, View};
 use kinds::catalog::{Catalog, Definitions};
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::definition::{DEFINITIONS, name_of};
+use types::error::StatusError;
 use types::json::text;
 
 /// Keeps the compiled definitions from one plan to the next.

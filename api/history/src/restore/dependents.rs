@@ -5,9 +5,9 @@ use super::definitions::definition_key;
 use apiserver::registry::read_at::Moment;
 use eventstore::{Key, Object};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::kind::Nature;
 use std::collections::{BTreeMap, BTreeSet};
+use types::error::StatusError;
 use types::json::{items, text};
 
 /// Objects that are read at once.

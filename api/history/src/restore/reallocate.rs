@@ -3,8 +3,8 @@
 //! The release and the new claim go into one event, so that no claim ever has two holders, and so that two objects can swap theirs.
 
 use super::step::{Note, Plan, Step};
+use admission::write::claims::is_claim;
 use eventstore::{Change, Key, Mutation};
-use kinds::write::claims::is_claim;
 use std::collections::BTreeSet;
 
 /// The size of all steps that swap claims. They must fit into one event, beside other steps.

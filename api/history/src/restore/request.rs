@@ -5,8 +5,8 @@ use super::terminating::MAX_WAIT_S;
 use super::upload::{Entry, UploadSource};
 use apiserver::registry::read_at::Moment;
 use eventstore::View;
-use kinds::error::StatusError;
 use serde::Deserialize;
+use types::error::StatusError;
 use uuid::Uuid;
 
 #[derive(Deserialize)]

@@ -7,10 +7,10 @@ use apiserver::request::RequestContext;
 use apiserver::response::{past_error, propose_error};
 use eventstore::{Cause, Event, Intent, Key, Object, Outcome};
 use eventstore_disk::Store;
-use kinds::error::StatusError;
 use replica::Request;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use types::error::StatusError;
 use uuid::Uuid;
 
 /// The server that was asked before may not have heard yet that nobody waits for it, and others may be asked to go on at the same time. So

@@ -5,17 +5,17 @@
 
 use super::step::{Note, Step};
 use crate::audit::viewer::{Viewer, access_to};
+use admission::write::{Origin, Overlay, Refusal, Stage, Transaction, Write};
 use apiserver::filters::authorization::{authorize, forbidden};
 use apiserver::filters::own_routes::{HISTORY, RESTORES, own};
 use apiserver::registry::{Answers, Webhooks};
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use eventstore::{Key, View};
-use kinds::access::Decision;
-use kinds::error::StatusError;
-use kinds::write::{Origin, Overlay, Refusal, Stage, Transaction, Write};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
+use types::access::Decision;
+use types::error::StatusError;
 use types::write::Operation;
 
 pub(super) const SECRET_NEEDS_RIGHT: &str =

@@ -5,10 +5,10 @@ use super::dependents;
 use apiserver::registry::read_at::Moment;
 use eventstore::{Key, Object, View};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::kind::{Kind, Nature};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// Objects of one resource that a plan compares, on either side.
 const MAX_OBJECTS: usize = 200_000;

@@ -1,9 +1,9 @@
 //! The result of planning a restore: one step for each object that changes, and a reason for each that cannot be restored.
 
 use crate::audit::diff::{full_diff, without_noise};
+use admission::write::Write;
 use eventstore::{Change, Expectation, Key, encode};
 use kinds::restore::RestoreOrder;
-use kinds::write::Write;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

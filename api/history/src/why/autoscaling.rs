@@ -6,9 +6,9 @@ use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Actor, Key, Object};
 use eventstore_disk::ReadError;
-use kinds::error::StatusError;
 use reconcilers::{World, autoscaler};
 use serde_json::Value;
+use types::error::StatusError;
 
 /// Versions that are searched. Most versions of a workload are changes of its status.
 const MAX_VERSIONS: usize = 1_024;

@@ -6,11 +6,11 @@
 use super::{LINKS_MAX, eviction, link, links};
 use crate::audit::changes::deleter::Deleters;
 use crate::audit::event_json::Restores;
-use crate::audit::mask;
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use eventstore::{Actor, Event, EventKind, Key};
 use eventstore_disk::{ReadError, Store};
+use kinds::mask;
 use serde_json::Value;
 
 /// `{"chain", "complete"}` of the last deletion that started up to revision `to`. Null if it has been pruned.

@@ -19,8 +19,8 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, Event, Folded, Key};
 use eventstore_disk::ReadError;
-use kinds::error::StatusError;
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 /// Links shown at most.
 const LINKS_MAX: usize = 64;

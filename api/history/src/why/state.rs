@@ -5,13 +5,13 @@ use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Key, View};
-use kinds::error::StatusError;
 use reconcilers::{Config, Waiting, World, all_indexes};
 use seams::blocking;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
+use types::error::StatusError;
 
 /// Each explanation takes a core, and memory for an index of the cluster's objects.
 const MAX_EXPLANATIONS: usize = 2;

@@ -3,8 +3,8 @@
 use super::*;
 use crate::discovery::Aggregated;
 use crate::kind::Version;
-use crate::kind::example::{version, widgets};
-use crate::schema::SchemaSet;
+use crate::testing::example::{version, widgets};
+use schema::SchemaSet;
 use serde_json::{Value, json};
 
 fn shown(kind: Option<&Kind>) -> String {

@@ -2,10 +2,10 @@
 
 use super::jsonpath::JsonPath;
 use crate::age;
-use crate::error::go_json;
 use crate::kind::Column;
 use crate::kind::column::{CREATION_TIMESTAMP, NAME};
-use crate::schema::structural::go_number;
+use encoding::go::go_json;
+use schema::structural::go_number;
 use serde_json::{Value, json};
 use types::json::text;
 

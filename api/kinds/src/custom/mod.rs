@@ -13,8 +13,8 @@ mod tests;
 
 use crate::discovery::order::version_key;
 use crate::kind::{Resource, Subresource, Version};
-use crate::schema::{Definition, ScalePaths, SchemaSet};
 use columns::Columns;
+use schema::{Definition, ScalePaths, SchemaSet};
 use serde_json::Value;
 use std::sync::Arc;
 use strategy::{CustomStrategy, VersionStrategy};

@@ -2,11 +2,11 @@
 //!
 //! See kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definition-versioning.
 
-use crate::error::StatusError;
 use crate::kind::{ConversionWebhook, Kind};
 use crate::resources::checks::Findings;
 use crate::resources::metadata::{validate_annotations, validate_labels};
 use serde_json::{Value, json};
+use types::error::StatusError;
 use types::json::{entries, items, text};
 
 const GROUP: &str = "apiextensions.k8s.io";
@@ -170,7 +170,7 @@ fn check_metadata(original: &Value, converted: &Value) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kind::example;
+    use crate::testing::example;
 
     /// Converts one widget, with one field of a correct answer replaced.
     fn convert(review_version: &str, pointer: &str, value: Value) -> Result<Vec<Value>, String> {

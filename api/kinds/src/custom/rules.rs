@@ -1,10 +1,10 @@
 //! The validation rules of one version of a custom resource, which are compiled on first use.
 
-use crate::cel::rules::Rules;
-use crate::error::{FieldError, FieldErrorKind};
-use crate::schema::Schema;
+use cel::rules::Rules;
+use schema::Schema;
 use serde_json::Value;
 use std::sync::OnceLock;
+use types::error::{FieldError, FieldErrorKind};
 
 #[derive(Default)]
 pub(super) struct LazyRules(OnceLock<Result<Rules, Vec<FieldError>>>);

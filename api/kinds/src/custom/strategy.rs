@@ -2,16 +2,17 @@
 
 use super::columns::Columns;
 use super::rules::LazyRules;
-use crate::error::{FieldError, go_quote};
 use crate::kind::{Context, Strategy, keep_all_but};
 use crate::resources::apiextensions::embedded;
 use crate::resources::metadata::STANDARD_FINALIZERS;
 use crate::resources::scale;
 use crate::resources::strategy::{count_generation, keep_status};
-use crate::schema::structural::Node;
-use crate::schema::{Definition, Reference};
+use encoding::go::go_quote;
+use schema::structural::Node;
+use schema::{Definition, Reference};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{entries, items, take_from, text};
 
 pub(super) struct CustomStrategy {

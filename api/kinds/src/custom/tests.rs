@@ -3,20 +3,21 @@
 mod rules;
 
 use super::*;
-use crate::error::StatusError;
 use crate::kind::Kind;
 use crate::patch::PatchType;
 use crate::patch::apply::{Apply, apply};
 use crate::resources::apiextensions::definition;
 use crate::resources::recorded::{context, decoded};
 use crate::resources::{scale, strategy as steps};
-use crate::schema::decode::{Body, FieldValidation, decode};
-use crate::schema::{defaults, yaml};
 use crate::selector::FieldSelector;
+use encoding::yaml;
+use schema::decode::{Body, FieldValidation, decode};
+use schema::defaults;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::Path;
+use types::error::StatusError;
 
 const WIDGETS: &str = r#"
 metadata: {name: widgets.example.com}

@@ -6,12 +6,12 @@
 
 use super::handle::{Access, Kind};
 use super::webhook::ConversionWebhook;
-use crate::error::StatusError;
-use crate::schema::decode;
+use schema::decode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// Gets an object, its version and the wanted version (`v1`, `v2`). The caller sets `apiVersion`.
 type Convert = dyn Fn(Value, &str, &str) -> Result<Value, String> + Send + Sync;
@@ -166,7 +166,8 @@ fn failed(metadata: &Value, from: &str, target: &Kind, cause: &str) -> StatusErr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kind::{Resource, example};
+    use crate::kind::Resource;
+    use crate::testing::example;
 
     fn v1(conversion: Conversion) -> Kind {
         let resource = Resource {

@@ -3,10 +3,10 @@
 use super::conversion::Conversion;
 use super::handle::{Access, Kind};
 use super::webhook::{ConversionWebhook, Conversions};
-use crate::error::StatusError;
-use crate::schema::{decode, defaults};
+use schema::{decode, defaults};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::error::StatusError;
 use types::json::{ensure_map, entries, text};
 
 impl Kind {

@@ -4,7 +4,7 @@ use super::column::Column;
 use super::resource::{Resource, Version, in_group};
 use super::subresource::Subresource;
 use super::webhook::Conversions;
-use crate::schema::{Reference, Schema};
+use schema::{Reference, Schema};
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;

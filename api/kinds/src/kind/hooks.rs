@@ -3,9 +3,9 @@
 use super::column::name_and_age;
 use super::strategy::{Context, Strategy, keep_all_but_status};
 use crate::claim::{Claim, Want};
-use crate::error::FieldError;
 use crate::restore::{DefaultRestore, RestoreHooks};
 use serde_json::Value;
+use types::error::FieldError;
 
 /// One function for each method of [`Strategy`], which documents them.
 #[derive(Clone, Copy, Debug)]

@@ -4,8 +4,6 @@ mod alias;
 pub(crate) mod column;
 mod conversion;
 mod custom_conversion;
-#[cfg(test)]
-pub(crate) mod example;
 mod handle;
 mod hooks;
 mod resource;
@@ -21,7 +19,7 @@ pub use conversion::Conversion;
 pub use handle::{Kind, ResourceError};
 pub use hooks::Hooks;
 pub use resource::{ALL_VERBS, NameRule, Nature, Propagation, Resource, Version};
-pub(crate) use resource::{in_group, split_group};
+pub use resource::{in_group, split_group};
 pub use row::{KindRow, VirtualKind};
 pub use strategy::{Context, DefaultStrategy, Strategy, keep_all_but, keep_all_but_status};
 pub use subresource::Subresource;
@@ -30,4 +28,4 @@ pub use webhook::{
 };
 
 /// The result of a check over an object.
-pub type Checked<T> = Result<T, crate::error::StatusError>;
+pub type Checked<T> = Result<T, types::error::StatusError>;

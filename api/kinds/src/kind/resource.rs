@@ -5,7 +5,7 @@ use super::column::{Column, NAME_AND_AGE};
 use super::conversion::Conversion;
 use super::strategy::{DefaultStrategy, Strategy};
 use super::subresource::Subresource;
-use crate::schema::SchemaSet;
+use schema::SchemaSet;
 use std::sync::Arc;
 pub use types::deletion::Propagation;
 
@@ -150,7 +150,7 @@ impl Version {
 }
 
 /// `group/name`, or `name` in the core group.
-pub(crate) fn in_group(group: &str, name: &str) -> String {
+pub fn in_group(group: &str, name: &str) -> String {
     if group.is_empty() {
         name.to_owned()
     } else {
@@ -159,6 +159,6 @@ pub(crate) fn in_group(group: &str, name: &str) -> String {
 }
 
 /// The inverse of [`in_group`].
-pub(crate) fn split_group(text: &str) -> (&str, &str) {
+pub fn split_group(text: &str) -> (&str, &str) {
     text.rsplit_once('/').unwrap_or(("", text))
 }

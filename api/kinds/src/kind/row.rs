@@ -7,7 +7,7 @@ use super::handle::Kind;
 use super::hooks::Hooks;
 use super::resource::{ALL_VERBS, NameRule, Nature, Propagation, Resource, Version};
 use super::subresource::Subresource;
-use crate::schema::SchemaSet;
+use schema::SchemaSet;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -2,9 +2,9 @@
 
 use super::column::name_and_age;
 use crate::claim::{Claim, Want};
-use crate::error::FieldError;
 use crate::restore::{DefaultRestore, RestoreHooks};
 use serde_json::Value;
+use types::error::FieldError;
 
 /// What a hook may know besides the objects: everything that is not a pure function of them.
 #[derive(Clone, Debug)]

@@ -4,7 +4,6 @@
 //! request's [`Conversions`]. One that is not there is noted and fails; the API server then calls the webhook and runs the step again.
 
 use super::handle::Kind;
-use crate::error::StatusError;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use eventstore::Digest;
@@ -12,6 +11,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use types::error::StatusError;
 use types::json::{entries, items, text};
 
 /// A definition's `spec.conversion.webhook`.

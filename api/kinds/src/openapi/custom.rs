@@ -4,7 +4,7 @@
 
 use super::format::Format::{self, V2, V3};
 use super::format::{META, reference};
-use crate::schema::Schema;
+use schema::Schema;
 use serde_json::{Map, Value, json};
 use types::json::ensure_list;
 
@@ -132,7 +132,7 @@ fn add_resource_fields(node: &mut Value, format: Format) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::{Definition, SchemaSet};
+    use schema::{Definition, SchemaSet};
 
     fn rendered(openapi: &Value, format: Format) -> Value {
         let definition = Definition {

@@ -3,7 +3,7 @@
 use super::format::Format::{self, V2, V3};
 use super::format::{META, reference};
 use crate::kind::{Kind, Subresource, VirtualKind};
-use crate::schema::{Schema, SchemaSet};
+use schema::{Schema, SchemaSet};
 use serde_json::{Map, Value, json};
 
 /// Custom kinds lack the last of each.

@@ -4,7 +4,7 @@ use super::custom;
 use super::descriptions::Descriptions;
 use super::format::Format::{self, V2, V3};
 use super::format::reference;
-use crate::schema::{Schema, SchemaSet, Shape};
+use schema::{Schema, SchemaSet, Shape};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 

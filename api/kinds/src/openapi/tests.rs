@@ -1,7 +1,7 @@
 //! The documents as a whole.
 
 use crate::catalog::Catalog;
-use crate::kind::example::widgets;
+use crate::testing::example::widgets;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Read;

@@ -14,13 +14,15 @@ use super::prune::prune;
 use super::typed::Node;
 use super::typed::{check, compare, merge as merging, paths, quantities};
 use super::versions::Changes;
-use crate::error::{StatusError, go_quote};
 use crate::kind::Kind;
-use crate::schema::decode::{Converted, FieldValidation, convert, empty};
-use crate::schema::walk::name_of;
-use crate::schema::{Schema, yaml};
+use encoding::go::go_quote;
+use encoding::yaml;
+use schema::Schema;
+use schema::decode::{Converted, FieldValidation, convert, empty};
+use schema::walk::name_of;
 use serde_json::{Value, json};
 use std::borrow::Cow;
+use types::error::StatusError;
 
 /// What an apply says beside its body.
 #[derive(Clone, Copy, Debug)]
@@ -252,7 +254,7 @@ fn last_applied(kind: &Kind, live: &Value) -> Option<Set> {
     let text = live["metadata"]["annotations"][LAST_APPLIED]
         .as_str()
         .filter(|text| !text.is_empty())?;
-    let mut config = crate::schema::json::parse(text.as_bytes()).ok()?.value;
+    let mut config = encoding::json::parse(text.as_bytes()).ok()?.value;
     quantities::keep_spelling(kind.schema(), live, &mut config);
     let node = Node::root(kind.schema());
     if config["apiVersion"] != kind.api_version().as_str() || check::misfit(node, &config).is_some()
@@ -289,7 +291,7 @@ fn refresh_last_applied(merged: &mut Value, config: &Value) {
     };
     annotations.insert(
         LAST_APPLIED.into(),
-        json!(crate::error::go_json(&config) + "\n"),
+        json!(encoding::go::go_json(&config) + "\n"),
     );
     let size: usize = annotations
         .iter()

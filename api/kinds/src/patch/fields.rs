@@ -3,7 +3,7 @@
 //! A path leads through fields (`.spec`), items of keyed lists (`[name="a"]`) and items of sets (`[="x"]`). A path's being in a set says
 //! nothing of its parents or children. Source: structured-merge-diff `fieldpath`.
 
-use crate::error::go_quote;
+use encoding::go::go_quote;
 use serde_json::{Map, Value};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -263,7 +263,7 @@ impl Element {
     fn parse(key: &str) -> Result<Self, FieldsError> {
         let wrong = || FieldsError(format!("{} is no path element", go_quote(key)));
         let json = |text: &str| {
-            let parsed = crate::schema::json::parse(text.as_bytes());
+            let parsed = encoding::json::parse(text.as_bytes());
             parsed.map(|parsed| parsed.value).map_err(|_| wrong())
         };
         match key.split_once(':').ok_or_else(wrong)? {

@@ -2,12 +2,14 @@
 //!
 //! Each operation is also checked against the depth limit before it runs, because copies and moves can double the depth.
 
-use crate::error::{StatusError, go_quote};
-use crate::schema::decode::{FieldValidation, decode_patched};
-use crate::schema::walk::name_of;
-use crate::schema::{Schema, json};
+use encoding::go::go_quote;
+use encoding::json;
 use json_patch::{AddOperation, PatchErrorKind, PatchOperation, ReplaceOperation};
+use schema::Schema;
+use schema::decode::{FieldValidation, decode_patched};
+use schema::walk::name_of;
 use serde_json::Value;
+use types::error::StatusError;
 
 pub const MAX_OPERATIONS: usize = 10_000;
 /// What all copies of a patch may add together: without it, a few copies of copies fill the memory. A move to a deeper
@@ -205,7 +207,7 @@ fn check(patch: &Value) -> Result<Vec<String>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::SchemaSet;
+    use schema::SchemaSet;
     use serde_json::json;
 
     type Row<'a> = (&'a str, Result<Value, (u16, &'a str)>);

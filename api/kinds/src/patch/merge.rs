@@ -1,10 +1,12 @@
 //! JSON merge patch (RFC 7396): null removes, maps merge, all else replaces.
 
-use crate::error::{StatusError, go_quote};
-use crate::schema::decode::{FieldValidation, decode_patched};
-use crate::schema::walk::name_of;
-use crate::schema::{Schema, json};
+use encoding::go::go_quote;
+use encoding::json;
+use schema::Schema;
+use schema::decode::{FieldValidation, decode_patched};
+use schema::walk::name_of;
 use serde_json::Value;
+use types::error::StatusError;
 
 pub fn patch(
     schema: &Schema,
@@ -34,7 +36,7 @@ pub fn patch(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::SchemaSet;
+    use schema::SchemaSet;
     use serde_json::json;
 
     type Row<'a> = (&'a str, Result<Value, (u16, &'a str)>);

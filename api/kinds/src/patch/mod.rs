@@ -16,10 +16,10 @@ pub mod strategic;
 pub mod typed;
 mod versions;
 
-use crate::error::StatusError;
-use crate::schema::Schema;
-use crate::schema::decode::FieldValidation;
+use schema::Schema;
+use schema::decode::FieldValidation;
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 /// A PATCH's content type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

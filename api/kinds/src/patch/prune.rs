@@ -4,9 +4,9 @@ use super::fields::Set;
 use super::managed::{Entry, Managers};
 use super::typed::{Node, merge, paths};
 use super::versions::converted;
-use crate::error::StatusError;
 use crate::kind::Kind;
 use serde_json::Value;
+use types::error::StatusError;
 
 /// Removes the fields of `last` from `merged`, except those that a manager still owns, in whichever version, and those inside a value
 /// that `last` did not own. `merged` and the result are in `kind`'s version.

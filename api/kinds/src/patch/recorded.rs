@@ -4,14 +4,14 @@
 use super::apply::{Apply, apply};
 use super::{PatchType, managed, patch};
 use crate::catalog::Catalog;
-use crate::error::StatusError;
 use crate::kind::Kind;
 use crate::resources::recorded::{context, exchanges};
 use crate::resources::strategy;
-use crate::schema::decode::{Body, FieldValidation, decode};
-use crate::schema::defaults;
+use schema::decode::{Body, FieldValidation, decode};
+use schema::defaults;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::error::StatusError;
 
 const NOW: &str = "2026-01-02T03:04:05Z";
 /// What the recorder called itself.
@@ -135,7 +135,7 @@ fn made(kind: &Kind, mut object: Value, warnings: Vec<String>) -> Answer {
     object["metadata"]["namespace"] = json!("kx-ns");
     strategy::create(kind, &mut object, &context())?;
     object["metadata"]["uid"] = json!("u");
-    crate::schema::decode::canonicalise(kind.schema(), &mut object);
+    schema::decode::canonicalise(kind.schema(), &mut object);
     Ok((object, warnings))
 }
 
@@ -188,7 +188,7 @@ fn change(kind: &Kind, how: PatchType, live: Option<&Value>, step: &Value, statu
     } else {
         strategy::update(kind, old, &mut new, &context())?;
     }
-    crate::schema::decode::canonicalise(schema, &mut new);
+    schema::decode::canonicalise(schema, &mut new);
     managed::settle_times(old, &mut new);
     Ok((new, warnings))
 }
@@ -229,7 +229,7 @@ fn compare(what: &str, step: &Value, answered: Result<(&Value, &[String]), &Stat
             );
             let said: Vec<String> = warnings
                 .iter()
-                .map(|warning| format!("299 - {}", crate::error::go_quote(warning)))
+                .map(|warning| format!("299 - {}", encoding::go::go_quote(warning)))
                 .collect();
             assert_eq!(
                 json!(said),
@@ -290,7 +290,7 @@ fn owners(object: &Value) -> Vec<String> {
             if entry.get("time").is_some() {
                 entry["time"] = json!("a time");
             }
-            crate::error::go_json(&entry)
+            encoding::go::go_json(&entry)
         })
         .collect();
     texts.sort();

@@ -8,12 +8,14 @@
 mod tests;
 
 use super::go_value;
-use crate::error::{FieldError, StatusError, go_quote};
-use crate::schema::decode::{Converted, FieldValidation, convert_as_unstructured, strict_error};
-use crate::schema::walk::name_of;
-use crate::schema::{Field, Schema, Shape, Type, json};
+use encoding::go::go_quote;
+use encoding::json;
+use schema::decode::{Converted, FieldValidation, convert_as_unstructured, strict_error};
+use schema::walk::name_of;
+use schema::{Field, Schema, Shape, Type};
 use serde_json::{Map, Value};
 use std::collections::{BTreeSet, HashMap, HashSet};
+use types::error::{FieldError, StatusError};
 
 type Object = Map<String, Value>;
 

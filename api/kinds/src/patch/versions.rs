@@ -5,11 +5,11 @@
 use super::fields::Set;
 use super::typed::Node;
 use super::typed::compare::{Comparison, compare};
-use crate::error::StatusError;
 use crate::kind::Kind;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use types::error::StatusError;
 
 #[cfg(test)]
 mod tests;

@@ -1,13 +1,6 @@
-//! Role-based access control, as in Kubernetes: the compiled policy, the comparison of rules, and the default roles.
+//! The names of RBAC's resources, and the default roles and bindings.
 
-pub mod coverage;
 pub mod defaults;
-mod policy;
-pub mod reconcile;
-#[cfg(test)]
-mod tests;
-
-pub use policy::{Policy, aggregate, role_key, role_not_found};
 
 pub const GROUP: &str = "rbac.authorization.k8s.io";
 pub const CLUSTER_ROLES: &str = "rbac.authorization.k8s.io/clusterroles";

@@ -16,12 +16,6 @@ pub struct Cases {
     base: Value,
 }
 
-/// A pod template with the label `app: a`.
-pub fn template(restart_policy: &str) -> Value {
-    let containers = json!([{"name": "c", "image": "i:1"}]);
-    json!({"metadata": {"labels": {"app": "a"}}, "spec": {"restartPolicy": restart_policy, "containers": containers}})
-}
-
 pub fn patched(object: &Value, patch: &str) -> Value {
     let mut object = object.clone();
     json_patch::merge(&mut object, &serde_json::from_str(patch).unwrap());

@@ -1,8 +1,8 @@
 //! What validation collects, and the small checks that many fields share. Texts are Kubernetes' own, since clients show
 //! and match them. A check never stops at the first finding: a person wants all of them at once.
 
-use crate::error::FieldError;
 use serde_json::Value;
+use types::error::FieldError;
 
 /// The findings of one validation, in the order in which they were made.
 #[derive(Default)]

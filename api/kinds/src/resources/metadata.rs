@@ -2,9 +2,9 @@
 //! Stamps (uid, resourceVersion, the times) are apply's: here they are only taken off, carried over and compared.
 
 use super::checks::{Findings, IMMUTABLE, NOT_NEGATIVE};
-use crate::error::FieldError;
 use crate::kind::{Context, Kind, NameRule};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, items, object_at, take_from, text};
 use types::names;
 

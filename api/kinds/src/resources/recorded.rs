@@ -3,15 +3,15 @@
 
 use super::{rows, strategy};
 use crate::catalog::Catalog;
-use crate::error::{FieldError, StatusError};
 use crate::kind::{Claim, Context, Kind, Want};
 use crate::patch::{PatchType, patch};
-use crate::schema::decode::FieldValidation;
-use crate::schema::{SchemaSet, decode, defaults};
 use crate::table::{IncludeObject, single_metadata, table};
+use schema::decode::FieldValidation;
+use schema::{SchemaSet, decode, defaults};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use types::error::{FieldError, StatusError};
 
 /// What a test's request knows.
 pub fn context() -> Context {
@@ -375,7 +375,7 @@ fn sorted_causes(status: &Value) -> Value {
 
 /// What the server's admission adds to a new object.
 fn admit(kind: &Kind, object: &mut Value) {
-    crate::admission::storage_protection::protect(&kind.resource(), object);
+    crate::in_use_protection::protect(&kind.resource(), object);
     if kind.kind == "CertificateSigningRequest" {
         object["spec"]["username"] = json!("ann");
         object["spec"]["groups"] = json!(["system:masters", "system:authenticated"]);

@@ -5,21 +5,12 @@
 use super::recorded::context;
 use super::strategy;
 use crate::kind::{Checked, Kind, KindRow};
-use crate::schema::{decode, defaults};
+use crate::testing::patched;
+use schema::{decode, defaults};
 use serde_json::{Value, json};
 use types::json::{items, text};
 
 pub type Rows<'a> = &'a [(&'a str, &'a [&'a str])];
-
-pub fn yaml(source: &str) -> Value {
-    serde_saphyr::from_str(source).unwrap_or_else(|error| panic!("{source}: {error}"))
-}
-
-pub fn patched(object: &Value, patch: &str) -> Value {
-    let mut object = object.clone();
-    json_patch::merge(&mut object, &yaml(patch));
-    object
-}
 
 #[derive(Clone)]
 pub struct Sample {

@@ -1,10 +1,11 @@
 //! The scale subresource of any kind: over the paths of its CustomResourceDefinition, or over a built-in workload's fields.
 
 use super::apps::scale as workload;
-use crate::error::{FieldError, StatusError, go_json};
 use crate::kind::{Checked, Kind};
-use crate::schema::ScalePaths;
+use encoding::go::go_json;
+use schema::ScalePaths;
 use serde_json::{Value, json};
+use types::error::{FieldError, StatusError};
 use types::json::{object_at, set_unless_zero};
 
 pub use workload::validate;

@@ -3,9 +3,9 @@
 //! Nothing here stores, authorizes or looks at another object: that is the server's.
 
 use super::metadata;
-use crate::error::{FieldError, StatusError};
 use crate::kind::{Checked, Context, Kind};
 use serde_json::{Value, json};
+use types::error::{FieldError, StatusError};
 use types::json::{object_at, take_from};
 
 pub use crate::kind::{keep_all_but, keep_all_but_status};

@@ -3,10 +3,10 @@
 //! Cells must be like those of Kubernetes' own printers to the letter: scripts cut them with awk.
 
 use crate::age::since;
-use crate::error::StatusError;
 use crate::kind::Kind;
 use serde_json::{Map, Value, json};
 use std::borrow::Borrow;
+use types::error::StatusError;
 use types::json::{entries, items};
 use types::selector::LabelSelector;
 
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn rows_carry_as_much_of_the_object_as_asked() {
-        let kind = &crate::kind::example::builtin("configmaps");
+        let kind = &crate::testing::example::builtin("configmaps");
         let object = json!({"metadata": {"name": "a", "resourceVersion": "7"}, "data": {"k": "v"}});
         let rows = [
             ("None", Value::Null),

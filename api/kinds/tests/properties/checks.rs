@@ -1,16 +1,16 @@
 //! What must hold for any input of each decoder. Each check panics on a violation. The fuzz targets in `fuzz/` call them too.
 
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use kinds::patch::apply::Apply;
 use kinds::patch::{self, PatchType};
-use kinds::schema::decode::{self, Body, FieldValidation, convert};
-use kinds::schema::protobuf::{self, Encoder};
-use kinds::schema::{Schema, SchemaSet};
 use kinds::selector::FieldSelector;
+use schema::decode::{self, Body, FieldValidation, convert};
+use schema::protobuf::{self, Encoder};
+use schema::{Schema, SchemaSet};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
+use types::error::StatusError;
 use types::selector::LabelSelector;
 
 pub static POD: LazyLock<Kind> = LazyLock::new(|| kinds::resources::core::pod::KIND.to_kind());
@@ -24,10 +24,10 @@ pub static KINDS: LazyLock<Vec<&Schema>> = LazyLock::new(|| {
 /// The parser accepts what serde_json accepts, within its own limits, and reads its own output back.
 pub fn json(input: &[u8]) {
     let is_valid = serde_json::from_str::<&RawValue>(&String::from_utf8_lossy(input)).is_ok();
-    match kinds::schema::json::parse(input) {
+    match encoding::json::parse(input) {
         Ok(parsed) => {
             assert!(is_valid, "accepted malformed JSON");
-            let again = kinds::schema::json::parse(parsed.value.to_string().as_bytes());
+            let again = encoding::json::parse(parsed.value.to_string().as_bytes());
             assert_eq!(again.map(|again| again.value), Ok(parsed.value));
         }
         Err(error) => {
@@ -43,12 +43,12 @@ pub fn json(input: &[u8]) {
 
 /// Whatever is read can be written and read again.
 pub fn yaml(input: &[u8]) {
-    if let Ok((value, _)) = kinds::schema::yaml::parse(input) {
-        let text = kinds::schema::yaml::to_string(&value);
-        match kinds::schema::yaml::parse(text.as_bytes()) {
+    if let Ok((value, _)) = encoding::yaml::parse(input) {
+        let text = encoding::yaml::to_string(&value);
+        match encoding::yaml::parse(text.as_bytes()) {
             // JSON may be nested deeper than other YAML.
             Err(error) if error.contains("exceeded max depth") => {
-                assert!(kinds::schema::json::parse(input).is_ok())
+                assert!(encoding::json::parse(input).is_ok())
             }
             again => assert_eq!(again, Ok((value, Vec::new())), "{text}"),
         }

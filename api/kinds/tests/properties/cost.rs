@@ -7,8 +7,8 @@ use kinds::kind::Context;
 use kinds::patch::apply::{Apply, apply};
 use kinds::patch::{PatchType, managed, patch};
 use kinds::resources::strategy;
-use kinds::schema::decode::{Body, FieldValidation, decode};
-use kinds::schema::defaults;
+use schema::decode::{Body, FieldValidation, decode};
+use schema::defaults;
 use serde_json::{Value, json};
 
 const SMALL: usize = 250;

@@ -2,12 +2,13 @@
 
 use crate::checks::{self, KINDS, POD};
 use crate::generate::{Generator, damaged, soup};
+use encoding::yaml;
 use kinds::patch::PatchType;
-use kinds::schema::decode::convert;
-use kinds::schema::protobuf::{self, Encoder};
-use kinds::schema::{SchemaSet, yaml};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use schema::SchemaSet;
+use schema::decode::convert;
+use schema::protobuf::{self, Encoder};
 use serde_json::{Value, json};
 
 const CASES: u32 = 1_000;

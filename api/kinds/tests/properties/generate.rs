@@ -1,8 +1,8 @@
 //! Generates values of a schema, and damages inputs.
 
-use kinds::schema::{Schema, SchemaSet, Shape, Type};
 use proptest::prelude::*;
 use proptest::sample::Index;
+use schema::{Schema, SchemaSet, Shape, Type};
 use serde_json::{Map, Value, json};
 
 /// The first two come most often, so that list keys collide.

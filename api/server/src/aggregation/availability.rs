@@ -1,9 +1,9 @@
 //! Checks each APIService. Every server does so, because it needs the discovery documents; the leader writes the condition `Available`.
 
-use crate::bootstrap;
 use apiserver::Api;
 use apiserver::aggregator::{API_SERVICES, ApiService, ServiceReference};
 use apiserver::registry::{Plan, Registry};
+use apiserver::server_write;
 use apiserver::service_endpoints::{endpoint_slices, ready_endpoints, service_port};
 use eventstore::{Intent, Key, View};
 use replica::Replica;
@@ -168,7 +168,7 @@ async fn write(registry: &Registry, name: &str, condition: &Condition) {
         };
         Ok(Plan::new(intent, writes))
     };
-    if let Err(error) = bootstrap::write(registry, &mut planner).await {
+    if let Err(error) = server_write::objects(registry, &mut planner).await {
         tracing::debug!(%error, name, "failed to update an APIService's status; retrying");
     }
 }

@@ -4,11 +4,11 @@
 //! key, and a server's certificate stops working when its CA leaves the ConfigMap.
 
 use crate::config::Config;
-use crate::https::{self, ClientIdentity};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose,
 };
+use security::https::{self, ClientIdentity};
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;

@@ -6,7 +6,6 @@ mod credentials;
 mod trust;
 
 use crate::config::Config;
-use crate::https::{self, Connection, Route};
 use apiserver::Api;
 use apiserver::aggregator::{ServiceConnector, ServiceReference};
 use apiserver::node_streams::NodeStreams;
@@ -14,6 +13,7 @@ use async_trait::async_trait;
 use credentials::Credentials;
 use kinds::kind::WebhookAddress;
 use replica::Replica;
+use security::https::{self, Connection, Route};
 use std::sync::Arc;
 use tokio::task::AbortHandle;
 

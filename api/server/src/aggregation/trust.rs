@@ -4,11 +4,12 @@
 
 use super::credentials::Credentials;
 use crate::config::Config;
-use crate::{bootstrap, https, tls};
 use apiserver::registry::{Plan, Registry};
+use apiserver::server_write;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use eventstore::{Intent, Key, View};
+use security::{https, tls};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +72,7 @@ pub(super) async fn run(registry: Registry, config: Config, credentials: Arc<Cre
                 Ok(Plan::new(intent, Vec::from_iter(write.transpose()?)))
             };
             if write(&replica.view()).is_some()
-                && let Err(error) = bootstrap::write(&registry, &mut planner).await
+                && let Err(error) = server_write::objects(&registry, &mut planner).await
             {
                 tracing::debug!(%error, "failed to update {NAMESPACE}/{NAME}; retrying");
             }

@@ -6,10 +6,10 @@ mod addresses;
 mod legacy;
 mod slices;
 
-use crate::bootstrap;
 use crate::config::Config;
 use addresses::Resolver;
 use apiserver::registry::{Plan, Registry};
+use apiserver::server_write;
 use eventstore::{Intent, Key, View};
 use raft::MemberProgress;
 use replica::Replica;
@@ -39,7 +39,7 @@ pub async fn run(registry: Registry, config: Config) {
             };
             Ok(Plan::new(intent, writes.collect::<Result<_, _>>()?))
         };
-        if let Err(error) = bootstrap::write(&registry, &mut planner).await {
+        if let Err(error) = server_write::objects(&registry, &mut planner).await {
             tracing::debug!(%error, "failed to update the endpoints of default/kubernetes; retrying");
         }
     }

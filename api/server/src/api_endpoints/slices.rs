@@ -91,13 +91,14 @@ fn updated(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use admission::Random;
+    use admission::plugins::Chain;
+    use admission::write::{Environment, Origin, Overlay, Transaction, Write};
     use eventstore::{
         Actor, Cause, Command, Entry, Outcome, Position, Proposal, ProposalId, Salt, State, Time,
     };
     use eventstore::{Body, Change, Intent, Mutation};
-    use kinds::admission::{Chain, Random};
     use kinds::catalog::Catalog;
-    use kinds::write::{Environment, Origin, Overlay, Transaction, Write};
     use replica::Draft;
     use uuid::Uuid;
 

@@ -2,17 +2,18 @@
 //! except that the default ServiceCIDR gains a second IP family when the servers do.
 
 use crate::config::Config;
+use admission::write::Write;
 use apiserver::registry::{Plan, Registry, WriteError};
+use apiserver::server_write;
 use eventstore::{Intent, Key, View};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::resources::apiregistration;
 use kinds::resources::flowcontrol;
 use kinds::resources::networking::servicecidr;
 use kinds::resources::scheduling::configuration;
 use kinds::resources::scheduling::priorityclass::{SYSTEM_CLASSES, SystemClass};
-use kinds::write::Write;
 use serde_json::{Value, json};
+use types::error::StatusError;
 use types::json::{items, text};
 use types::write::Operation;
 
@@ -35,7 +36,7 @@ pub(super) async fn ensure(registry: &Registry, config: &Config) -> Result<(), W
             .filter(|create| view.get(&create.key).is_none());
         Ok(Plan::new(Intent::Create, missing.cloned().collect()))
     };
-    super::write(registry, &mut planner).await?;
+    server_write::objects(registry, &mut planner).await?;
     extend_service_cidr(registry, &config.service_cidr).await
 }
 
@@ -53,7 +54,7 @@ async fn extend_service_cidr(registry: &Registry, ranges: &str) -> Result<(), Wr
         }
         Ok(Plan::new(Intent::Update, writes))
     };
-    super::write(registry, &mut planner).await
+    server_write::objects(registry, &mut planner).await
 }
 
 fn create(object: Value) -> Result<Write, StatusError> {

@@ -1,10 +1,11 @@
 //! Writes the default roles and bindings, and adds to the stored ones what they lack. As in Kubernetes, a server does so once after its
 //! start: when it first leads.
 
+use admission::rbac::reconcile::{Repair, repair};
 use apiserver::registry::{Plan, Registry, WriteError};
+use apiserver::server_write;
 use eventstore::{Intent, View};
 use kinds::rbac::defaults;
-use kinds::rbac::reconcile::{Repair, repair};
 use types::deletion::DeleteOptions;
 use types::write::Operation;
 
@@ -34,11 +35,11 @@ pub(super) async fn reconcile(registry: &Registry, scope: Scope) -> Result<(), W
         };
         Ok(Plan::new(intent, operations.collect::<Result<_, _>>()?))
     };
-    super::write(registry, &mut planner).await?;
+    server_write::objects(registry, &mut planner).await?;
     // Creates the bindings that the first pass has deleted.
     let view = registry.replica().view();
     match objects.iter().all(|(key, _)| view.get(key).is_some()) {
         true => Ok(()),
-        false => super::write(registry, &mut planner).await,
+        false => server_write::objects(registry, &mut planner).await,
     }
 }

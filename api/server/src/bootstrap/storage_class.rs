@@ -3,6 +3,7 @@
 //! The same event marks the namespace `kube-system`. A mark on a visible object also survives a restore into a new cluster.
 
 use apiserver::registry::{Plan, Registry, WriteError};
+use apiserver::server_write;
 use eventstore::{Intent, Key, View};
 use kinds::resources::storage::storageclass;
 use serde_json::{Value, json};
@@ -20,7 +21,7 @@ pub(super) async fn ensure(registry: &Registry) -> Result<(), WriteError> {
         let writes = writes.map(|(key, operation)| registry.resolve(key, operation));
         Ok(Plan::new(Intent::Create, writes.collect::<Result<_, _>>()?))
     };
-    super::write(registry, &mut planner).await
+    server_write::objects(registry, &mut planner).await
 }
 
 fn operations(view: &View) -> Vec<(Key, Operation)> {

@@ -2,12 +2,12 @@
 
 use apiserver::aggregator::{Aggregator, ApiService};
 use futures::StreamExt;
-use kinds::access::User;
 use reconcilers::autoscaler::{Answers, Query};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+use types::access::User;
 use url::Url;
 
 const MAX_IN_FLIGHT: usize = 16;

@@ -5,10 +5,10 @@
 //! those answers, so that it is charged to the quotas as they are then.
 
 use super::decision::{Admitted, AdmittedDraft, Answered, Decision, Source};
+use admission::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction};
 use apiserver::registry::{Answers, Registry, WEBHOOKS_TIMEOUT, Webhooks};
 use eventstore::{Actor, Expectation, Expected, Key, Time};
 use futures::FutureExt;
-use kinds::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction};
 use reconcilers::{Draft, Reconcilers, Refusal, Verb, World};
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;

@@ -13,13 +13,13 @@ mod term;
 
 pub use broken::BrokenDecisions;
 
-use crate::agents::Hub;
-use crate::authority::Trust;
 use apiserver::Api;
 use eventstore::Event;
 use eventstore_disk::Events;
+use nodes::Hub;
 use propose::Proposer;
 use reconcilers::{Config, Reconcilers, ServedKind, World, all_indexes};
+use security::authority::Trust;
 use std::sync::Arc;
 use std::time::Duration;
 use term::{Shared, Term};

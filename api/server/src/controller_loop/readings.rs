@@ -2,12 +2,12 @@
 //! `reconcilers::autoscaler` finds worth storing. It runs beside the rounds, and not at all in a cluster without autoscalers.
 
 use super::adapter_metrics;
-use crate::agents::Hub;
 use agent_protocol::proto;
 use apiserver::Api;
 use apiserver::node_streams::UsageQuery;
 use eventstore::{Actor, Cause, Time};
 use futures::StreamExt;
+use nodes::Hub;
 use reconcilers::autoscaler::{self, ContainerUsage, PodUsage, ReadingWrite, Usage};
 use reconcilers::{ServedKind, World, resource};
 use replica::{Draft, Replica};

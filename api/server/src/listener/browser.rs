@@ -3,13 +3,13 @@
 //! The console sends its token in a header, which another site cannot do. But a browser adds a client certificate, or the cookie of a
 //! proxy in front of the server, to any site's requests. Those requests are refused here.
 
-use crate::console::Pages;
+use apiserver::console::Pages;
 use apiserver::request::Caller;
 use apiserver::response::Body;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
-use kinds::error::StatusError;
+use types::error::StatusError;
 
 /// The bodies that a page may post to another origin without that origin's consent, apart from one without a type.
 const FORM_TYPES: [&str; 3] = [

@@ -21,12 +21,12 @@ pub(crate) use drain::Drain;
 pub use limits::Limits;
 pub(crate) use route::Services;
 
-use crate::authority::Issued;
-use crate::tls::Acceptor;
 use allowance::Allowance;
 use apiserver::request::ClientCertificate;
 use connection::Client;
 use peer::Peer;
+use security::authority::Issued;
+use security::tls::Acceptor;
 use slots::{Pool, Slotted};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

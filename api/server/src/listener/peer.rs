@@ -3,12 +3,12 @@
 //! Raft authorizes a peer by name. When a removed server's name is given to a new one, the old certificate is known by its key
 //! and gets a name that is no member's.
 
-use crate::authority::SERVERS_GROUP;
 use apiserver::request::ClientCertificate;
 use eventstore::Digest;
 use replica::Replica;
 use replica::membership::replaced::is_replaced;
 use seams::PeerIdentity;
+use security::authority::SERVERS_GROUP;
 use std::time::Duration;
 use x509_parser::prelude::{FromDer, X509Certificate};
 

@@ -8,10 +8,10 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
-use kinds::error::StatusError;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio_rustls::server::TlsStream;
+use types::error::StatusError;
 
 const LIFETIME: Duration = Duration::from_secs(5);
 const STREAMS_MAX: u32 = 32;

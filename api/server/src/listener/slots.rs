@@ -3,7 +3,7 @@
 //! A full pool evicts the oldest connection of the holder that has the most. Refusing the newcomer instead would let one
 //! client lock out all others of its class.
 
-use crate::revocation::Registration;
+use security::revocation::Registration;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,10 +1,10 @@
 //! Why a call of the log failed, as gRPC's codes. One place, as `http::errors` is for the API.
 
 use eventstore::{Expected, Rejection};
-use kinds::error::StatusError;
 use replica::{AUDIT_ID, ProposeError, Unavailable};
 use tonic::Status;
 use tonic::metadata::MetadataValue;
+use types::error::StatusError;
 use uuid::Uuid;
 
 pub(super) fn no_such_key(key: &str) -> Status {

@@ -1,18 +1,19 @@
 //! `POST /reckon/v1/certificates`: an administrator has a user's key signed. The log records who asked for which user and groups.
 
-use super::{Settings, body, forbidden, servers, write};
-use crate::authority::{Authority, Issued, NODE_USER_PREFIX, NODES_GROUP, Now, SERVERS_GROUP};
+use super::{Settings, body, forbidden, servers};
 use apiserver::filters::authorization;
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
+use apiserver::server_write;
 use eventstore::{Digest, Intent, Key, Time, View};
-use kinds::access::Access;
-use kinds::error::StatusError;
 use replica::Draft;
 use replica::membership::stored;
+use security::authority::{Authority, Issued, NODE_USER_PREFIX, NODES_GROUP, Now, SERVERS_GROUP};
 use serde::Deserialize;
 use serde_json::json;
 use std::sync::Arc;
+use types::access::Access;
+use types::error::StatusError;
 
 /// Hidden from the API. One object for each user; its history lists the certificates.
 const RESOURCE: &str = "~user-certificates";
@@ -54,7 +55,7 @@ pub(super) async fn create(
         "user": user, "groups": groups, "expires": expires, "key": signed.key.to_string(), "serial": serial,
     });
     let key = Key::new(RESOURCE, "", Digest::of(&[user.as_bytes()]).to_string());
-    write::objects(call.replica(), &mut call.request(), call.deadline, |view| {
+    server_write::hidden(call.replica(), &mut call.request(), call.deadline, |view| {
         let expectations = vec![stored::unchanged(view, key.clone())];
         let changes = vec![stored::put(key.clone(), "UserCertificate", &record)];
         Ok(Some(Draft::objects(Intent::Create, expectations, changes)))

@@ -10,24 +10,24 @@ mod settings;
 mod tokens;
 pub(crate) mod write;
 
-use crate::authority;
 use apiserver::Routes;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use eventstore::{Intent, View};
 use futures::future::BoxFuture;
 use history::audit;
-use kinds::error::StatusError;
 use raft::ReplicationStatus;
 use replica::membership::reconcile;
 use replica::membership::record::{self, Invitation, Lead, Record, Wanted};
 use replica::{Replica, log_version};
 use seams::Peer;
+use security::authority;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{sleep, timeout_at};
+use types::error::StatusError;
 
 pub(crate) use settings::Settings;
 

@@ -2,17 +2,18 @@
 //!
 //! A revocation that would leave no majority is refused. One that locks out its author or the administrator's kubeconfig must be forced.
 
-use super::{Settings, body, conflict, join, write};
-use crate::authority::{NODE_USER_PREFIX, issued};
-use crate::peer_certificates::{self, Answer, Member};
-use crate::revocation::{Revocation, RevocationList, Target};
+use super::{Settings, body, conflict, join};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
+use apiserver::server_write;
 use eventstore::{Command, Time, View};
-use kinds::error::StatusError;
 use replica::membership::{record, stored};
+use security::authority::{NODE_USER_PREFIX, issued};
+use security::peer_certificates::{self, Answer, Member};
+use security::revocation::{Revocation, RevocationList, Target};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 /// The user of `admin.kubeconfig`.
 const ADMINISTRATOR: &str = "admin";
@@ -49,7 +50,7 @@ pub(super) async fn create(
     let by = call.user.impersonator.as_ref().unwrap_or(&call.user.name);
     let members = peer_certificates::ask_all(replica, &settings.trust).await;
     let mut answer = Value::Null;
-    write::objects(replica, &mut call.request(), call.deadline, |view| {
+    server_write::hidden(replica, &mut call.request(), call.deadline, |view| {
         let list = RevocationList::of(view);
         let mut revocation = Revocation {
             target: target.clone(),
@@ -208,7 +209,7 @@ fn warnings(servers: &[String], members: &[Member]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer_certificates::Report;
+    use security::peer_certificates::Report;
 
     #[test]
     fn a_majority_of_working_voters_must_remain() {

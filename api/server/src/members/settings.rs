@@ -1,8 +1,8 @@
 //! The parts of a server that the routes for members, joins and certificates need.
 
-use crate::authority::CurrentTrust;
-use crate::revocation::Connections;
 use apiserver::secrets::KeyFile;
+use security::authority::CurrentTrust;
+use security::revocation::Connections;
 
 pub(crate) struct Settings {
     pub trust: CurrentTrust,

@@ -3,16 +3,17 @@
 //! A token is `ID.SECRET.PIN`. The id starts with the role, and the pin is a digest of the authority's public key. The log holds only a
 //! digest of the secret, so every server can check a token and no backup reveals one.
 
-use super::{Settings, body, certificates, conflict, forbidden, hex, servers, write};
-use crate::authority;
+use super::{Settings, body, certificates, conflict, forbidden, hex, servers};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
+use apiserver::server_write;
 use eventstore::{Digest, Intent, Key, Time, View};
-use kinds::error::StatusError;
 use replica::membership::stored;
 use replica::{Draft, Replica};
+use security::authority;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 /// Hidden from the API.
 const RESOURCE: &str = "~tokens";
@@ -140,7 +141,7 @@ pub(super) async fn create(
         expires_ms: expiry_ms(replica, ttl_seconds)?,
         created_by: call.user.name.clone(),
     };
-    write::objects(replica, &mut call.request(), call.deadline, |view| {
+    server_write::hidden(replica, &mut call.request(), call.deadline, |view| {
         let now_ms = replica.now().ms();
         let (expired, valid): (Vec<_>, Vec<_>) =
             all(view).partition(|token| token.expires_ms < now_ms);
@@ -176,7 +177,7 @@ pub(super) async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
 }
 
 pub(super) async fn delete(call: &RequestContext, id: &str) -> Result<Reply, StatusError> {
-    write::objects(call.replica(), &mut call.request(), call.deadline, |view| {
+    server_write::hidden(call.replica(), &mut call.request(), call.deadline, |view| {
         if !all(view).any(|token| token.id == id) {
             let message = format!("there is no token {id}: see 'reckon token list'");
             return Err(StatusError::new(404, "NotFound", message, Value::Null));

@@ -1,28 +1,11 @@
-//! Writes member records and other hidden objects for a request, and reports failures as a `Status`.
+//! Writes member records for a request, and reports failures as a `Status`.
 
-use apiserver::response::{propose_error, unavailable};
+use apiserver::server_write;
 use eventstore::{Intent, View};
-use kinds::error::StatusError;
 use replica::membership::record::{self, Record};
-use replica::membership::stored::{self, WriteError};
-use replica::{Draft, Replica, Request};
+use replica::{Replica, Request};
 use tokio::time::Instant;
-
-/// Proposes what `plan` makes of a linearizable view, and plans again after a conflict. `None` writes nothing.
-pub(crate) async fn objects(
-    replica: &Replica,
-    request: &mut Request,
-    deadline: Instant,
-    plan: impl FnMut(&View) -> Result<Option<Draft>, StatusError>,
-) -> Result<(), StatusError> {
-    let written = stored::write(replica, request, deadline, plan).await;
-    written.map(drop).map_err(|error| match error {
-        WriteError::Plan(error) => error,
-        WriteError::Read(error) => unavailable(&error),
-        WriteError::Propose(error) => propose_error(error),
-        WriteError::Contended => StatusError::too_many_requests(error.to_string(), 1),
-    })
-}
+use types::error::StatusError;
 
 /// The same for one member's record.
 pub(super) async fn member(
@@ -44,7 +27,7 @@ pub(super) async fn member_among(
     others: &[u64],
     mut plan: impl FnMut(&View) -> Result<Option<Record>, StatusError>,
 ) -> Result<(), StatusError> {
-    objects(replica, request, deadline, |view| {
+    server_write::hidden(replica, request, deadline, |view| {
         Ok(plan(view)?.map(|record| record::draft(view, intent.clone(), &record, others)))
     })
     .await

@@ -2,7 +2,6 @@
 
 mod pool;
 
-use crate::https::{self, Route, Sender, Via};
 use apiserver::node_streams::NodeStreams;
 use apiserver::registry::WebhookClient;
 use async_trait::async_trait;
@@ -13,6 +12,7 @@ use hyper::body::Incoming;
 use kinds::kind::{ClientConfig, WebhookAddress};
 use pool::{Peer, Pool};
 use replica::Replica;
+use security::https::{self, Route, Sender, Via};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! The connections to webhooks that no call is using.
 
-use crate::https::Sender;
+use security::https::Sender;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -8,7 +8,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair,
 };
-use server::authority::{NODES_GROUP, SERVED_NAMES, SERVERS_GROUP};
+use security::authority::{NODES_GROUP, SERVED_NAMES, SERVERS_GROUP};
 
 use super::host::{Daemon, Site};
 use crate::cluster::{run, said_by};

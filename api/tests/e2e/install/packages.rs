@@ -10,7 +10,7 @@ use crate::{image, wait};
 
 /// Builds the packages of the program under test, and returns the one whose name ends so.
 fn build(site: &Site, suffix: &str) -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/build");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/build");
     let mut build = Command::new(script);
     let built = stdout(run(build.arg(&site.program).arg(site.path("out")), ""));
     built
@@ -62,8 +62,8 @@ fn check_files(site: &Site, prefix: &str) -> PathBuf {
 fn runs_a_pod(site: &Site) {
     let reference = image::reference("1");
     fs::create_dir_all(site.path("reckon-data/images")).unwrap();
-    let web = agent::images::busybox_image(&reference, "1").unwrap();
-    agent::images::build_archive(&web, &site.path("reckon-data/images/web.tar")).unwrap();
+    let web = agent::runtime::images::busybox_image(&reference, "1").unwrap();
+    agent::runtime::images::build_archive(&web, &site.path("reckon-data/images/web.tar")).unwrap();
     let up = site.start("up", "up");
     up.wait_for_line(&["ready:"]);
     let admin = "--kubeconfig reckon-data/admin.kubeconfig";

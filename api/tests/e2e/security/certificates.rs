@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use nix::sys::signal::Signal;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use security::authority::renewal::is_issued_by;
+use security::authority::{Issued, SERVED_NAMES};
 use serde_json::json;
-use server::authority::renewal::is_issued_by;
-use server::authority::{Issued, SERVED_NAMES};
 
 use crate::cluster::said_by;
 use crate::install::host::{Daemon, Site, admin_of, stdout};

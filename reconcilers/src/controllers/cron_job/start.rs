@@ -6,11 +6,11 @@ use super::timetable::{Timetable, rfc1123};
 use crate::runtime::change::{absent, active_namespace, controller_reference, create};
 use crate::runtime::{Decision, Waiting};
 use crate::world::resource;
+use encoding::go::go_quote;
 use eventstore::{Digest, Intent, Key, Time};
 use serde_json::json;
 use types::cron::Schedule;
 use types::events::Severity;
-use types::json::go_quote;
 
 /// With more missed times than this, the CronJob gets a warning.
 const MAX_MISSED: usize = 100;

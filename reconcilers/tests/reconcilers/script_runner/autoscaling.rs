@@ -95,7 +95,7 @@ pub fn run(bed: &mut Bed, words: &[&str], out: &mut String) {
 fn read(bed: &mut Bed, usage: &Usage, answers: &Answers, out: &mut String) {
     for write in autoscaler::collect(&bed.world, &bed.config.kinds, usage, answers, bed.now) {
         let view = bed.state.view();
-        let overlay = kinds::write::Overlay::new(view.clone());
+        let overlay = admission::write::Overlay::new(view.clone());
         assert!(write.expectations.iter().all(|one| overlay.satisfies(one)));
         writeln!(out, "{}", crate::testbed::describe(&write.intent)).unwrap();
         bed.objects(vec![write.change]);

@@ -12,8 +12,9 @@
 //! | `nodes taints` | the nodes that are not ready or have taints |
 
 use crate::testbed::{Bed, node};
+use admission::plugins::Chain;
+use admission::{Attributes, Effects, Overlay, Plugin, Verb};
 use eventstore::{Key, Time};
-use kinds::admission::{Attributes, Chain, Effects, Overlay, Plugin, Verb};
 use kinds::kind::Checked;
 use reconcilers::resource::{LEASES, NODES};
 use serde_json::{Value, json};

@@ -1,9 +1,10 @@
 //! Admits a draft with the real write path, as the server's controller loop does.
 
+use admission::Random;
+use admission::plugins::Chain;
+use admission::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction, Write};
 use eventstore::{Actor, Key, Time, View};
-use kinds::admission::{Chain, Random};
 use kinds::catalog::{Catalog, Definitions};
-use kinds::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction, Write};
 use reconcilers::{Draft, Refusal, Verb};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -8,7 +8,7 @@ use super::start::Failure;
 use crate::env;
 use crate::runtime::isolation::Isolation;
 use crate::runtime::{Image, configs, unsupported};
-use crate::volumes;
+use crate::storage::volumes;
 
 impl ActionRunner {
     /// Pulls and mounts the image volumes that the container mounts. A failed pull is reported like that of its own image.

@@ -5,9 +5,9 @@ use types::pod::Container;
 
 use super::ActionRunner;
 use super::start::Failure;
-use crate::images::credentials::Keyring;
-use crate::objects::{Missing, Source};
+use crate::runtime::images::credentials::Keyring;
 use crate::runtime::{Image, RuntimeError};
+use crate::session::objects::{Missing, Source};
 
 impl ActionRunner {
     /// The image, pulled if its policy asks for it.

@@ -1,9 +1,9 @@
 //! A pod's devices and CSI volumes: obtained before its other volumes, and released after them.
 
 use super::{ActionRunner, Outcome};
-use crate::csi::PodContext;
-use crate::devices::AllocationError;
 use crate::pods::plan::Failure;
+use crate::resources::devices::AllocationError;
+use crate::storage::csi::PodContext;
 
 impl ActionRunner {
     /// None if the pod has all that it needs.

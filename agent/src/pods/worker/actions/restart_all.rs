@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use super::{ActionRunner, Outcome};
-use crate::volumes::PodDirs;
+use crate::storage::volumes::PodDirs;
 
 /// In the pod's directory, with one id a line.
 const FILE: &str = "superseded-containers";

@@ -4,13 +4,13 @@ mod review;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use kinds::access::{Access, Decision, User};
-use kinds::cel::authorization::Condition;
+use cel::authorization::Condition;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
+use types::access::{Access, Decision, User};
 
 const MAX_CACHED: usize = 8_192;
 /// A client chooses most of a question's content, so a longer one is not cached.
@@ -110,7 +110,7 @@ impl Webhook {
         }
         match errors.is_empty() {
             true => Ok(true),
-            false => Err(kinds::rbac::aggregate(&errors)),
+            false => Err(admission::rbac::aggregate(&errors)),
         }
     }
 

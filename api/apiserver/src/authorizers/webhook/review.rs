@@ -1,9 +1,9 @@
 //! The SubjectAccessReview that a webhook is sent, and its answer.
 
 use super::Answer;
-use kinds::access::{Access, Decision, User};
 use kinds::selector::FieldSelector;
 use serde_json::{Value, json};
+use types::access::{Access, Decision, User};
 use types::json::{ensure_map, text};
 use types::selector::{LabelSelector, Operator};
 

@@ -1,8 +1,9 @@
 //! The objects of a request and of its response, as JSON without secret values.
 
-use kinds::access::Access;
-use kinds::schema::{SchemaSet, json, protobuf, yaml};
+use encoding::{json, yaml};
+use schema::{SchemaSet, protobuf};
 use serde_json::Value;
+use types::access::Access;
 
 /// A larger body is left out.
 pub(super) const MAX_BODY_BYTES: usize = 1 << 20;

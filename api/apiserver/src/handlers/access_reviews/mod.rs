@@ -6,11 +6,11 @@ use crate::authorizers::Authorizer;
 use crate::errors;
 use crate::filters::authorization;
 use crate::request::{RequestContext, User};
-use kinds::access::{Access, Decision, Rule};
-use kinds::error::{FieldError, StatusError};
-use kinds::node_access::node_name;
-use kinds::rbac::aggregate;
+use admission::node_access::node_name;
+use admission::rbac::aggregate;
 use serde_json::{Value, json};
+use types::access::{Access, Decision, Rule};
+use types::error::{FieldError, StatusError};
 use types::json::{ensure_map, entries, items, text};
 
 const GROUP: &str = "authorization.k8s.io";

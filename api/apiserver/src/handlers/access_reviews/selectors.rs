@@ -1,10 +1,10 @@
 //! The field and label selectors of an access review: their validation, and their text form.
 
-use kinds::error::FieldError;
 use kinds::resources::checks::Findings;
 use kinds::resources::selector::label_selector;
 use kinds::selector::{FieldSelector, FieldTerm};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{items, text};
 use types::selector::LabelSelector;
 

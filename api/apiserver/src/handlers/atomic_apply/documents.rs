@@ -1,10 +1,10 @@
 //! Reads the files of an atomic apply into objects, in the order in which they must be admitted.
 
-use kinds::error::StatusError;
-use kinds::schema::decode::FieldValidation;
-use kinds::schema::yaml;
+use encoding::yaml;
+use schema::decode::FieldValidation;
 use serde::Deserialize;
 use serde_json::Value;
+use types::error::StatusError;
 use types::json::text;
 
 pub(super) const MAX_OBJECTS: usize = 2_000;

@@ -12,10 +12,10 @@ use crate::response::Reply;
 use crate::routes::Routes;
 use eventstore::{Intent, Rejection};
 use futures::future::BoxFuture;
-use kinds::error::StatusError;
 use plan::{Failure, Plan};
 use replica::{ATTEMPTS_MAX, Draft, ProposeError};
 use serde_json::json;
+use types::error::StatusError;
 
 pub(crate) struct AtomicApply;
 

@@ -8,9 +8,9 @@ use agent_protocol::tunnel::splice;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
-use kinds::error::StatusError;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
+use types::error::StatusError;
 
 /// Headers that concern only one connection (RFC 9110, 7.6.1).
 const HOP_BY_HOP: [&str; 8] = [

@@ -10,8 +10,8 @@ use html5gum::{Span, Tokenizer};
 use http::{HeaderName, Response, StatusCode, Uri, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use kinds::error::StatusError;
 use std::io::Read;
+use types::error::StatusError;
 
 /// A larger page, before or after decompression, is passed on unchanged.
 const PAGE_BYTES_MAX: usize = 4 << 20;

@@ -6,7 +6,7 @@ use crate::node_streams::Tunnel;
 use crate::request::RequestContext;
 use agent_protocol::proto::tunnel_request::Target;
 use agent_protocol::proto::{NodeApi, PodPort, TunnelRequest};
-use kinds::error::StatusError;
+use types::error::StatusError;
 
 /// Clients name it to reach the kubelet. An agent does not listen on it.
 const KUBELET_PORT: &str = "10250";

@@ -11,9 +11,9 @@ use crate::service_endpoints::{is_tcp, name_of, number_of, pod_of, ready_endpoin
 use agent_protocol::proto::PodPort;
 use agent_protocol::proto::tunnel_request::Target as To;
 use http::{HeaderName, Method, Request, Response, StatusCode, header};
-use kinds::error::StatusError;
 use kinds::kind::Subresource;
 use serde_json::{Value, json};
+use types::error::StatusError;
 use types::json::{items, text};
 
 /// The slashes of `/api/v1/namespaces/NAMESPACE/pods/NAME/proxy`.

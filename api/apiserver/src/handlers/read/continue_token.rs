@@ -2,9 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kinds::error::StatusError;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use types::error::StatusError;
 
 /// Where the next page starts. Opaque to clients.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use crate::request::Target;
 use crate::request::selection::Selection;
 use crate::response::through;
 use eventstore::Object;
-use kinds::error::StatusError;
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// Objects that are read from the store at once.
 const CHUNK: usize = 1_024;

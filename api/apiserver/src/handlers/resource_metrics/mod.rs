@@ -12,13 +12,13 @@ use crate::request::request_info::ResourcePath;
 use crate::response::Reply;
 use eventstore::{Key, View};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use kinds::selector::FieldSelector;
 use kinds::table;
 use objects::Subject;
 use seams::blocking;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::StatusError;
 use types::selector::LabelSelector;
 
 const GROUP: &str = "metrics.k8s.io";

@@ -6,9 +6,9 @@ use crate::conversion;
 use crate::request::selection::Selection;
 use eventstore::Object;
 use eventstore_disk::Change;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// A watch event: its type and its object.
 pub(super) type Event = (&'static str, Arc<Object>);

@@ -14,7 +14,6 @@ use bytes::{Bytes, BytesMut};
 use eventstore::Object;
 use eventstore_disk::{Change, ReadError, Watch};
 use http_body::Frame;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use replica::Replica;
 use std::io;
@@ -22,6 +21,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
+use types::error::StatusError;
 
 /// Between two bookmarks for those who want them.
 pub(super) const BOOKMARK_EVERY: Duration = Duration::from_secs(60);

@@ -5,12 +5,12 @@ use crate::request::negotiate::{Accept, Encoding, Form, PROTOBUF_WATCH};
 use crate::watch_cache::WatchCache;
 use bytes::{Bytes, BytesMut};
 use eventstore::Object;
-use kinds::error::StatusError;
-use kinds::schema::protobuf::{self, Encoder};
 use kinds::table::{self, IncludeObject};
 use replica::Replica;
+use schema::protobuf::{self, Encoder};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// The most bytes that an event has besides its object.
 pub(super) const AROUND_BYTES: usize = 32;

@@ -7,8 +7,8 @@ pub(super) use metrics::Outcome;
 pub use metrics::WebhookMetrics;
 pub(super) use protocol::Response;
 
+use admission::dynamic::{Matcher, Operation};
 use eventstore::{Object, View};
-use kinds::admission::dynamic::{Matcher, Operation};
 use kinds::kind::{ClientConfig, Kind, WebhookAddress};
 use serde_json::Value;
 use std::sync::Arc;

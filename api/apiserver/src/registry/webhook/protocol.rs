@@ -4,11 +4,12 @@ use super::Webhook;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kinds::error::{StatusError, go_quote};
+use encoding::go::go_quote;
 use kinds::patch::json::MAX_OPERATIONS;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::error::StatusError;
 use types::json::text;
 
 pub(super) const V1: &str = "admission.k8s.io/v1";
@@ -157,7 +158,7 @@ fn check_v1(
 }
 
 fn read_patch(patch: &[u8]) -> Result<Vec<Value>, String> {
-    match kinds::schema::json::parse(patch)?.value {
+    match encoding::json::parse(patch)?.value {
         Value::Null => Ok(Vec::new()),
         Value::Array(operations) if operations.len() > MAX_OPERATIONS => {
             Err(format!("it has more than {MAX_OPERATIONS} operations"))

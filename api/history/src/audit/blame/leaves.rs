@@ -2,11 +2,11 @@
 //!
 //! A list item is named by its keys where the schema has them (`containers[name=web]`), so inserting an item does not move the others.
 
-use crate::audit::diff::below;
-use kinds::error::StatusError;
-use kinds::schema::{ListType, Schema, Type};
+use schema::{ListType, Schema, Type};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use types::error::StatusError;
+use types::json::below;
 
 /// Fields that no writer chooses, or that every write changes.
 const LEFT_OUT: [&str; 4] = [

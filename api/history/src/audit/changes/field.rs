@@ -2,9 +2,10 @@
 //!
 //! It reads every path that a diff prints. A list without an index, or with `[*]`, stands for all its items.
 
-use crate::audit::diff::{below, diff_at};
-use kinds::error::StatusError;
+use crate::audit::diff::diff_at;
 use serde_json::Value;
+use types::error::StatusError;
+use types::json::below;
 
 const MAX_STEPS: usize = 100;
 

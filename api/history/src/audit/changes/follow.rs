@@ -12,9 +12,9 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
-use kinds::error::StatusError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
+use types::error::StatusError;
 
 /// An empty page is sent after this long without a match.
 const HEARTBEAT: Duration = Duration::from_secs(5);

@@ -3,10 +3,10 @@
 use super::deleter::Deletion;
 use super::verb::Verb;
 use crate::audit::event_json::{self, Restores};
-use crate::audit::mask;
 use crate::audit::viewer::Viewer;
 use eventstore::{ChangeRecord, Envelope};
 use kinds::kind::Kind;
+use kinds::mask;
 use serde_json::{Value, json};
 
 pub(super) struct Item<'a> {

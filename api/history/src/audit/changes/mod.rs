@@ -15,9 +15,9 @@ mod verb;
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
-use kinds::error::StatusError;
 use range::Revisions;
 use request::Search;
+use types::error::StatusError;
 
 pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let search = Search::parse(call)?;

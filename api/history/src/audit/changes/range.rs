@@ -7,7 +7,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Time, View};
 use eventstore_disk::{ReadError, Store};
-use kinds::error::StatusError;
+use types::error::StatusError;
 
 /// An inclusive range; it is empty if `from > to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use super::verb::Verb;
 use crate::audit::query::{kind, number};
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
-use kinds::error::StatusError;
 use seams::Order;
+use types::error::StatusError;
 use types::selector::LabelSelector;
 
 const DEFAULT_LIMIT: u64 = 100;

@@ -16,10 +16,10 @@ use apiserver::response::past_error;
 use eventstore::{ChangeRecord, Envelope, Retention};
 use eventstore_disk::{ReadError, Store};
 use kinds::catalog::Catalog;
-use kinds::error::StatusError;
 use seams::{Order, blocking};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// The cost at which a page ends, in bytes of events read: about 20,000 events.
 const PAGE_BUDGET: usize = 4 << 20;

@@ -1,7 +1,7 @@
 //! The Kubernetes verb of a change, derived from its event without reading the object.
 
 use eventstore::{ChangeRecord, Envelope, Intent};
-use kinds::error::StatusError;
+use types::error::StatusError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verb {

@@ -11,13 +11,13 @@ use crate::archive::{
 };
 use crate::local_proposal::new_id;
 use crate::secret_keys::{self, SecretKeys};
+use admission::write::claims::is_claim;
 use apiserver::registry::outbound;
 use apiserver::secrets::{SECRETS, records};
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 use eventstore_disk::backup::{Base, Continue, Loader};
 use eventstore_disk::{Store, StoreConfig};
 use kinds::catalog::Catalog;
-use kinds::write::claims::is_claim;
 use raft_storage::FileDirectory;
 use reconcilers::World;
 use replica::keys;

@@ -2,9 +2,9 @@
 
 use super::Planner;
 use crate::restore::step::{Action, Note};
+use admission::write::{Refusal, Write, claims};
 use eventstore::Key;
 use kinds::kind::{Claim, Kind};
-use kinds::write::{Refusal, Write, claims};
 use serde_json::Value;
 use types::write::Operation;
 

@@ -6,11 +6,11 @@ use crate::restore::definitions::definition_key;
 use crate::restore::desired::recreated;
 use crate::restore::owners::is_owned;
 use crate::restore::step::Action;
+use admission::write::{Stage, Write, claims};
 use eventstore::{Key, Object};
-use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::write::{Stage, Write, claims};
 use serde_json::Value;
+use types::error::StatusError;
 use types::write::Operation;
 
 pub(super) const COMPLETED: &str = "the object had completed, and would run again if re-created";

@@ -3,11 +3,11 @@
 use super::Planner;
 use crate::restore::owners::{self, Owner};
 use eventstore::{Key, View};
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use kinds::restore::Dependents;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use types::error::StatusError;
 use types::json::{items, text};
 
 /// The owner whose built-in controller manages an object.

@@ -3,9 +3,9 @@
 use super::Planner;
 use apiserver::response::past_error;
 use eventstore::Object;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
 use serde_json::Value;
+use types::error::StatusError;
 
 /// How many changes of a name are searched for the object's last version. That is the newest one, unless the name was used again.
 const SEARCHES: [usize; 2] = [1, 1_000];

@@ -1,11 +1,11 @@
 //! Opens the Secrets that a restore compares and writes, because two ciphertexts of one value differ.
 
 use super::Planner;
+use admission::write::{SEALED, SECRETS};
 use eventstore::Object;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::write::{SEALED, SECRETS};
 use serde_json::Value;
+use types::error::StatusError;
 
 impl Planner<'_> {
     /// A stored object in `kind`'s version and in plaintext. None: it cannot be decrypted, and is skipped.

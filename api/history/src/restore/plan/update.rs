@@ -6,12 +6,12 @@ use super::{CONTROLLED, NAMESPACE_TERMINATING, Planner};
 use crate::restore::desired::{recreated, rolled_back};
 use crate::restore::step::Action;
 use crate::restore::terminating::MAX_WAIT_S;
+use admission::write::{Refusal, SECRETS, Stage, Write};
 use eventstore::Object;
-use kinds::error::StatusError;
 use kinds::kind::Kind;
-use kinds::write::{Refusal, SECRETS, Stage, Write};
 use serde_json::Value;
 use types::deletion::DeleteOptions;
+use types::error::StatusError;
 use types::json::take_from;
 use types::write::Operation;
 

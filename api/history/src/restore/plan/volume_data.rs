@@ -9,11 +9,11 @@ use super::set_claims::{self, STATEFUL_SETS};
 use crate::restore::scope::Scope;
 use crate::restore::step::{Action, Note, Step};
 use crate::restore::volumes::{self, CLAIMS, POLICY, VOLUMES, claim_of, volume_of};
+use admission::write::{Overlay, Write};
 use eventstore::{Key, Object};
-use kinds::error::StatusError;
-use kinds::write::{Overlay, Write};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use types::error::StatusError;
 use types::json::{take_from, text};
 use types::write::Operation;
 

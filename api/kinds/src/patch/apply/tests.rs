@@ -1,7 +1,7 @@
 //! Rows and short stories: who owns what after which apply.
 
 use super::*;
-use crate::kind::example::builtin;
+use crate::testing::example::builtin;
 
 fn applied(
     live: Option<&Value>,

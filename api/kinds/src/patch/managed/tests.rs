@@ -1,7 +1,7 @@
 //! Rows: whom a write makes the owner of what.
 
 use super::*;
-use crate::kind::example::builtin;
+use crate::testing::example::builtin;
 
 const NOW: &str = "2024-01-01T00:00:00Z";
 const LATER: &str = "2024-01-01T00:01:00Z";

@@ -1,7 +1,7 @@
 //! Rows: lists merged by key, directives, refusals.
 
 use super::*;
-use crate::schema::SchemaSet;
+use schema::SchemaSet;
 use serde_json::json;
 
 fn containers(patch: Value) -> Value {

@@ -1,7 +1,7 @@
 //! The atomic lists, maps and structs in a value. Merging one replaces it whole.
 
 use super::{Node, entries, items};
-use crate::schema::ListType;
+use schema::ListType;
 use serde_json::Value;
 
 /// Their paths, such as `.spec.containers[0].args`.

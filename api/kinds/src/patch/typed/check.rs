@@ -3,8 +3,8 @@
 use super::{Kind, Node, item_element};
 use crate::patch::fields::{Element, path_text};
 use crate::patch::go_value;
-use crate::schema::ListType;
-use crate::schema::json::MAX_STRICT_ERRORS;
+use encoding::json::MAX_STRICT_ERRORS;
+use schema::ListType;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -101,7 +101,7 @@ fn check(node: Node, value: &Value, path: &mut Vec<Element>, errors: &mut Vec<St
 
 fn scalar_error(kind: Kind, value: &Value) -> String {
     let go = match value {
-        Value::String(text) => crate::error::go_quote(text),
+        Value::String(text) => encoding::go::go_quote(text),
         Value::Array(_) => "[]interface {}{…}".into(),
         Value::Object(_) => "map[string]interface {}{…}".into(),
         other => other.to_string(),

@@ -2,7 +2,7 @@
 
 use super::{Node, by_element, entries, items, keys};
 use crate::patch::fields::{Element, Set};
-use crate::schema::{ListType, Type};
+use schema::{ListType, Type};
 use serde_json::{Map, Value};
 
 pub fn compare(node: Node, left: &Value, right: &Value) -> Comparison {

@@ -2,7 +2,7 @@
 
 use super::{Node, entries, item_element, items, keys};
 use crate::patch::fields::{Element, Set};
-use crate::schema::{ListType, Type};
+use schema::{ListType, Type};
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,7 +11,7 @@ pub mod paths;
 pub mod quantities;
 
 use super::fields::{Element, Scalar};
-use crate::schema::{Field, ListType, Schema, Shape, Type};
+use schema::{Field, ListType, Schema, Shape, Type};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -158,7 +158,7 @@ fn item_element(element: &Type, list: &ListType, item: &Value) -> Result<Element
             if keys.is_empty() {
                 let names: Vec<String> = names
                     .iter()
-                    .map(|name| crate::error::go_quote(name))
+                    .map(|name| encoding::go::go_quote(name))
                     .collect();
                 return Err(format!(
                     "associative list with keys has an element that omits all key fields [{}] (and doesn't have default values for any key fields)",

@@ -2,7 +2,7 @@
 
 use super::{Node, by_element};
 use crate::patch::fields::{Element, Set};
-use crate::schema::ListType;
+use schema::ListType;
 use serde_json::{Map, Value};
 
 /// Every leaf and every item of a value.

@@ -3,7 +3,7 @@
 //! After that, plain equality is right for immutability, generations, field ownership, no-op updates and template hashes.
 
 use super::{by_element, item_element};
-use crate::schema::{ListType, Schema, Shape, Type};
+use schema::{ListType, Schema, Shape, Type};
 use serde_json::Value;
 use types::quantity::Quantity;
 
@@ -76,7 +76,7 @@ fn is_rounded(ty: &Type, old: &Value, new: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::SchemaSet;
+    use schema::SchemaSet;
     use serde_json::json;
 
     /// Kubernetes keeps the exponent of a bare JSON number, and stores `500e-3`.
@@ -85,10 +85,10 @@ mod tests {
         let schema = SchemaSet::builtin()
             .get("io.k8s.api.core.v1.ResourceRequirements")
             .unwrap();
-        let sent = crate::schema::json::parse(br#"{"limits": {"cpu": 5E-01}}"#)
+        let sent = encoding::json::parse(br#"{"limits": {"cpu": 5E-01}}"#)
             .unwrap()
             .value;
-        let stored = crate::schema::decode::convert(schema, sent).unwrap().value;
+        let stored = schema::decode::convert(schema, sent).unwrap().value;
         assert_eq!(
             Quantity::from_json(&stored["limits"]["cpu"]),
             Some(Quantity::parse("500e-3").unwrap())

@@ -1,11 +1,11 @@
 //! Managers that use different versions of one object: `spec.size` of v1 is `spec.replicas` of v2.
 
-use crate::error::StatusError;
-use crate::kind::example::widget;
 use crate::patch::apply::{Apply, apply};
 use crate::patch::managed;
-use crate::schema::decode::FieldValidation;
+use crate::testing::example::widget;
+use schema::decode::FieldValidation;
 use serde_json::{Value, json};
+use types::error::StatusError;
 
 const NOW: &str = "2024-01-01T00:00:00Z";
 

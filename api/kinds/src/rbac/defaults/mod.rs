@@ -12,11 +12,11 @@
 //! | `bind-as NAME SUBJECT…` | the same, with another name |
 
 use super::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, GROUP, ROLE_BINDINGS, ROLES};
-use crate::access::Rule;
 use eventstore::Key;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
+use types::access::Rule;
 use types::json::ensure_list;
 
 pub const AUTOUPDATE: &str = "rbac.authorization.kubernetes.io/autoupdate";
@@ -118,7 +118,8 @@ fn subject(word: &str) -> Value {
     }
 }
 
-pub(super) fn rule(words: &[&str]) -> Rule {
+/// A rule from the words of its line in these tables.
+pub fn rule(words: &[&str]) -> Rule {
     let list = |at: usize| -> Vec<String> {
         let items = words.get(at).into_iter().flat_map(|word| word.split(','));
         items.map(str::to_owned).collect()

@@ -1,13 +1,13 @@
 //! MutatingAdmissionPolicyBinding and ValidatingAdmissionPolicyBinding: they apply a policy to some requests, with parameters.
 
 use super::matching::{self, HOOKS, ROW, supported};
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::selector::label_selector;
 use crate::table::{self, AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 

@@ -1,10 +1,10 @@
 //! What the kinds of this group share: how they select requests (rules, selectors, match conditions), and most of their row.
 
-use crate::cel::admission::{Compiler, Role};
 use crate::kind::{Context, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::selector::label_selector;
 use crate::resources::strategy::count_generation;
+use cel::admission::{Compiler, Role};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use types::json::{items, set_default, text};

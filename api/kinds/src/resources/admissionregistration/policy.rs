@@ -3,16 +3,16 @@
 use super::matching::{
     self, FAILURE_POLICIES, HOOKS, REINVOCATION_POLICIES, ROW, expression, supported,
 };
-use crate::cel::admission::{Compiler, Role, is_identifier};
-use crate::error::FieldError;
 use crate::kind::{Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::conditions;
 use crate::resources::status::keep_all_but_status_and_managers;
 use crate::resources::strategy::keep_status;
 use crate::table::{AGE, NAME, age, column, name};
+use cel::admission::{Compiler, Role, is_identifier};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{items, object_at, set_default, text};
 use types::names;
 

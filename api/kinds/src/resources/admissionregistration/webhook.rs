@@ -3,13 +3,13 @@
 use super::matching::{
     self, FAILURE_POLICIES, HOOKS, MATCH_POLICIES, REINVOCATION_POLICIES, ROW, supported,
 };
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::client_config;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{items, set_default, text};
 use types::names;
 

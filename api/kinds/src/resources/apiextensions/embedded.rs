@@ -1,11 +1,11 @@
 //! `x-kubernetes-embedded-resource`: validates the type and metadata of each object that a custom resource contains.
 
 use super::names;
-use crate::error::FieldError;
 use crate::resources::checks::Findings;
 use crate::resources::metadata;
-use crate::schema::structural::{ERRORS_MAX, Node, join};
+use schema::structural::{ERRORS_MAX, Node, join};
 use serde_json::Value;
+use types::error::FieldError;
 use types::json::{entries, items, text};
 
 /// `value` is decoded, and is at `path` in its object.

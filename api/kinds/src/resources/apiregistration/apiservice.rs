@@ -1,13 +1,14 @@
 //! APIService: names the server of a group version, which is this one or a Service.
 
 use super::local;
-use crate::error::{FieldError, go_quote};
 use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::{Findings, range};
 use crate::resources::status::keep_all_but_status_and_managers;
 use crate::resources::strategy::keep_status;
 use crate::table::{AGE, NAME, age, column, name};
+use encoding::go::go_quote;
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{items, set_default, text};
 use types::names;
 

@@ -1,10 +1,10 @@
 //! ControllerRevision: an immutable snapshot of a StatefulSet's or a DaemonSet's template.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, split_group};
 use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{items, text};
 
 pub static KIND: KindRow = KindRow {

@@ -1,12 +1,12 @@
 //! DaemonSet: one pod on each matching node.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES, WorkloadRestore, count};
 use crate::restore::{Dependents, RestoreHooks};
 use crate::table::{AGE, NAME, age, column, containers_and_images, labels, name, selector};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{map_at, object_at, set_default, set_default_zero, text};
 
 pub static KIND: KindRow = KindRow {
@@ -232,8 +232,9 @@ impl RestoreHooks for DaemonSetRestore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::cases::{Cases, template};
+    use crate::resources::cases::Cases;
     use crate::resources::strategy::{update, update_status};
+    use crate::testing::template;
 
     fn cases() -> Cases {
         Cases::new(

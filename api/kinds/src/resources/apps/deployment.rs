@@ -2,13 +2,13 @@
 
 mod restore;
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES, validate_share};
 use crate::resources::strategy::{count_generation, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, selector};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{map_at, object_at, set_default, set_default_zero, take_from, text};
 
 pub static KIND: KindRow = KindRow {

@@ -1,11 +1,11 @@
 //! ReplicaSet: so many pods of one template.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES, validate_selector};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, selector};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{object_at, set_default};
 
 pub static KIND: KindRow = KindRow {

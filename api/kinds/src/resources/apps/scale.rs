@@ -1,9 +1,9 @@
 //! `autoscaling/v1` Scale: the one number of a workload, for those who need not know its kind.
 
-use crate::error::FieldError;
 use crate::resources::checks::Findings;
 use crate::table::{labels, selector};
 use serde_json::{Map, Value, json};
+use types::error::FieldError;
 use types::json::object_at;
 
 /// The Scale of an object with `spec.replicas` and `spec.selector`.

@@ -1,6 +1,5 @@
 //! StatefulSet: numbered pods, each with its own volume claims.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::persistentvolumeclaim;
@@ -9,6 +8,7 @@ use crate::restore::{Dependents, RestoreHooks};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{entries, items, map_at, object_at, set_default, set_default_zero, text};
 use types::names;
 
@@ -285,8 +285,9 @@ impl RestoreHooks for StatefulSetRestore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::cases::{Cases, template};
+    use crate::resources::cases::Cases;
     use crate::resources::strategy::{update, update_status};
+    use crate::testing::template;
 
     fn cases() -> Cases {
         let claim = json!({"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}});

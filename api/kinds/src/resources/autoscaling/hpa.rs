@@ -6,7 +6,6 @@ mod conversion;
 mod tests;
 mod validation;
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource, keep_all_but_status};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::workload;
@@ -14,6 +13,7 @@ use crate::resources::strategy::keep_status;
 use crate::table::{AGE, NAME, column};
 use serde_json::{Value, json};
 use std::borrow::Cow;
+use types::error::FieldError;
 use types::json::{items, map_at, object_at, set_default};
 
 pub static KIND: KindRow = KindRow {

@@ -1,7 +1,6 @@
 //! CronJob: Jobs on a schedule. `types::cron` parses the schedule.
 
 use super::job;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES};
@@ -9,6 +8,7 @@ use crate::restore::{Dependents, RestoreHooks};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name, or_none, selector};
 use serde_json::{Value, json};
 use types::cron::Schedule;
+use types::error::FieldError;
 use types::json::{items, map_at, object_at, set_default, set_default_zero, text};
 
 pub static KIND: KindRow = KindRow {
@@ -230,7 +230,8 @@ impl RestoreHooks for CronJobRestore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::cases::{Cases, template};
+    use crate::resources::cases::Cases;
+    use crate::testing::template;
 
     #[test]
     fn validation_and_cells() {

@@ -1,10 +1,10 @@
 //! Lease: who has the turn, and until when. Read and written by leader elections and by kubelets' heartbeats.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, POSITIVE};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::text;
 
 pub static KIND: KindRow = KindRow {

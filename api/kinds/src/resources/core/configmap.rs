@@ -1,10 +1,10 @@
 //! ConfigMap: texts and bytes by key.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, text};
 use types::names;
 

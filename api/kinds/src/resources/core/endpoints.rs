@@ -1,12 +1,12 @@
 //! Endpoints: the addresses behind a Service, in the form that preceded EndpointSlice.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::{Findings, range};
 use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::net::IpAddr;
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 

@@ -1,11 +1,11 @@
 //! Event (`v1`): something happened to an object. Recorders repeat themselves by counting up the same event.
 //! `events.k8s.io/v1` serves the same objects with other field names: see `events::event`.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, NameRule, Nature};
 use crate::resources::checks::Findings;
 use crate::table::{column, name_column};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::text;
 use types::names;
 

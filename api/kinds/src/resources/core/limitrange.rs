@@ -1,13 +1,13 @@
 //! LimitRange: the bounds and default requests of containers, pods and claims in a namespace.
 
 use super::resource_names;
-use crate::error::FieldError;
 use crate::kind::column::CREATION_TIMESTAMP;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::table::{NAME, column, name};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{entries, items, map_at, set_default, text};
 use types::names;
 use types::quantity::Quantity;

@@ -2,12 +2,12 @@
 
 mod restore;
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::strategy::{keep_all_but, keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{items, map_at, object_at, set_default_zero, text};
 use types::names;
 

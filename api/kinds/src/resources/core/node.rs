@@ -2,13 +2,13 @@
 
 mod restore;
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Nature, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::strategy::{keep_all_but_status, keep_status};
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{entries, items, object_at, set_default, text};
 use types::names;
 
@@ -247,7 +247,7 @@ fn validate_taints(taints: &Value, found: &mut Findings) {
         if seen.contains(&(key, effect)) {
             found.0.push(FieldError {
                 path,
-                kind: crate::error::FieldErrorKind::Duplicate,
+                kind: types::error::FieldErrorKind::Duplicate,
                 value: Some(taint.clone()),
                 detail: "taints must be unique by key and effect pair".to_owned(),
             });

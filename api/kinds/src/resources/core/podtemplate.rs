@@ -77,8 +77,9 @@ fn prepare_update(old: &Value, new: &mut Value, _: &Context) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::cases::{Cases, template};
+    use crate::resources::cases::Cases;
     use crate::resources::strategy::update;
+    use crate::testing::template;
     use serde_json::json;
 
     #[test]

@@ -1,11 +1,11 @@
 //! ReplicationController: the predecessor of ReplicaSet, whose selector is a plain map of labels.
 
 use super::pod::workload::{self, CONTAINERS, IMAGES, count};
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Propagation, Subresource};
 use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, containers_and_images, labels, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, object_at, set_default};
 
 pub static KIND: KindRow = KindRow {
@@ -126,7 +126,8 @@ fn validate(object: &Value) -> Vec<FieldError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::cases::{Cases, template};
+    use crate::resources::cases::Cases;
+    use crate::testing::template;
 
     #[test]
     fn selector_and_labels_default_to_the_templates() {

@@ -1,13 +1,13 @@
 //! ResourceQuota: upper bounds on what the objects of a namespace may request in total.
 
 use super::resource_names;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Subresource};
 use crate::resources::checks::{Findings, IMMUTABLE, NOT_NEGATIVE};
 use crate::resources::strategy::keep_status;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{entries, items, text};
 use types::quantity::Quantity;
 

@@ -1,7 +1,6 @@
 //! Secret: bytes by key, with a type that says which keys there must be.
 
 use super::configmap::{DATA_MAX_BYTES, decoded_len, immutable_once_set};
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name};
@@ -10,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::error::FieldError;
 use types::json::{entries, map_at, set_default_zero, text};
 use types::names;
 

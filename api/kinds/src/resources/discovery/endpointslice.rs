@@ -1,6 +1,5 @@
 //! EndpointSlice: some of the addresses behind a Service.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, range};
 use crate::resources::core::endpoints::validate_reachable;
@@ -9,6 +8,7 @@ use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{entries, items, set_default, text};
 use types::names;
 

@@ -1,12 +1,12 @@
 //! Event (`events.k8s.io/v1`): the core group's Events with other field names and stricter validation. It stores nothing of its own.
 
-use crate::error::FieldError;
 use crate::kind::{Alias, Hooks, KindRow, NameRule, Nature, in_group};
 use crate::resources::checks::Findings;
 use crate::resources::core::event as core;
 use crate::resources::metadata;
-use crate::schema::{SchemaSet, decode};
+use schema::{SchemaSet, decode};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, text};
 use types::names;
 

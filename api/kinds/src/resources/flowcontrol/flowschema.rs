@@ -2,11 +2,11 @@
 
 use super::defaults::{EXEMPT, flow_schemas, mandatory};
 use super::status::{prepare_create, prepare_update, validate_status};
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{ensure_map, items, set_default_zero, text};
 use types::{conditions, names};
 

@@ -1,11 +1,11 @@
 //! How both kinds of the group treat their status, which is a list of conditions.
 
-use crate::error::FieldError;
 use crate::kind::Context;
 use crate::resources::checks::Findings;
 use crate::resources::strategy::{count_generation, keep_status};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{items, text};
 
 pub(super) fn prepare_create(object: &mut Value, _: &Context) {

@@ -1,7 +1,6 @@
 //! Ingress: rules by which an ingress controller routes HTTP requests to Services.
 
 use super::{GROUP, addresses, ingressclass};
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::{Findings, range};
 use crate::resources::formats::indexed;
@@ -9,6 +8,7 @@ use crate::resources::strategy::{count_generation, keep_status};
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 

@@ -1,13 +1,13 @@
 //! IngressClass: the controller that serves the Ingresses which name it.
 
 use super::GROUP;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::formats::path_segment;
 use crate::resources::strategy::count_generation;
 use crate::table::{AGE, NAME, age, column};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{set_default, text};
 use types::names;
 

@@ -1,12 +1,12 @@
 //! IPAddress: an address that is in use, named after itself, with a reference to its holder.
 
 use super::{GROUP, addresses};
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, NameRule, Nature};
 use crate::resources::checks::Findings;
 use crate::resources::formats::path_segment;
 use crate::table::{NAME, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::text;
 use types::names;
 

@@ -1,7 +1,6 @@
 //! NetworkPolicy: the connections that a set of pods may accept and open.
 
 use super::{GROUP, addresses};
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::{Findings, range};
 use crate::resources::formats::{indexed, items_mut};
@@ -9,6 +8,7 @@ use crate::resources::selector::label_selector;
 use crate::resources::strategy::count_generation;
 use crate::table::{AGE, NAME, age, column, name, selector};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{ensure_map, items, set_default, text};
 use types::names;
 

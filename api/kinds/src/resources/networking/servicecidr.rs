@@ -1,7 +1,6 @@
 //! ServiceCIDR: a range from which Services get their cluster IPs.
 
 use super::{GROUP, addresses};
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::formats::{indexed, joined};
@@ -12,6 +11,7 @@ use crate::table::{AGE, NAME, age, column, name};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
+use types::error::FieldError;
 use types::json::{items, text};
 
 /// The name in the store.

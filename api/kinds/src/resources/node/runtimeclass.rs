@@ -1,6 +1,5 @@
 //! RuntimeClass: a container runtime's handler, with the overhead and the scheduling constraints of the pods that use it.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::core::node_labels;
@@ -10,6 +9,7 @@ use crate::resources::metadata;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{entries, text};
 use types::names;
 

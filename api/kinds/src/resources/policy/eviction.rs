@@ -1,12 +1,12 @@
 //! Decides from the status of a pod's disruption budget, and from the budget's other pods, whether the pod may be evicted.
 
-use crate::error::StatusError;
 use crate::kind::Checked;
 use crate::resources::core::pod::workload::count;
 use eventstore::{Expectation, Expected, Object};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use types::conditions::{self, Condition};
+use types::error::StatusError;
 use types::json::{entries, items, text};
 use types::selector::LabelSelector;
 

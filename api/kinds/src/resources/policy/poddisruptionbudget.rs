@@ -1,6 +1,5 @@
 //! PodDisruptionBudget: how many of the selected pods may be evicted at a time.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::conditions;
@@ -8,6 +7,7 @@ use crate::resources::core::pod::workload::{self, count};
 use crate::resources::selector::label_selector;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 
 pub static KIND: KindRow = KindRow {
     group: "policy",

@@ -1,7 +1,6 @@
 //! RoleBinding and ClusterRoleBinding: they grant a role to users, groups and service accounts.
 
 use super::{GROUP, ROW};
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::rbac::{self, defaults};
 use crate::resources::checks::Findings;
@@ -9,6 +8,7 @@ use crate::resources::formats::{indexed, items_mut, path_segment};
 use crate::restore::{RestoreHooks, RestoreOrder};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{ensure_map, items, object_at, set_default_zero, text};
 use types::names;
 

@@ -1,7 +1,6 @@
 //! Role and ClusterRole: sets of permissions, in one namespace or in all.
 
 use super::ROW;
-use crate::error::FieldError;
 use crate::kind::column::CREATION_TIMESTAMP;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::rbac::{self, defaults};
@@ -11,6 +10,7 @@ use crate::resources::selector::label_selector;
 use crate::restore::RestoreHooks;
 use crate::table::{NAME, column, name};
 use serde_json::Value;
+use types::error::FieldError;
 use types::json::{items, take_from, text};
 
 pub static KIND: KindRow = KindRow {
@@ -136,7 +136,8 @@ impl RestoreHooks for RoleRestore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::sample::{Sample, yaml};
+    use crate::resources::sample::Sample;
+    use crate::testing::yaml;
 
     const RULES: &str = "{rules: [{apiGroups: [''], resources: [pods], verbs: [get]}]}";
 

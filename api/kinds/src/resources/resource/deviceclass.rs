@@ -1,11 +1,11 @@
 //! DeviceClass: the selectors and the configuration that all requests for a class of devices share.
 
 use super::{ROW, fields};
-use crate::error::FieldError;
 use crate::kind::{Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::strategy::count_generation;
 use serde_json::Value;
+use types::error::FieldError;
 use types::names;
 
 pub static KIND: KindRow = KindRow {

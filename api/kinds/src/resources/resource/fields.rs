@@ -65,7 +65,7 @@ pub(super) fn selectors(object: &Value, path: &str, found: &mut Findings) {
         } else {
             found
                 .0
-                .extend(crate::cel::device::check_selector(expression, &path));
+                .extend(cel::device::check_selector(expression, &path));
         }
     }
 }

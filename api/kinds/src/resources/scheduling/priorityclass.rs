@@ -1,11 +1,11 @@
 //! PriorityClass: a name for a pod priority and a preemption policy.
 
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{ensure_map, set_default, text};
 
 /// The name in the store.

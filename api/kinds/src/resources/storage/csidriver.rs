@@ -1,13 +1,13 @@
 //! CSIDriver: what a CSI driver needs from the cluster.
 
 use super::ROW;
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::formats::{indexed, joined};
 use crate::resources::strategy::count_generation;
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{ensure_map, items, object_at, set_default, text};
 
 const TOKEN_MIN_S: i64 = 600;

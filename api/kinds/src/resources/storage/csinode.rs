@@ -1,7 +1,6 @@
 //! CSINode: the CSI drivers that are installed on one node.
 
 use super::ROW;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::formats::indexed;
@@ -9,6 +8,7 @@ use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 

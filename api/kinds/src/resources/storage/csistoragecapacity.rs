@@ -1,7 +1,6 @@
 //! CSIStorageCapacity: the free space of one storage class in one part of the cluster, as its driver reports it.
 
 use super::ROW;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, NOT_NEGATIVE};
 use crate::resources::core::node_labels;
@@ -10,6 +9,7 @@ use crate::resources::formats::amount;
 use crate::resources::selector::label_selector;
 use crate::table::{NAME, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, text};
 use types::names;
 

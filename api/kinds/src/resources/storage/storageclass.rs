@@ -1,7 +1,6 @@
 //! StorageClass: how volumes are provisioned for the claims that name it.
 
 use super::ROW;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::core::node_labels;
@@ -9,6 +8,7 @@ use crate::resources::formats::indexed;
 use crate::table::{AGE, NAME, age, column};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use types::error::FieldError;
 use types::json::{ensure_map, entries, items, set_default, text};
 use types::names;
 

@@ -2,7 +2,6 @@
 
 use super::ROW;
 use super::storageclass::map_bytes;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Nature, Subresource};
 use crate::resources::checks::{Findings, range};
 use crate::resources::core::persistentvolume::validation::validate_inline;
@@ -12,6 +11,7 @@ use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::borrow::Cow;
+use types::error::FieldError;
 use types::json::text;
 use types::names;
 

@@ -2,11 +2,11 @@
 
 use super::ROW;
 use super::storageclass::validate_provisioner;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, text};
 
 pub static KIND: KindRow = KindRow {

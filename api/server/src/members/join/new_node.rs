@@ -6,16 +6,17 @@
 use super::super::tokens::{self, Role};
 use super::super::{certificates, servers};
 use super::forbidden;
-use crate::authority::{NODE_USER_PREFIX, NODES_GROUP};
-use crate::members::{Settings, write};
+use crate::members::Settings;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
+use apiserver::server_write;
 use eventstore::{Intent, Key, Time, View};
-use kinds::error::StatusError;
 use replica::membership::stored;
 use replica::{Draft, Replica};
+use security::authority::{NODE_USER_PREFIX, NODES_GROUP};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use types::error::StatusError;
 
 /// Hidden from the API.
 const CLAIMS: &str = "~node-names";
@@ -52,14 +53,14 @@ pub(super) async fn admit(
     }
     let (user, groups) = (format!("{NODE_USER_PREFIX}{name}"), [NODES_GROUP.into()]);
     let signer = certificates::authority(call, settings)?;
-    let key = crate::authority::key_of(certificate_request);
+    let key = security::authority::key_of(certificate_request);
     let key = key.map_err(certificates::invalid_request)?.to_string();
     let replica = call.replica();
     let (claim_key, node_key) = (
         Key::new(CLAIMS, "", name.as_str()),
         Key::new("nodes", "", name.as_str()),
     );
-    write::objects(replica, &mut call.request(), call.deadline, |view| {
+    server_write::hidden(replica, &mut call.request(), call.deadline, |view| {
         let token = tokens::verify(view, token, Role::Agent, replica.now())?;
         certificates::ensure_unrevoked(settings, view, &key)?;
         let claim = view

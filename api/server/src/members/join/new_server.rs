@@ -6,15 +6,15 @@
 use super::super::tokens::{self, Role};
 use super::super::{certificates, ensure_available, next_id, validate_address, validate_name};
 use super::{forbidden, join_response, sign, wait_until_member};
-use crate::authority;
 use crate::members::{Settings, write};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use eventstore::{Actor, Cause, Intent};
-use kinds::error::StatusError;
 use replica::membership::record::{self, Invitation, Joined, Record, Wanted};
+use security::authority;
 use serde::Deserialize;
 use serde_json::json;
+use types::error::StatusError;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -14,8 +14,8 @@ use apiserver::node_streams::NodeStreams;
 use bytes::Bytes;
 use http::{Request, header};
 use http_body_util::Full;
+use nodes::{AgentIdentity, METHOD_TUNNEL, outbound};
 use serde_json::{Value, json};
-use server::agents::{AgentIdentity, METHOD_TUNNEL, outbound};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -3,10 +3,11 @@
 use crate::harness::{MAPS, Server, caller, map, server};
 use apiserver::response::Body;
 use bytes::{Buf, Bytes, BytesMut};
+use encoding::yaml;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
-use kinds::schema::decode::convert;
-use kinds::schema::{SchemaSet, protobuf, yaml};
+use schema::decode::convert;
+use schema::{SchemaSet, protobuf};
 use serde_json::{Value, json};
 
 const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";

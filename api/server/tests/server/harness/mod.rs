@@ -46,7 +46,7 @@ pub(crate) struct Setup {
     pub disk_reserve: DiskReserve,
     /// How many bytes its disk holds, where that is not the real one.
     pub disk: Option<Arc<AtomicU64>>,
-    pub security: server::config::SecurityConfig,
+    pub security: security::config::SecurityConfig,
 }
 
 impl Default for Setup {
@@ -250,7 +250,7 @@ impl Server {
         &self.parts.replica
     }
 
-    pub(crate) fn hub(&self) -> &server::agents::Hub {
+    pub(crate) fn hub(&self) -> &nodes::Hub {
         &self.parts.hub
     }
 

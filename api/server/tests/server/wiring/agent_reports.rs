@@ -8,8 +8,8 @@ use agent_protocol::proto::{
     AgentMessage, Hello, NodeStatus, PodEvent, PodGone, PodStatus, ServerMessage,
     agent_message::Kind as Up, server_message::Kind as Down,
 };
+use nodes::{AgentIdentity, outbound};
 use serde_json::{Value, json};
-use server::agents::{AgentIdentity, outbound};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};

@@ -1,12 +1,12 @@
 //! Validates the defaults of a structural schema: each must survive pruning, and be a valid value of its field.
 
-use crate::cel::rules::Rules;
-use crate::error::FieldError;
 use crate::resources::apiextensions::embedded;
 use crate::resources::checks::Findings;
-use crate::schema::structural::{ERRORS_MAX, Node};
-use crate::schema::unstructured::coerce_embedded;
+use cel::rules::Rules;
+use schema::structural::{ERRORS_MAX, Node};
+use schema::unstructured::coerce_embedded;
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::entries;
 
 /// The way from an embedded resource down to a value in its type or metadata: field names, and None for a list's item.

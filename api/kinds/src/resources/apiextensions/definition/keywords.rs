@@ -2,7 +2,7 @@
 
 use super::structure::{branches, require_type};
 use crate::resources::checks::Findings;
-use crate::schema::structural::ERRORS_MAX;
+use schema::structural::ERRORS_MAX;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use types::json::{entries, items, text};

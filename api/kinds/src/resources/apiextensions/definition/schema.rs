@@ -1,11 +1,11 @@
 //! Validates one `openAPIV3Schema`. Each stage relies on the ones before: structure, defaults, keywords, validation rules.
 
 use super::{defaults, keywords, structure};
-use crate::cel::rules::Rules;
-use crate::error::go_quote;
 use crate::resources::checks::Findings;
-use crate::schema::SchemaSet;
-use crate::schema::structural::formats;
+use cel::rules::Rules;
+use encoding::go::go_quote;
+use schema::SchemaSet;
+use schema::structural::formats;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use types::json::{entries, items, text};

@@ -1,9 +1,10 @@
 //! The rules that make a schema structural (KEP-2335): every field has a type, and `allOf`, `anyOf`, `oneOf` and `not` only restrict values.
 
-use crate::error::FieldError;
 use crate::resources::checks::Findings;
-use crate::schema::structural::{ERRORS_MAX, pattern};
+use encoding::pattern;
+use schema::structural::ERRORS_MAX;
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, items, text};
 
 const EMBEDDED: &str = "x-kubernetes-embedded-resource";

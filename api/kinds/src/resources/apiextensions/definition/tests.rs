@@ -1,10 +1,10 @@
 //! Definitions through decoding and the strategy.
 
 use super::*;
-use crate::error::StatusError;
 use crate::resources::recorded::{context, decoded};
 use crate::resources::strategy;
-use crate::schema::decode::{Body, FieldValidation, decode};
+use ::schema::decode::{Body, FieldValidation, decode};
+use types::error::StatusError;
 
 const SCHEMA: &str = "spec.validation.openAPIV3Schema";
 

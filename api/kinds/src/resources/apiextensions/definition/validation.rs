@@ -1,12 +1,12 @@
 //! Validates a CustomResourceDefinition: its names, its list of versions, its stored versions, and what an update may change.
 
 use super::{conversion, version};
-use crate::error::FieldError;
 use crate::resources::apiextensions::names;
 use crate::resources::checks::Findings;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use types::conditions;
+use types::error::FieldError;
 use types::json::{items, text};
 
 const APPROVAL: &str = "api-approved.kubernetes.io";

@@ -3,7 +3,7 @@
 //! `v1` has fields only for a CPU target. Everything else travels as JSON in annotations, in Kubernetes' formats.
 
 use super::{KIND, cpu_target, default};
-use crate::schema::{SchemaSet, decode};
+use schema::{SchemaSet, decode};
 use serde_json::{Value, json};
 use types::json::{entries, items, take_from, text};
 

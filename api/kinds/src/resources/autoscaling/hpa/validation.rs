@@ -1,11 +1,11 @@
 //! Validates the spec of a `v2` HorizontalPodAutoscaler.
 
 use super::{SOURCES, source_field};
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, NOT_NEGATIVE, POSITIVE};
 use crate::resources::core::pod::workload::count;
 use crate::resources::core::resource_names;
 use serde_json::Value;
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 use types::quantity::Quantity;

@@ -1,7 +1,7 @@
 //! Lists of completion indexes, written like `1,3-5,7`.
 
+use encoding::go::go_quote;
 use std::ops::RangeInclusive;
-use types::json::go_quote;
 
 pub(super) type Intervals = Vec<RangeInclusive<i64>>;
 

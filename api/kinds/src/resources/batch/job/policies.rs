@@ -3,9 +3,10 @@
 use super::{indexes, is_indexed};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::workload::count;
+use encoding::go::go_quote;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use types::json::{go_quote, items, text};
+use types::json::{items, text};
 use types::names;
 
 const RULES_MAX: usize = 20;

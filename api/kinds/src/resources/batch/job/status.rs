@@ -1,11 +1,11 @@
 //! Validates a Job's status. The rules are strict because an external controller may write it (`spec.managedBy`).
 
 use super::{indexes, is, is_finished, is_indexed};
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::core::pod::workload::{self, count};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{items, text};
 
 const UNCOUNTED: &str = "uncountedTerminatedPods";

@@ -2,10 +2,11 @@
 
 use super::restore::JobRestore;
 use super::*;
-use crate::resources::cases::{Cases, patched, template};
+use crate::resources::cases::{Cases, patched};
 use crate::resources::recorded::context;
 use crate::resources::strategy::{self, update_status};
 use crate::restore::RestoreHooks;
+use crate::testing::template;
 
 fn cases() -> Cases {
     Cases::new(&KIND, json!({"spec": {"template": template("Never")}}))

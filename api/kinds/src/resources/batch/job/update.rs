@@ -1,10 +1,10 @@
 //! What may change in a Job's spec. The template is immutable, except for placement and resources while the Job is suspended.
 
 use super::{is, is_indexed, validation};
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::core::pod::workload::count;
 use serde_json::{Map, Value};
+use types::error::FieldError;
 use types::json::{items, object_at, take_from};
 
 const IMMUTABLE_FIELDS: [&str; 6] = [

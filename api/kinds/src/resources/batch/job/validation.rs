@@ -3,12 +3,12 @@
 use super::{
     GENERATED_LABELS, LIMIT_WITH_MANY_COMPLETIONS, MANY_COMPLETIONS, is_indexed, policies,
 };
-use crate::error::FieldError;
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::validation;
 use crate::resources::core::pod::workload::{self, count};
 use crate::resources::selector::label_selector;
 use serde_json::Value;
+use types::error::FieldError;
 use types::json::text;
 use types::names;
 use types::selector::LabelSelector;

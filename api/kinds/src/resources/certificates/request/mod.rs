@@ -3,18 +3,18 @@
 pub mod pem;
 mod status;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 pub use status::update_approval;
 
 use crate::age;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, NameRule, Nature, Subresource, keep_all_but};
 use crate::resources::checks::Findings;
 use crate::resources::formats::indexed;
 use crate::table::{self, AGE, NAME, column, or_none};
 use serde_json::{Value, json};
 use types::conditions::find;
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 

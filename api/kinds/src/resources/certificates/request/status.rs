@@ -1,7 +1,6 @@
 //! The status of a signing request. Approvers write its conditions through `approval`, and signers the rest through `status`.
 
 use super::pem;
-use crate::error::{FieldError, StatusError};
 use crate::kind::{Checked, Context, Kind, keep_all_but_status};
 use crate::resources::checks::Findings;
 use crate::resources::formats::{indexed, items_mut};
@@ -9,6 +8,7 @@ use crate::resources::metadata;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::conditions::find;
+use types::error::{FieldError, StatusError};
 use types::json::{items, take_from, text};
 
 const PATH: &str = "status.conditions";

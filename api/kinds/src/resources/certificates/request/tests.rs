@@ -2,19 +2,11 @@
 
 use super::*;
 use crate::resources::recorded::context;
-use crate::resources::sample::{Sample, compare, patched};
+use crate::resources::sample::{Sample, compare};
+use crate::testing::patched;
+use crate::testing::signing_request::{REQUEST, fields};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-
-/// For the subject `O=system:masters, CN=ann`.
-const REQUEST: &str = "\
------BEGIN CERTIFICATE REQUEST-----
-MIGmMFoCAQAwJzEXMBUGA1UECgwOc3lzdGVtOm1hc3RlcnMxDDAKBgNVBAMMA2Fu
-bjAqMAUGAytlcAMhAOwPimwOhUXhQ73muR6RveCfIzay3uCUX1bCG+vyLy0eoAAw
-BQYDK2VwA0EA/3WmSNc9j+UpDCUCDWSVGd8+eYEocvE9HpbhkW/9YTrzJCYrh2m6
-1zH8cqaXcyKfAx4pzTj/7FPOtWJ9zpHzAA==
------END CERTIFICATE REQUEST-----
-";
 
 const CERTIFICATE: &str = "\
 -----BEGIN CERTIFICATE-----
@@ -27,14 +19,6 @@ CD6QAZgjyBeUHzjDkCOWXscgUjcsSNT4vcAT4e8oFzEw3NgqBGLWzg/GV/44mkR6
 3z1SF8+ArLBDw+sazQK4Ag==
 -----END CERTIFICATE-----
 ";
-
-/// The fields of a valid request to this signer.
-pub(crate) fn fields(signer: &str) -> String {
-    format!(
-        "{{spec: {{request: '{}', signerName: {signer}, usages: [client auth]}}}}",
-        BASE64_STANDARD.encode(REQUEST)
-    )
-}
 
 fn request() -> Sample {
     Sample::new(&KIND, &fields("example.com/a"))

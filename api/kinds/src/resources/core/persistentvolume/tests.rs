@@ -1,7 +1,8 @@
 //! Tests of PersistentVolume.
 
 use super::*;
-use crate::resources::sample::{Sample, yaml};
+use crate::resources::sample::Sample;
+use crate::testing::yaml;
 
 fn volume() -> Sample {
     Sample::new(

@@ -1,12 +1,12 @@
 //! Validation of a PersistentVolume's spec, which a VolumeAttachment may also hold inline.
 
 use super::source::{self, SOURCES};
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::core::node_labels;
 use crate::resources::core::pod::update::difference;
 use crate::resources::formats::{ABOVE_ZERO, amount, items_mut};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, items, take_from, text};
 use types::names;
 

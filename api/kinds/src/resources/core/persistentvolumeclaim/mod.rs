@@ -9,7 +9,6 @@ pub use validation::validate_spec;
 use super::persistentvolume::{
     access_modes_cell, class_annotation_warning, class_of, or_unset, phase_cell,
 };
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::formats::amount;
@@ -17,6 +16,7 @@ use crate::resources::strategy::keep_status;
 use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Map, Value, json};
+use types::error::FieldError;
 use types::json::{ensure_map, object_at, set_default, set_default_zero, take_from, text};
 use types::quantity::Quantity;
 

@@ -1,7 +1,8 @@
 //! Tests of PersistentVolumeClaim.
 
 use super::*;
-use crate::resources::sample::{Sample, yaml};
+use crate::resources::sample::Sample;
+use crate::testing::yaml;
 
 fn claim() -> Sample {
     Sample::new(

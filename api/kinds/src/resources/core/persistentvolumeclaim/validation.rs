@@ -1,6 +1,5 @@
 //! Validation of a PersistentVolumeClaim: its spec, what an update may change, and its status.
 
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::core::persistentvolume::CLASS_ANNOTATION;
 use crate::resources::core::persistentvolume::validation::{
@@ -10,6 +9,7 @@ use crate::resources::core::pod::update::difference;
 use crate::resources::formats::{ABOVE_ZERO, amount};
 use crate::resources::selector::label_selector;
 use serde_json::Value;
+use types::error::FieldError;
 use types::json::{entries, take_from, text};
 use types::names;
 

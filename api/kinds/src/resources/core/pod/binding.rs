@@ -1,10 +1,10 @@
 //! Binding and Eviction: what is posted to a pod instead of being stored.
 
-use crate::error::StatusError;
 use crate::kind::Checked;
 use crate::resources::checks::Findings;
 use serde_json::{Value, json};
 use types::conditions::{self, Condition};
+use types::error::StatusError;
 use types::json::{entries, items, map_at, object_at, text};
 
 const BINDING: &str = "pods/binding";

@@ -4,9 +4,10 @@ use super::update::{difference, is_static, with_spec};
 use crate::kind::{Checked, Context, Kind};
 use crate::resources::checks::Findings;
 use crate::resources::strategy::refuse;
+use encoding::go::go_quote;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use types::json::{go_quote, items, take_from, text};
+use types::json::{items, take_from, text};
 
 const LIST: &str = "ephemeralContainers";
 const PATH: &str = "spec.ephemeralContainers";
@@ -100,9 +101,10 @@ fn validate(spec: &Value, found: &mut Findings) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::cases::{Cases, patched, template};
+    use crate::resources::cases::{Cases, patched};
     use crate::resources::core::pod::KIND;
     use crate::resources::strategy;
+    use crate::testing::template;
 
     #[test]
     fn containers_are_only_added_and_only_through_the_subresource() {

@@ -159,8 +159,9 @@ fn validate_container(old: &Value, new: &Value, is_init: bool, path: &str, found
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resources::cases::{Cases, patched, template};
+    use crate::resources::cases::{Cases, patched};
     use crate::resources::core::pod::KIND;
+    use crate::testing::template;
     use serde_json::json;
 
     #[test]

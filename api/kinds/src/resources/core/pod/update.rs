@@ -1,11 +1,11 @@
 //! What may change of a pod that is there: its images, its deadline, more tolerations. All else would be another pod.
 
 use super::defaults::names as names_of;
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
 use crate::resources::strategy::count_generation;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use types::error::FieldError;
 use types::json::{items, object_at, text};
 use types::names;
 

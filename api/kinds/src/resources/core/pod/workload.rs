@@ -1,7 +1,6 @@
 //! What the kinds with a pod template share: selector and template checks, rollout limits, status counters, columns and warnings.
 
 use super::{defaults, validation, warnings};
-use crate::error::FieldError;
 use crate::kind::{Column, Context};
 use crate::resources::checks::Findings;
 use crate::resources::selector::label_selector;
@@ -9,6 +8,7 @@ use crate::resources::strategy::{count_generation, keep_status};
 use crate::restore::{Dependents, RestoreHooks};
 use crate::table::column;
 use serde_json::{Map, Value};
+use types::error::FieldError;
 use types::json::{entries, items, map_at, text};
 use types::names;
 use types::selector::LabelSelector;

@@ -2,11 +2,11 @@
 //! choice; that nobody else gets it is the log's, by a claim in the same proposal.
 
 use super::{HEADLESS, needs_health_check_port, needs_node_port};
-use crate::error::FieldError;
 use crate::kind::{Claim, Want};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use types::error::FieldError;
 use types::json::{items, object_at, set_default, text};
 
 /// All that the service holds.

@@ -1,9 +1,9 @@
 //! Checks a Service's IP families against its `ipFamilyPolicy` and the cluster's Service ranges (KEP-563). A family is `true` for IPv6.
 
 use super::HEADLESS;
-use crate::error::FieldError;
 use serde_json::Value;
 use std::net::IpAddr;
+use types::error::FieldError;
 use types::json::{entries, items, text};
 
 const POLICY: &str = "spec.ipFamilyPolicy";

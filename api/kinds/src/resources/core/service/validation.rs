@@ -1,12 +1,12 @@
 //! What a Service may say (Kubernetes: `ValidateService`, `ValidateServiceUpdate`).
 
 use super::{HEADLESS, is_external, needs_health_check_port};
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
 use crate::resources::metadata;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::net::IpAddr;
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 

@@ -6,7 +6,6 @@ mod status;
 mod tests;
 
 use super::ROW;
-use crate::error::FieldError;
 use crate::kind::{Column, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::metadata;
@@ -14,6 +13,7 @@ use crate::resources::strategy::keep_status;
 use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{entries, items};
 
 pub static KIND: KindRow = KindRow {

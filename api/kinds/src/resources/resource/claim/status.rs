@@ -1,7 +1,6 @@
 //! The status of a ResourceClaim: its allocation, its consumers, and what drivers report about its devices.
 
 use super::spec::RequestNames;
-use crate::error::FieldError;
 use crate::kind::Context;
 use crate::resources::checks::Findings;
 use crate::resources::conditions;
@@ -12,6 +11,7 @@ use crate::resources::resource::fields::{self, bounded, bounded_set};
 use crate::resources::status::keep_all_but_status_and_managers;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{ensure_map, items, text};
 use types::names;
 

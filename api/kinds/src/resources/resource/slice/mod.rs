@@ -6,7 +6,6 @@ mod tests;
 
 use super::ROW;
 use super::fields::{self, bounded_set};
-use crate::error::FieldError;
 use crate::kind::{Column, Context, Hooks, KindRow, Nature};
 use crate::resources::checks::Findings;
 use crate::resources::core::node_labels;
@@ -15,6 +14,7 @@ use crate::resources::strategy::count_generation;
 use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
+use types::error::FieldError;
 use types::json::{ensure_map, items, set_default, text};
 use types::names;
 

@@ -1,12 +1,12 @@
 //! A resource with two versions: `spec.size` of v1 is `spec.scale.replicas` in v2, the storage version.
 
 use crate::harness::{Server, server};
-use kinds::error::FieldError;
 use kinds::kind::{Conversion, Resource, Strategy, Version};
-use kinds::schema::SchemaSet;
 use kinds::table::{NAME, column};
+use schema::SchemaSet;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use types::error::FieldError;
 
 pub const RESOURCE: &str = "example.com/widgets";
 pub const V1: &str = "/apis/example.com/v1/namespaces/default/widgets";

@@ -4,7 +4,7 @@ use super::{furnished, items, newest, put, restore};
 use crate::harness::{Server, server};
 use kinds::kind::{Resource, Strategy, Version};
 use kinds::restore::RestoreHooks;
-use kinds::schema::SchemaSet;
+use schema::SchemaSet;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use types::json::take_from;

@@ -7,8 +7,9 @@ use crate::wiring::listener::fixture::{ADMIN, Client, Server, issue, limits};
 use aws_lc_rs::digest::{SHA256, digest};
 use http::Request;
 use rcgen::{CertificateParams, DnType, KeyPair};
+use security::config::{AuthenticationConfig, FrontProxyConfig};
 use serde_json::{Value, json};
-use server::config::{AuthenticationConfig, Config, FrontProxyConfig};
+use server::config::Config;
 
 const INFO: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
 

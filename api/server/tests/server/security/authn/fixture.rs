@@ -13,8 +13,9 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use rustls::server::WebPkiClientVerifier;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use security::config::AuthenticationConfig;
 use serde_json::{Value, json};
-use server::config::{AuthenticationConfig, Config};
+use server::config::Config;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::harness::server;
+use admission::write::Origin;
 use apiserver::registry::{Plan, Writer};
 use eventstore::{Actor, Cause, Intent, Key, View};
-use kinds::access::{Access, Decision, Requester, User};
-use kinds::write::Origin;
 use std::sync::Arc;
+use types::access::{Access, Decision, Requester, User};
 use types::write::Operation;
 
 const WRITE: &[&str] = &["create", "update", "patch"];

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::harness::{MAPS, Setup, server_with};
-use ::server::config::AuthorizationConfig;
+use ::security::config::AuthorizationConfig;
 use bytes::Bytes;
 use http::Response;
 use http_body_util::BodyExt;

@@ -1,12 +1,12 @@
 //! Webhooks that fail, are slow, or answer what they may not.
 
 use super::*;
+use admission::write::Origin;
 use apiserver::registry::{Plan, Writer};
 use eventstore::{Actor, Cause, Intent, Key, View};
-use kinds::access::{Access, Decision, Requester, User};
-use kinds::write::Origin;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use types::access::{Access, Decision, Requester, User};
 use types::write::Operation;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -184,11 +184,11 @@ async fn call(from: &TonicNetwork, to: &Peer, method: &'static str) -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused() {
+    use nodes::{METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL};
     use replica::log_version::METHOD_LOG_VERSION;
     use replica::{
         METHOD_PROPOSE, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP,
     };
-    use server::agents::{METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL};
 
     let server = Server::start(limits()).await;
     let to = Peer {

@@ -11,11 +11,11 @@ pub use container::resources;
 pub use scheduling::{node_selector, toleration};
 pub use volume::{host_path, no_way_up};
 
-use crate::error::FieldError;
 use crate::resources::checks::{Findings, range};
 use crate::resources::metadata;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 

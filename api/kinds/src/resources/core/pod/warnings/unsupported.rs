@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use serde_json::Value;
 use types::json::{entries, items};
 
-use crate::schema::{Schema, SchemaSet, Type};
+use schema::{Schema, SchemaSet, Type};
 
 const POD_SPEC: &str = "io.k8s.api.core.v1.PodSpec";
 

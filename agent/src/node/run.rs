@@ -1,0 +1,448 @@
+//! Starts an agent: containerd, the network and images, then the session, a worker for each pod, and the background tasks.
+//! `StopMode` decides what is left running at shutdown.
+
+mod background;
+mod configz;
+mod node_config;
+mod node_loop;
+mod plugin_upkeep;
+mod policy_events;
+mod resources;
+mod service;
+mod stop;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::future::Future;
+use std::io;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::Value;
+use thiserror::Error;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+
+use crate::network::NodeNetwork;
+use crate::network::cni::Names;
+use crate::network::config::NetworkConfig;
+use crate::node::monitoring::{self, Monitor};
+use crate::node::status::{Health, Machine};
+use crate::pods::plugins::Plugins;
+use crate::pods::worker::NodeContext;
+use crate::resources::NodeResources;
+use crate::resources::admission::Rejection;
+use crate::resources::config::{CgroupDriver, ResourcesConfig};
+use crate::runtime::configs::NodeFacts;
+use crate::runtime::containerd::{self, Containerd, ContainerdError};
+use crate::runtime::external::EndpointError;
+use crate::runtime::features::NodeFeatures;
+use crate::runtime::images::{self, ImageError};
+use crate::runtime::options::SecurityOptions;
+use crate::runtime::{ContainerRuntime, RuntimeError, unsupported};
+use crate::session::Seen;
+use crate::session::dial::Dialer;
+use crate::session::jitter::Jitter;
+use crate::session::link::{self, LinkConfig};
+use crate::session::objects::Objects;
+use crate::session::outbox::Outbox;
+use crate::storage::volumes::{Ctr, ImageSupport, LocalVolumes};
+use crate::{CloudConfig, WallClock};
+pub use node_config::NodeConfig;
+use node_loop::NodeLoop;
+use service::{Choice, RuntimeService};
+
+/// Commands that wait for the agent: a snapshot of a full node with its objects. Past it its link, and so its server, waits.
+const COMMAND_QUEUE: usize = 1024;
+
+/// Everything that an agent is told at its start.
+#[derive(Clone)]
+pub struct AgentConfig {
+    /// The node's name, as in its certificate.
+    pub node_name: String,
+    /// What tells this cluster from others on the machine: names in the kernel derive from it.
+    pub cluster: String,
+    /// Everything the agent keeps is below it.
+    pub data_dir: PathBuf,
+    /// Where plugins register and CSI volumes are mounted. `None`: `kubelet/` in the data directory.
+    pub root_dir: Option<PathBuf>,
+    /// Archives in it are imported.
+    pub images_dir: PathBuf,
+    /// Tried in turn: `https://127.0.0.1:6443`.
+    pub servers: Vec<String>,
+    /// The node's InternalIP; `None`: the machine's own towards others.
+    pub node_ip: Option<IpAddr>,
+    /// Most pods.
+    pub pods: u32,
+    pub resources: ResourcesConfig,
+    /// Labels for the node beside the usual ones.
+    pub labels: Vec<(String, String)>,
+    pub cloud: CloudConfig,
+    pub node: NodeConfig,
+    /// Spreads waits; any number.
+    pub seed: u64,
+    pub wall_clock: WallClock,
+    /// With `StopMode::RemoveAll`: the most that a pod's processes get between SIGTERM and SIGKILL.
+    pub stop_grace: Duration,
+    /// Registry mirrors and certificate authorities, in containerd's `hosts.toml` layout. `None`: `registries/` in the data directory.
+    pub registries_dir: Option<PathBuf>,
+    pub logs: crate::runtime::logs::LogConfig,
+    pub network: NetworkConfig,
+    pub security: SecurityOptions,
+}
+
+impl AgentConfig {
+    /// With the usual values for the rest.
+    pub fn new(
+        node_name: &str,
+        cluster: &str,
+        data_dir: PathBuf,
+        servers: Vec<String>,
+        wall_clock: WallClock,
+    ) -> Self {
+        AgentConfig {
+            node_name: node_name.to_owned(),
+            cluster: cluster.to_owned(),
+            images_dir: data_dir.join("images"),
+            data_dir,
+            root_dir: None,
+            servers,
+            node_ip: None,
+            pods: 110,
+            resources: ResourcesConfig::default(),
+            labels: Vec::new(),
+            cloud: CloudConfig::default(),
+            node: NodeConfig::default(),
+            seed: u64::from(std::process::id()),
+            wall_clock,
+            stop_grace: Duration::from_secs(10),
+            registries_dir: None,
+            logs: Default::default(),
+            network: NetworkConfig::default(),
+            security: SecurityOptions::default(),
+        }
+    }
+}
+
+/// What becomes of the pods when the agent stops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopMode {
+    /// They run on, and the next agent adopts them.
+    LeavePods,
+    /// Nothing is left running, and no bridge, rule or mount; persistent volumes, and images and logs of containerd, stay on disk.
+    RemoveAll,
+}
+
+#[derive(Debug, Error)]
+pub enum AgentError {
+    #[error(transparent)]
+    Containerd(#[from] ContainerdError),
+    #[error(transparent)]
+    Endpoint(#[from] EndpointError),
+    #[error(transparent)]
+    Image(#[from] ImageError),
+    #[error("{0} is in use by another agent; stop that agent or choose another data directory")]
+    InUse(PathBuf),
+    #[error("{path}: {error}")]
+    Io { path: PathBuf, error: io::Error },
+    #[error("failed to set up the node's network: {0}")]
+    Network(io::Error),
+    #[error("{0}")]
+    Resources(String),
+    #[error(transparent)]
+    Runtime(#[from] RuntimeError),
+}
+
+/// Whether this machine has what containers need; says which Debian package is missing. Starts nothing.
+pub fn preflight() -> Result<(), AgentError> {
+    containerd::find_installed()?;
+    images::static_busybox().ok_or(ImageError::NoBusybox)?;
+    Ok(())
+}
+
+/// Runs until `shutdown` says how to stop. Fails before anything is started where something is missing.
+pub async fn run(
+    config: AgentConfig,
+    dialer: Arc<dyn Dialer>,
+    shutdown: impl Future<Output = StopMode> + Send,
+) -> Result<(), AgentError> {
+    let choice = Choice::of(&config)?;
+    let agent = Agent::prepare(config, choice).await?;
+    agent.run(dialer, shutdown).await
+}
+
+struct Agent {
+    config: AgentConfig,
+    /// Held while the agent runs.
+    _lock: fs::File,
+    network: Arc<NodeNetwork>,
+    service: Arc<RuntimeService>,
+    context: Arc<NodeContext>,
+    machine: Machine,
+}
+
+impl Agent {
+    /// Brings up what the node stands on.
+    async fn prepare(mut config: AgentConfig, choice: Choice) -> Result<Self, AgentError> {
+        let io = |path: &Path| {
+            let path = path.to_owned();
+            move |error| AgentError::Io { path, error }
+        };
+        for dir in [&config.data_dir, &config.images_dir] {
+            fs::create_dir_all(dir).map_err(io(dir))?;
+        }
+        // Absolute: containerd and CNI run elsewhere.
+        config.data_dir = config
+            .data_dir
+            .canonicalize()
+            .map_err(io(&config.data_dir))?;
+        config.images_dir = config
+            .images_dir
+            .canonicalize()
+            .map_err(io(&config.images_dir))?;
+        let data = config.data_dir.clone();
+        let lock_path = data.join("agent.lock");
+        let lock = fs::File::create(&lock_path).map_err(io(&lock_path))?;
+        lock.try_lock()
+            .map_err(|_| AgentError::InUse(data.clone()))?;
+        for private in [data.join("pods"), data.join("logs")] {
+            crate::storage::volumes::create_private_dir(&private).map_err(io(&private))?;
+        }
+        let logs_dir = config.logs.dir.clone().unwrap_or_else(|| data.join("logs"));
+        let logs_dir = std::path::absolute(&logs_dir).map_err(io(&logs_dir))?;
+        crate::runtime::logs::files::prepare(&logs_dir, &data.join("logs"))
+            .map_err(io(&logs_dir))?;
+        let plugins = Plugins::open(config.root_dir.as_deref(), &data, &config.node_name).await;
+        let plugins = plugins.map_err(|(path, error)| AgentError::Io { path, error })?;
+        let names = Names::derive(&config.cluster, &config.node_name);
+        let node_ip = *config
+            .node_ip
+            .get_or_insert_with(crate::node::status::own_address);
+        let network = NodeNetwork::open(
+            config.network.clone(),
+            &config.node_name,
+            node_ip,
+            names.clone(),
+            &data.join("cni"),
+        )
+        .await
+        .map_err(AgentError::Network)?;
+        let service = match choice {
+            Choice::External(socket) => {
+                RuntimeService::external(socket, &config, &names, &network).await?
+            }
+            Choice::Own(installed) => RuntimeService::Own(
+                Containerd::start(
+                    installed,
+                    &data.join("containerd"),
+                    &names.id(),
+                    containerd::Options {
+                        cni_conf: &network.cni_config_dir(),
+                        systemd_cgroups: config.resources.cgroup_driver
+                            == Some(CgroupDriver::Systemd),
+                        sandbox_image: images::PAUSE_IMAGE,
+                        registries: &containerd::registries_dir(
+                            config.registries_dir.as_deref(),
+                            &data,
+                        )?,
+                        handlers: &config.security.runtime_handlers,
+                    },
+                )
+                .await?,
+            ),
+        };
+        let runtime: Arc<dyn ContainerRuntime> = Arc::new(service.client(&names));
+        let importer = service.import_images(&config, &*runtime).await?;
+        let node_resources = resources::open(&config, &*runtime, &names.cgroup_parent()).await?;
+        let mut machine = Self::machine(&config, node_resources.clone(), runtime.version().await?);
+        let image_volumes = match service.own() {
+            Some(containerd) => ImageSupport::Ctr(Ctr {
+                program: containerd.ctr().to_owned(),
+                socket: containerd.socket(),
+                snapshotter: containerd.snapshotter().to_owned(),
+            }),
+            None => ImageSupport::of_version(&machine.runtime_version),
+        };
+        let features = NodeFeatures {
+            image_volumes,
+            options: config.security.clone(),
+            ..NodeFeatures::detect(&runtime.status().await?, service.snapshotter(), &data)
+        };
+        machine.runtime_features = features.node_status();
+        let context = Arc::new(NodeContext {
+            runtime,
+            runtime_name: machine.runtime_name().to_owned(),
+            archives: tokio::sync::Mutex::new(importer),
+            admission: Default::default(),
+            outbox: Outbox::default(),
+            objects: Objects::default(),
+            tokens: Default::default(),
+            facts: NodeFacts {
+                resources: node_resources.clone(),
+                features,
+                network: network.for_pods(),
+            },
+            host_ip: machine.ip.clone(),
+            allocatable_cpu_milli: node_resources.allocatable().get("cpu"),
+            allocatable_memory: node_resources.allocatable().get("memory"),
+            allocatable_storage: node_resources.allocatable().get("ephemeral-storage"),
+            pods_dir: data.join("pods"),
+            local_volumes: LocalVolumes::new(&data),
+            plugins,
+            logs_dir,
+            wall_clock: config.wall_clock.clone(),
+            views: Mutex::default(),
+        });
+        let features = context.facts.features.clone();
+        context.admission.add_check(Box::new(move |pod| {
+            let rejection = unsupported::rejection(pod, &features);
+            rejection.map_or(Ok(()), |(reason, why)| Err(Rejection::new(reason, why)))
+        }));
+        Ok(Agent {
+            config,
+            _lock: lock,
+            network: Arc::new(network),
+            service: Arc::new(service),
+            context,
+            machine,
+        })
+    }
+
+    fn machine(config: &AgentConfig, resources: NodeResources, runtime_version: String) -> Machine {
+        let mut machine = Machine::look(&config.node_name, resources, config.node_ip, config.pods);
+        machine.runtime_version = runtime_version;
+        machine.secondary_ip = config.network.secondary_node_ip;
+        machine.labels = config.labels.clone();
+        machine.cloud = config.cloud.clone();
+        machine
+    }
+
+    async fn run(
+        self,
+        dialer: Arc<dyn Dialer>,
+        shutdown: impl Future<Output = StopMode> + Send,
+    ) -> Result<(), AgentError> {
+        let health = Arc::new(Mutex::new(background::health(&self.context).await));
+        let (commands, received) = mpsc::channel(COMMAND_QUEUE);
+        let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
+        let status = Arc::new(Mutex::new(Value::Null));
+        let mut tasks = JoinSet::new();
+        resources::start(&self.config, &self.context, &mut tasks).await;
+        let (opened, sessions) = watch::channel(Seen::default());
+        let (plugins, clock) = (&self.context.plugins, self.config.wall_clock.clone());
+        plugins.spawn(&mut tasks, dialer.clone(), clock, sessions.clone());
+        tasks.spawn(plugin_upkeep::run(self.context.clone()));
+        self.network.spawn(&mut tasks, dialer.clone(), sessions);
+        self.context.tokens.connect(dialer.clone());
+        let context = self.context.clone();
+        tasks.spawn(async move { context.tokens.follow_keys().await });
+        tasks.spawn(link::keep(
+            LinkConfig {
+                node_name: self.config.node_name.clone(),
+                simulated: false,
+                servers: self.config.servers.clone(),
+                seen: recall(&self.config.data_dir),
+                jitter: Jitter::of(self.config.seed, &self.config.node_name),
+            },
+            dialer.clone(),
+            self.context.outbox.clone(),
+            commands,
+            outgoing,
+            self.describe(&health, &status),
+            self.remember(opened),
+        ));
+        let settings = configz::render(&self.config);
+        let monitor = Monitor::new(self.context.clone(), &self.config.node_name, settings);
+        tasks.spawn(monitoring::report_usage(monitor.clone()));
+        tasks.spawn(policy_events::run(self.context.clone()));
+        tasks.spawn(background::import(self.context.clone()));
+        tasks.spawn(background::rotate_logs(
+            self.context.clone(),
+            self.config.logs.clone(),
+        ));
+        let mut node = NodeLoop::new(
+            self.context.clone(),
+            self.machine.clone(),
+            health,
+            status,
+            streams,
+            monitor,
+        );
+        let (listed, looks) = mpsc::channel(1);
+        tasks.spawn(background::list(
+            self.context.clone(),
+            self.service.clone(),
+            listed,
+        ));
+        let local = node.spawn_local(&mut tasks, &self.config, dialer);
+        let mode = tokio::select! {
+            mode = shutdown => mode,
+            () = node.run(received, looks, local) => StopMode::LeavePods,
+        };
+        // From here on nothing is reported: what the servers know of the pods stays as it was.
+        tasks.shutdown().await;
+        if mode == StopMode::RemoveAll {
+            let pods = node.halt(self.config.stop_grace).await;
+            stop::remove_all(
+                &self.context,
+                self.service.own(),
+                &self.network,
+                &self.config.data_dir,
+                pods,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    fn describe(
+        &self,
+        health: &Arc<Mutex<Health>>,
+        status: &Arc<Mutex<Value>>,
+    ) -> link::DescribeNode {
+        let machine = self.machine.clone();
+        let (network, context) = (self.network.clone(), self.context.clone());
+        let (health, status, clock) = (
+            health.clone(),
+            status.clone(),
+            self.config.wall_clock.clone(),
+        );
+        Arc::new(move || {
+            const MOVES: &str = "no holder of this lock can panic: it only moves values";
+            let before = status.lock().expect(MOVES).clone();
+            let health = health.lock().expect(MOVES).clone();
+            let mut now = machine.status(&health, clock(), &before);
+            context.plugins.add_to_status(&mut now);
+            *status.lock().expect(MOVES) = now.clone();
+            let mut machine = machine.clone();
+            machine.pod_cidr = network.pod_cidr().unwrap_or_default();
+            machine.object(&now)
+        })
+    }
+
+    fn remember(&self, opened: watch::Sender<Seen>) -> link::SaveSeen {
+        let path = self.config.data_dir.join("session.json");
+        Arc::new(move |seen| {
+            opened.send_replace(seen.clone());
+            let fresh = path.with_extension("new");
+            let written = serde_json::to_vec(seen)
+                .map_err(io::Error::other)
+                .and_then(|bytes| fs::write(&fresh, bytes))
+                .and_then(|()| fs::rename(&fresh, &path));
+            if let Err(error) = written {
+                tracing::warn!(%error, "failed to save the session state; after a restart the agent may accept an outdated server");
+            }
+        })
+    }
+}
+
+/// What a former run of this agent had seen.
+fn recall(data_dir: &Path) -> Seen {
+    let bytes = fs::read(data_dir.join("session.json")).unwrap_or_default();
+    serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
+/// Workers by pod uid.
+type Pods = BTreeMap<String, (crate::pods::worker::Handle, tokio::task::JoinHandle<()>)>;

@@ -1,0 +1,408 @@
+//! The agent's main loop: hands the session's commands to the pod workers, reacts to changes in the runtime, and reports the node's
+//! status. Slow work belongs to a worker or a background task, so the loop never waits for the runtime.
+
+mod intake;
+mod local;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+use types::json::text;
+use types::pod::Pod;
+
+use super::Pods;
+use super::background::RuntimeSnapshot;
+use crate::node::monitoring::Monitor;
+use crate::node::status::{Health, Machine, without_heartbeat};
+use crate::node::streaming::Streams;
+use crate::pods::worker::{self, NodeContext};
+use crate::proto;
+use crate::resources::admission::is_static_uid;
+use crate::runtime::PodSummary;
+use crate::runtime::images;
+use crate::session::{Command, ObjectKey};
+use crate::storage::volumes::Orders;
+use local::LocalEvent;
+
+const NODE_STATUS_INTERVAL: Duration = Duration::from_secs(10);
+/// An unchanged node status is repeated this often (the kubelet's nodeStatusReportFrequency).
+const NODE_STATUS_REPEAT: Duration = Duration::from_secs(300);
+
+/// ConfigMaps and Secrets that are held. Past it those that no pod refers to are dropped; a snapshot drops them in any case.
+const MAX_OBJECTS: usize = 8_192;
+
+pub(super) struct NodeLoop {
+    context: Arc<NodeContext>,
+    machine: Machine,
+    health: Arc<Mutex<Health>>,
+    /// The node's status as last reported.
+    status: Arc<Mutex<Value>>,
+    status_sent: Option<Instant>,
+    /// For `status.images`.
+    images: Vec<Value>,
+    streams: Streams,
+    monitor: Arc<Monitor>,
+    pods: Pods,
+    volume_orders: Orders,
+    /// Pods of which nothing is left, until their object is gone.
+    gone: BTreeSet<String>,
+    /// Pods that a restore brought back while their workers were stopping them, with their revisions. Each starts again once it has stopped.
+    revived: BTreeMap<String, (Pod, u64)>,
+    /// A snapshot was complete: what is not assigned may be removed.
+    complete: bool,
+    held: BTreeMap<String, PodSummary>,
+    /// The runtime has answered once, so `held` is known.
+    is_listed: bool,
+    /// A session is open, and has not named all pods yet.
+    in_snapshot: bool,
+    /// By uid.
+    waiting: BTreeMap<String, intake::Waiting>,
+    statics: local::StaticPods,
+    is_shutting_down: bool,
+}
+
+/// An agent that is dropped acts no more: its pods run on without it.
+impl Drop for NodeLoop {
+    fn drop(&mut self) {
+        self.pods.values().for_each(|(_, task)| task.abort());
+    }
+}
+
+impl NodeLoop {
+    pub fn new(
+        context: Arc<NodeContext>,
+        machine: Machine,
+        health: Arc<Mutex<Health>>,
+        status: Arc<Mutex<Value>>,
+        streams: mpsc::Sender<proto::StreamData>,
+        monitor: Arc<Monitor>,
+    ) -> Self {
+        let streams = Streams::new(context.clone(), monitor.clone(), streams);
+        NodeLoop {
+            context,
+            machine,
+            health,
+            status,
+            status_sent: None,
+            images: Vec::new(),
+            streams,
+            monitor,
+            pods: Pods::new(),
+            volume_orders: Orders::default(),
+            gone: BTreeSet::new(),
+            revived: BTreeMap::new(),
+            complete: false,
+            held: BTreeMap::new(),
+            is_listed: false,
+            in_snapshot: false,
+            waiting: BTreeMap::new(),
+            statics: local::StaticPods::default(),
+            is_shutting_down: false,
+        }
+    }
+
+    /// Until the session's link has gone.
+    pub async fn run(
+        &mut self,
+        mut commands: mpsc::Receiver<Command>,
+        mut looks: mpsc::Receiver<RuntimeSnapshot>,
+        mut local: mpsc::Receiver<LocalEvent>,
+    ) {
+        // Admission learns the node's allocatable resources from it.
+        self.report();
+        let mut report = interval(NODE_STATUS_INTERVAL);
+        report.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (context, runtime) = (self.context.clone(), self.context.runtime.clone());
+        let list_images = |delay| Box::pin(images::report::list_after(delay, runtime.clone()));
+        let mut pressures = self.context.facts.resources.pressures.subscribe();
+        let mut listing = list_images(Duration::ZERO);
+        loop {
+            tokio::select! {
+                command = commands.recv() => match command {
+                    Some(command) => self.handle(command),
+                    None => return,
+                },
+                Some(event) = local.recv() => self.handle_local(event),
+                Some(look) = looks.recv() => self.looked(look),
+                _ = report.tick() => self.report(),
+                () = context.plugins.changed() => self.report(),
+                Ok(()) = pressures.changed() => self.report(),
+                listed = &mut listing => {
+                    listing = list_images(NODE_STATUS_INTERVAL);
+                    if let Some(images) = listed.filter(|images| *images != self.images) {
+                        self.images = images;
+                        self.report();
+                    }
+                }
+            }
+        }
+    }
+
+    fn handle(&mut self, command: Command) {
+        match command {
+            Command::Welcomed { epoch, cluster_id } => {
+                tracing::info!(epoch, cluster_id, "session opened");
+                // The snapshot repeats the orders that still stand.
+                self.volume_orders = Orders::default();
+                self.in_snapshot = true;
+                // A server of an earlier release would never update it.
+                self.context.admission.set_node(None);
+            }
+            Command::Assign { pod, revision } => self.assign(&pod, revision),
+            Command::Remove { uid, .. } => {
+                self.remove(&uid);
+                self.sync_mirrors();
+            }
+            Command::Object { key, object } if key.resource == "nodes" => self.take_node(object),
+            Command::Object { key, object } => {
+                if self.context.objects.set(key.clone(), object.as_ref()) > MAX_OBJECTS {
+                    self.drop_objects(Some(&key));
+                }
+                for (handle, _) in self.pods.values() {
+                    if self.context.objects.needed_by(&handle.pod()).contains(&key) {
+                        handle.refresh();
+                    }
+                }
+            }
+            Command::Volume(order) => {
+                let (volumes, outbox) = (&self.context.local_volumes, &self.context.outbox);
+                self.volume_orders.start(volumes, order, outbox);
+            }
+            Command::Complete { mut uids } => {
+                let statics = self.pods.keys().chain(self.waiting.keys());
+                uids.extend(statics.filter(|uid| is_static_uid(uid)).cloned());
+                self.waiting.retain(|uid, _| uids.contains(uid));
+                self.statics.mirrors.retain(|uid, _| uids.contains(uid));
+                self.context.outbox.keep_only(&uids);
+                self.context.plugins.set_assigned(&uids);
+                self.gone.retain(|uid| uids.contains(uid));
+                let unnamed: Vec<String> = self
+                    .pods
+                    .keys()
+                    .filter(|uid| !uids.contains(*uid))
+                    .cloned()
+                    .collect();
+                unnamed.iter().for_each(|uid| self.remove(uid));
+                self.complete = true;
+                self.in_snapshot = false;
+                self.admit_waiting();
+                self.sync_mirrors();
+                // Not with each pod that goes: an object may come before the pod that names it.
+                self.drop_objects(None);
+            }
+            Command::Stream(command) => {
+                let command = self.to_static_pod(command);
+                self.streams.handle(command);
+            }
+            Command::StatusRejected { uid, reason } => {
+                tracing::warn!(uid, reason, "the server rejected a status report")
+            }
+        }
+    }
+
+    /// Forgets the objects that no pod refers to.
+    fn drop_objects(&self, but: Option<&ObjectKey>) {
+        let wanted: BTreeSet<_> = self
+            .pods
+            .values()
+            .flat_map(|(handle, _)| self.context.objects.needed_by(&handle.pod()))
+            .chain(
+                self.waiting
+                    .values()
+                    .flat_map(|one| self.context.objects.needed_by(&one.pod)),
+            )
+            .collect();
+        self.context
+            .objects
+            .retain(|key| wanted.contains(key) || Some(key) == but);
+    }
+
+    fn assign(&mut self, object: &Value, revision: u64) {
+        self.monitor.record_pod(object);
+        let pod = match Pod::parse(object) {
+            Ok(pod) => pod,
+            Err(error) => {
+                let meta = &object["metadata"];
+                tracing::error!(pod = %meta["name"], %error, "failed to parse a pod; it will not run on this node");
+                return;
+            }
+        };
+        if self.take_mirror(&pod) {
+            return;
+        }
+        let uid = pod.metadata.uid.clone();
+        if self.gone.contains(&uid) {
+            if pod.is_deleted() {
+                // It was said already, and is said again in each session.
+                return;
+            }
+            // A restore has undone the deletion.
+            self.gone.remove(&uid);
+            self.context.outbox.forget(&uid);
+        }
+        match self.pods.get(&uid) {
+            Some((handle, _))
+                if handle.is_removed()
+                    || self.revived.contains_key(&uid)
+                    || (handle.pod().is_deleted() && !pod.is_deleted()) =>
+            {
+                self.revived.insert(uid, (pod, revision));
+            }
+            Some((handle, task)) if !task.is_finished() => handle.changed(pod, revision),
+            _ => self.take_in(
+                pod,
+                revision,
+                text(&object["metadata"]["creationTimestamp"]),
+            ),
+        }
+    }
+
+    fn remove(&mut self, uid: &str) {
+        self.context.outbox.forget(uid);
+        self.gone.remove(uid);
+        self.revived.remove(uid);
+        self.waiting.remove(uid);
+        self.statics.mirrors.remove(uid);
+        if let Some((handle, _)) = self.pods.get(uid) {
+            handle.removed();
+        }
+    }
+
+    /// Takes in what the runtime shows: wakes the workers whose pods look different, and takes down what nobody assigned.
+    fn looked(&mut self, look: RuntimeSnapshot) {
+        let health = look.and_then(|(held, health)| {
+            self.compare(held);
+            health
+        });
+        self.set_health(health);
+        let finished: Vec<String> = self
+            .pods
+            .iter()
+            .filter(|(_, (_, task))| task.is_finished())
+            .map(|(uid, _)| uid.clone())
+            .collect();
+        for uid in finished {
+            let Some((handle, _)) = self.pods.remove(&uid) else {
+                continue;
+            };
+            if let Some((pod, revision)) = self.revived.remove(&uid) {
+                self.context.outbox.forget(&uid);
+                self.take_in(pod, revision, "");
+                continue;
+            }
+            if handle.is_removed() {
+                continue;
+            }
+            if handle.pod().is_deleted() {
+                self.gone.insert(uid);
+                continue;
+            }
+            // A worker ends only with its pod: this one has panicked. Its pod goes on with another.
+            tracing::error!(pod = handle.pod().path(), "pod worker panicked");
+            let worker = handle.again(self.context.clone());
+            self.pods.insert(uid, worker);
+        }
+        self.admit_waiting();
+        self.sync_mirrors();
+    }
+
+    fn set_health(&mut self, health: Health) {
+        let health = match self.is_shutting_down {
+            true => Err("node is shutting down".to_owned()),
+            false => health,
+        };
+        let changed = {
+            let mut held = self
+                .health
+                .lock()
+                .expect("no holder of this lock can panic: it only moves values");
+            let changed = held.is_ok() != health.is_ok();
+            *held = health;
+            changed
+        };
+        if changed {
+            self.report();
+        }
+    }
+
+    fn compare(&mut self, held: BTreeMap<String, PodSummary>) {
+        for (uid, (handle, _)) in &self.pods {
+            if held.get(uid).map(|now| &now.fingerprint)
+                != self.held.get(uid).map(|before| &before.fingerprint)
+            {
+                handle.wake();
+            }
+        }
+        self.held = held;
+        self.is_listed = true;
+        self.remove_orphans();
+    }
+
+    fn remove_orphans(&mut self) {
+        for (uid, orphan) in &self.held {
+            let is_unwanted = match (is_static_uid(uid), &self.statics.wanted) {
+                (true, Some(wanted)) => wanted.iter().all(|pod| pod.uid != *uid),
+                (true, None) => false,
+                (false, _) => self.complete && !self.waiting.contains_key(uid),
+            };
+            // What a worker has just removed may still be in this look: then the next worker finds nothing.
+            if is_unwanted && !self.pods.contains_key(uid) && !self.gone.contains(uid) {
+                tracing::info!(
+                    pod = orphan.name,
+                    uid,
+                    "removing a pod that is not assigned to this node"
+                );
+                let (handle, task) = worker::spawn_orphan(self.context.clone(), uid, orphan);
+                handle.removed();
+                self.pods.insert(uid.clone(), (handle, task));
+            }
+        }
+    }
+
+    fn report(&mut self) {
+        const MOVES: &str = "no holder of this lock can panic: it only moves values";
+        let health = self.health.lock().expect(MOVES).clone();
+        let mut held = self.status.lock().expect(MOVES);
+        let mut status = self.machine.status(&health, self.context.now(), &held);
+        self.context.plugins.add_to_status(&mut status);
+        if !self.images.is_empty() {
+            status["images"] = self.images.clone().into();
+        }
+        self.context
+            .admission
+            .set_allocatable(&status["allocatable"]);
+        let stale = self
+            .status_sent
+            .is_none_or(|sent| sent.elapsed() >= NODE_STATUS_REPEAT);
+        if stale || without_heartbeat(&held) != without_heartbeat(&status) {
+            self.context
+                .outbox
+                .node_status(status.to_string().into_bytes());
+            self.status_sent = Some(Instant::now());
+        }
+        *held = status;
+    }
+
+    /// Stops all pods without a word about them, each within `grace`. Gives the workers to wait for.
+    pub async fn halt(&mut self, grace: Duration) -> Pods {
+        self.complete = true;
+        self.waiting.clear();
+        self.statics.wanted = Some(Vec::new());
+        // Pods that the runtime still has from former runs go too.
+        match self.context.runtime.list().await {
+            Ok(held) => self.compare(held),
+            Err(error) => tracing::warn!(%error, "failed to list the runtime's pods"),
+        }
+        let pods = std::mem::take(&mut self.pods);
+        for (handle, _) in pods.values() {
+            handle.halt(grace.as_secs().min(u64::from(u32::MAX)) as u32);
+        }
+        pods
+    }
+}

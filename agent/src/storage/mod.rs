@@ -1,0 +1,4 @@
+//! A pod's volumes: the built-in kinds in `volumes`, and those of CSI drivers in `csi`.
+
+pub mod csi;
+pub mod volumes;

@@ -1,0 +1,56 @@
+//! PodTopologyLabels (KEP-4742): a pod gets its node's zone and region labels when it is bound, or created on a node.
+
+use crate::{Attributes, Overlay, Plugin};
+use eventstore::Key;
+use kinds::kind::Checked;
+use serde::Deserialize;
+use serde_json::Value;
+use types::json::{ensure_map, text};
+
+const PREFIX: &str = "topology.kubernetes.io/";
+
+pub(super) struct PodTopologyLabels;
+
+/// Only this much of a Node is decoded, because every bind comes here.
+#[derive(Deserialize)]
+struct Node {
+    metadata: Metadata,
+}
+
+#[derive(Deserialize)]
+struct Metadata {
+    labels: Labels,
+}
+
+#[derive(Deserialize)]
+struct Labels {
+    #[serde(rename = "topology.kubernetes.io/region")]
+    region: Option<String>,
+    #[serde(rename = "topology.kubernetes.io/zone")]
+    zone: Option<String>,
+}
+
+impl Plugin for PodTopologyLabels {
+    fn handles(&self, request: &Attributes) -> bool {
+        request.creates("pods")
+            || (request.subresource == "binding" && request.key.resource == "pods")
+    }
+
+    fn mutate(&self, _: &Attributes, pod: &mut Value, cluster: &Overlay) -> Checked<()> {
+        let node = cluster.get(&Key::node_object(text(&pod["spec"]["nodeName"])));
+        let json = node.and_then(|node| str::from_utf8(&node.bytes).ok());
+        let json = json.filter(|json| json.contains(PREFIX));
+        let Some(Ok(Node { metadata })) = json.map(serde_json::from_str) else {
+            return Ok(());
+        };
+        let Labels { region, zone } = metadata.labels;
+        for (name, value) in [("region", region), ("zone", zone)] {
+            if let Some(value) = value {
+                let labels = ensure_map(&mut pod["metadata"]["labels"]);
+                labels.insert(format!("{PREFIX}{name}"), value.into());
+                labels.sort_keys();
+            }
+        }
+        Ok(())
+    }
+}

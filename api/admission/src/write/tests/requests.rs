@@ -1,0 +1,161 @@
+//! The plugins for certificate signing requests and device claims.
+
+use super::*;
+use kinds::kind::Subresource;
+use kinds::resources::certificates::request::RESOURCE;
+use kinds::testing::patched;
+use kinds::testing::signing_request::fields;
+use types::access::{Access, Decision, Requester, User};
+
+#[test]
+fn a_signing_request_records_who_asked_and_is_approved_by_its_subresource() {
+    let mut cluster = Cluster::new(Origin::Client);
+    cluster.env.actor = Actor::User {
+        user: "ann".into(),
+        groups: vec!["ops".into()],
+        impersonator: None,
+        client: "".into(),
+        address: "".into(),
+    };
+    let forged = patched(
+        &patched(&named("a"), &fields("a.io/a")),
+        "{metadata: {namespace: null}, spec: {username: root, uid: '0'}}",
+    );
+    let created = cluster.submit(RESOURCE, "a", Create(forged)).unwrap();
+    assert_eq!(
+        patched(
+            &created,
+            "{spec: {username: ann, groups: [ops], uid: null}}"
+        ),
+        created
+    );
+    let refusal = cluster
+        .create(
+            RESOURCE,
+            "b",
+            &fields("kubernetes.io/kube-apiserver-client"),
+        )
+        .unwrap_err();
+    assert!(
+        refusal.contains("with system:masters group is not allowed"),
+        "{refusal}"
+    );
+
+    let approved = patched(
+        &cluster.find(RESOURCE, "a").unwrap(),
+        "{status: {conditions: [{type: Approved, status: 'True'}]}}",
+    );
+    for (part, changes) in [(None, 0), (Some(Subresource::Approval), 1)] {
+        let write = Write {
+            key: Key::new(RESOURCE, "", "a"),
+            part,
+            ..write(RESOURCE, "a", Update(approved.clone()))
+        };
+        assert_eq!(
+            cluster
+                .prepare(cluster.overlay(), vec![write])
+                .unwrap()
+                .changes
+                .len(),
+            changes
+        );
+    }
+}
+
+/// A user who may do one verb to one signer.
+struct Entitled(User, &'static str, &'static str);
+
+impl Requester for Entitled {
+    fn user(&self) -> &User {
+        &self.0
+    }
+
+    fn decide(&self, _: &User, access: &Access) -> Decision {
+        match (&*access.verb, &*access.resource, &*access.name) == (self.1, "signers", self.2) {
+            true => Decision::Allow(String::new()),
+            false => Decision::NoOpinion(String::new()),
+        }
+    }
+
+    fn annotate(&self, _: &str, _: String) {}
+}
+
+#[test]
+fn approving_and_signing_need_a_right_on_the_signer() {
+    let ann = User {
+        name: "ann".into(),
+        uid: "7".into(),
+        extra: [("scope".to_owned(), vec!["a".to_owned()])].into(),
+        ..User::default()
+    };
+    let mut cluster = Cluster::new(Origin::Client);
+    cluster.env.requester = Some(Arc::new(Entitled(ann.clone(), "", "")));
+    let request = patched(&named("a"), &fields("a.io/a"));
+    let request = patched(&request, "{metadata: {namespace: null}}");
+    let created = cluster.submit(RESOURCE, "a", Create(request)).unwrap();
+    let identity = "{spec: {username: ann, uid: '7', extra: {scope: [a]}}}";
+    assert_eq!(patched(&created, identity), created);
+
+    let stored = cluster.find(RESOURCE, "a").unwrap();
+    let approve = "{status: {conditions: [{type: Approved, status: 'True'}]}}";
+    let fail = "{status: {conditions: [{type: Failed, status: 'True'}]}}";
+    // The right that ann has, her change, and the verb that is refused.
+    for (verb, signer, patch, refused) in [
+        ("approve", "a.io/a", approve, None),
+        ("approve", "a.io/*", approve, None),
+        ("approve", "a.io/b", approve, Some("approve")),
+        ("sign", "a.io/a", approve, Some("approve")),
+        ("sign", "a.io/a", fail, None),
+        ("sign", "a.io/*", fail, None),
+        ("approve", "a.io/a", fail, Some("sign")),
+        ("", "", "{metadata: {annotations: {a: b}}}", None),
+    ] {
+        cluster.env.requester = Some(Arc::new(Entitled(ann.clone(), verb, signer)));
+        let (part, operation) = match patch == approve {
+            true => (Some(Subresource::Approval), Update(patched(&stored, patch))),
+            false => (None, Operation::Status(patched(&stored, patch))),
+        };
+        let write = Write {
+            key: Key::new(RESOURCE, "", "a"),
+            part,
+            ..write(RESOURCE, "a", operation)
+        };
+        let refusal = cluster.prepare(cluster.overlay(), vec![write]).err();
+        let expected = refused.map(|verb| {
+            format!(
+                "certificatesigningrequests.certificates.k8s.io \"a\" is forbidden: user not permitted to {verb} requests with signerName \"a.io/a\""
+            )
+        });
+        let refusal = refusal.map(|refusal| refusal.to_string());
+        assert_eq!(refusal, expected, "{verb} {signer} {patch}");
+    }
+}
+
+#[test]
+fn admin_access_to_devices_needs_a_labelled_namespace() {
+    let mut cluster = Cluster::new(Origin::Client);
+    let spec = "{spec: {devices: {requests: [{name: a, exactly: {deviceClassName: a, adminAccess: true}}]}}}";
+    let objects = [
+        ("resource.k8s.io/resourceclaims", spec.to_owned()),
+        (
+            "resource.k8s.io/resourceclaimtemplates",
+            format!("{{spec: {spec}}}"),
+        ),
+    ];
+    for (resource, fields) in &objects {
+        assert!(
+            cluster
+                .create(resource, "a", fields)
+                .unwrap_err()
+                .contains("admin access to devices requires")
+        );
+    }
+    let labelled = patched(
+        &named("default"),
+        "{metadata: {labels: {resource.kubernetes.io/admin-access: 'true'}}}",
+    );
+    cluster.store(Key::namespace_object("default"), &labelled);
+    for (resource, fields) in &objects {
+        cluster.create(resource, "a", fields).unwrap();
+    }
+}

@@ -1,0 +1,141 @@
+//! The second stage: the kind's strategy prepares and validates the object, then the validating plugins run.
+
+use super::pending::{Pending, Step};
+use super::{Environment, Refusal, Stage};
+use crate::{Origin, Overlay};
+use eventstore::{Actor, Key};
+use kinds::kind::{Checked, Context, Kind};
+use kinds::resources::certificates::request;
+use kinds::resources::core::{namespace, pod};
+use kinds::resources::{metadata, strategy};
+use serde_json::Value;
+use types::error::StatusError;
+use types::json::{items, text};
+
+/// Names tried for a `generateName`, as in Kubernetes.
+const GENERATED_NAMES_MAX: usize = 8;
+
+type Update = fn(&Kind, &Value, &mut Value, &Context) -> Checked<Vec<String>>;
+
+impl Pending {
+    pub(super) fn validate(&mut self, env: &Environment, cluster: &Overlay) -> Result<(), Refusal> {
+        let warnings = self
+            .prepare(env, cluster)
+            .map_err(|error| Stage::Validation.refuses(error))?;
+        self.warnings.extend(warnings);
+        self.run_validating_plugins(env, cluster, false)
+    }
+
+    /// Runs the plugins that come before policies and webhooks or, with `is_last`, after them.
+    pub(super) fn run_validating_plugins(
+        &mut self,
+        env: &Environment,
+        cluster: &Overlay,
+        is_last: bool,
+    ) -> Result<(), Refusal> {
+        let mut effects = std::mem::take(&mut self.effects);
+        let request = self.attributes(env);
+        for plugin in env
+            .plugins
+            .matching(&request)
+            .filter(|plugin| plugin.is_last() == is_last)
+        {
+            let checked = plugin.validate(&request, &self.object, cluster, &mut effects);
+            checked.map_err(|error| Stage::Admission.refuses(error))?;
+        }
+        self.warnings.append(&mut effects.warnings);
+        self.effects = effects;
+        Ok(())
+    }
+
+    fn prepare(&mut self, env: &Environment, cluster: &Overlay) -> Checked<Vec<String>> {
+        let mut context = Context {
+            now: env.now.to_string(),
+            user: user_name(&env.actor),
+            suffix: String::new(),
+        };
+        let Some(old) = self.stored.as_ref().map(|stored| &stored.value) else {
+            context.suffix = self.free_suffix(env, cluster);
+            // A controller may choose the uid, so that the same draft can refer to it.
+            let has_uid =
+                env.origin == Origin::Controller && self.object["metadata"]["uid"].is_string();
+            if self.kind.strategy.needs_uid() && !has_uid {
+                self.object["metadata"]["uid"] = env.random.uid().to_string().into();
+            }
+            let hooks = self.kind.strategy.restore();
+            let carried = match env.origin {
+                Origin::Restore => hooks.carried_status(&self.object, &self.object),
+                _ => None,
+            };
+            let warnings = strategy::create(&self.kind, &mut self.object, &context)?;
+            if let Some(status) = carried {
+                self.object["status"] = status;
+            }
+            self.key.name = text(&self.object["metadata"]["name"]).into();
+            return Ok(warnings);
+        };
+        let update: Update = match self.step {
+            Step::Update if self.subresource == "approval" => request::update_approval,
+            Step::Update => pod::update_of(self.subresource).unwrap_or(strategy::update),
+            Step::Status => strategy::update_status,
+            Step::Finalize => {
+                metadata::prepare_update(old, &mut self.object);
+                namespace::prepare_finalize(old, &mut self.object);
+                return Ok(Vec::new());
+            }
+            Step::Create | Step::Bind | Step::Delete(_) => return Ok(Vec::new()),
+        };
+        let error = match update(&self.kind, old, &mut self.object, &context) {
+            Err(error) if env.origin != Origin::Client => error,
+            result => return result,
+        };
+        // An object that an earlier release stored may break today's rules. Its status and finalizers must still be writable.
+        let unchanged =
+            |object: &Value| update(&self.kind, object, &mut object.clone(), &context).err();
+        let error = match self.allow_immutable {
+            true => unchanged(&self.object),
+            false => Some(error),
+        };
+        match error {
+            Some(error) if !unchanged(old).is_some_and(|known| has_all_causes(&known, &error)) => {
+                Err(error)
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// A suffix for `generateName` that gives an unused name, if one is found.
+    fn free_suffix(&self, env: &Environment, cluster: &Overlay) -> String {
+        let metadata = &self.object["metadata"];
+        let is_taken = |suffix: &str| {
+            let name = metadata::generated_name(text(&metadata["generateName"]), suffix);
+            let key = Key::new(self.key.resource.clone(), self.key.namespace.clone(), name);
+            cluster.get(&key).is_some()
+        };
+        let mut suffix = String::new();
+        if text(&metadata["name"]).is_empty() {
+            for _ in 0..GENERATED_NAMES_MAX {
+                suffix = env.random.suffix();
+                if !is_taken(&suffix) {
+                    break;
+                }
+            }
+        }
+        suffix
+    }
+}
+
+fn has_all_causes(known: &StatusError, error: &StatusError) -> bool {
+    let known = items(&known.details["causes"]);
+    let causes = items(&error.details["causes"]);
+    !causes.is_empty() && causes.iter().all(|cause| known.contains(cause))
+}
+
+fn user_name(actor: &Actor) -> String {
+    match actor {
+        Actor::User { user, .. } => user.to_string(),
+        Actor::Reconciler { name, .. } => format!("system:controller:{name}"),
+        Actor::Agent { node, .. } => format!("system:node:{node}"),
+        Actor::Server { .. } => "system:apiserver".to_owned(),
+    }
+}

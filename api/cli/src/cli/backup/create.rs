@@ -1,0 +1,207 @@
+//! `reckon backup create`: fetches from a server the files that the backup lacks, and writes them.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::OnceLock;
+
+use anyhow::{Context, Result, bail};
+use history::archive::authority::{self, Authority};
+use history::archive::holes;
+use history::archive::new_base::{self, MIN_EVENT_BYTES, When};
+use history::archive::{Archive, ArchiveError, Written, merge, write};
+use serde_json::json;
+
+use super::source::{ApiSource, failed};
+use super::{URLS, passphrase, size};
+use crate::cli::progress::Progress;
+use crate::pki::saved;
+use client::connection::Connection;
+use client::kubeconfig;
+use client::output;
+
+#[derive(clap::Args)]
+#[command(after_help = format!("\
+Examples:
+  reckon backup create --to file:///var/backups/reckon
+  reckon backup create --to s3://backups/reckon
+  reckon backup create --to s3://backups/reckon --include-ca --passphrase-file /root/passphrase
+
+A backup contains the whole history, so 'reckon restore --from URL --at MOMENT --data-dir DIR' can create a cluster as of any moment \
+that it covers. A repeated run writes only the new events, plus any that are missing from the backup and that the cluster still has. \
+The revision that it prints can always be restored. Small files are merged into larger ones, so the credentials must allow deletion. \
+Once the events since the last base outweigh it, a new base is written, from which later restores start. For continuous backups, use 'reckon server --archive URL'.
+
+With --include-ca the backup also holds the cluster's CA, so that kubeconfigs and agents' certificates work after a restore. The API \
+does not serve the CA's key, so run this on a server. Encrypted Secrets stay encrypted, and their key file is never included: keep \
+pki/secrets.key elsewhere.
+
+{URLS}"))]
+pub struct Args {
+    /// The URL to write the backup to
+    #[arg(long, value_name = "URL")]
+    to: String,
+    /// Write a new base now, so that restores of later moments need not read the events before it
+    #[arg(long)]
+    new_base: bool,
+    /// Include the cluster's CA, encrypted with the passphrase in --passphrase-file or $RECKON_BACKUP_PASSPHRASE
+    #[arg(long)]
+    include_ca: bool,
+    /// With --include-ca: the file that holds the passphrase
+    #[arg(long, value_name = "FILE", requires = "include_ca")]
+    passphrase_file: Option<PathBuf>,
+    /// With --include-ca: the directory that holds ca.crt and ca.key [default: pki/ beside the kubeconfig]
+    #[arg(long, value_name = "DIR", requires = "include_ca")]
+    pki_dir: Option<PathBuf>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let client = args.connection.client()?;
+    let ca = args
+        .include_ca
+        .then(|| ca_and_passphrase(&args))
+        .transpose()?;
+    let archive = Archive::begin(&args.to)?;
+    let status = client.get("/reckon/v1/status").await?;
+    let newest = status["revision"].as_u64().unwrap_or_default();
+    let progress = Progress::start("Scanning the backup");
+    let source = ApiSource {
+        client: &client,
+        progress: &progress,
+    };
+    let start = OnceLock::new();
+    let told = |written: &Written| {
+        let start = *start.get_or_init(|| written.revision);
+        let done = written.revision.min(newest).saturating_sub(start);
+        progress.advance("Writing events", done, newest.saturating_sub(start));
+    };
+    let mut written = write(&archive, &source, None, told).await?;
+    let when = match args.new_base {
+        true => When::Now,
+        false => When::Due(MIN_EVENT_BYTES),
+    };
+    let base = maintain_bases(&archive, &source, &mut written, when).await;
+    // Perhaps nobody else does, and each backup looks at every file.
+    progress.doing("Merging small files");
+    let merged = merge(&archive, written.cluster, &mut 0, || true).await;
+    drop(progress);
+    let base = match base {
+        Ok(base) => base,
+        Err(error) if args.new_base => {
+            return Err(error).context("the history was backed up, but no base was written");
+        }
+        Err(error) => {
+            output::eprint_line(&format!(
+                "warning: the backup succeeded, but its bases could not be maintained: {error}"
+            ));
+            None
+        }
+    };
+    if let Some(why) = &written.unchecked {
+        output::eprint_line(&format!(
+            "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
+        ));
+    }
+    if let Err(error) = merged {
+        output::eprint_line(&format!(
+            "warning: the backup succeeded, but its small files could not be merged: {error}"
+        ));
+    }
+    if let Some((ca, passphrase)) = &ca {
+        let saved = authority::save(&archive, written.cluster, ca, passphrase).await;
+        saved.context("the history was backed up, but the CA was not")?;
+    }
+    let mut answer = json!({
+        "url": args.to,
+        "cluster": written.cluster,
+        "revision": written.revision,
+        "digest": written.digest.to_string(),
+        "files": written.files,
+        "bytes": written.bytes,
+    });
+    if let Some(revision) = base {
+        answer["base"] = json!(revision);
+    }
+    if args.include_ca {
+        answer["includesCa"] = json!(true);
+    }
+    output::print(args.connection.output, &answer, || {
+        let ca = match args.include_ca {
+            true => " The backup includes the encrypted CA; keep the passphrase elsewhere.",
+            false => "",
+        };
+        let what = match written.files {
+            0 => "no new events".to_owned(),
+            files => format!("{files} new files, {}", size(written.bytes)),
+        };
+        let base = match (base, args.new_base) {
+            (Some(revision), _) => format!(" A new base is at revision {revision}."),
+            (None, true) => {
+                " No new base was written: there is one at the end, or at the earliest hold."
+                    .to_owned()
+            }
+            (None, false) => String::new(),
+        };
+        format!(
+            "Backed up to revision {} at {}: {what}.{base}{ca}\nTo restore it as a new cluster: reckon restore --from {} --data-dir DIR [--at \
+             REVISION|TIME]\n",
+            written.revision, args.to, args.to
+        )
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Writes a new base if one is due, and fills the holes before existing ones. Adds the files to `written`, and returns the new base's
+/// revision.
+async fn maintain_bases(
+    archive: &Archive,
+    source: &ApiSource<'_>,
+    written: &mut Written,
+    when: When,
+) -> Result<Option<u64>, ArchiveError> {
+    source.progress.doing("Checking the bases");
+    let holds = source
+        .client
+        .get("/reckon/v1/holds")
+        .await
+        .map_err(failed)?;
+    let held = holds["items"].as_array().into_iter().flatten();
+    let hold = held.filter_map(|hold| hold["revision"].as_u64()).min();
+    let filled = holes::fill(
+        archive,
+        source,
+        holds["horizon"].as_u64().unwrap_or_default(),
+    )
+    .await?;
+    let base = new_base::write(archive, source, written, hold, when).await?;
+    for more in base.iter().chain([&filled]) {
+        written.files += more.files;
+        written.bytes += more.bytes;
+    }
+    Ok(base.map(|base| base.revision))
+}
+
+/// The CA must be the one that the kubeconfig trusts: another cluster's would be found useless only after a disaster.
+fn ca_and_passphrase(args: &Args) -> Result<(Authority, Vec<u8>)> {
+    let passphrase = passphrase::read(args.passphrase_file.as_deref())?.with_context(|| {
+        format!(
+            "--include-ca needs a passphrase: use --passphrase-file FILE, or set ${}",
+            passphrase::VARIABLE
+        )
+    })?;
+    let paths = args.connection.paths();
+    let beside = || Some(paths.first()?.with_file_name("pki"));
+    let pki = args.pki_dir.clone().or_else(beside).unwrap_or_default();
+    let ca = saved::read(&pki)
+        .context("failed to load the CA; run this on a server, and set --pki-dir if needed")?;
+    let context = args.connection.context.as_deref();
+    let config = kubeconfig::resolve(&kubeconfig::read(&paths)?, context)?;
+    if !saved::is_in(&ca, kubeconfig::authority_pem(&config).as_bytes()) {
+        bail!(
+            "the CA in {} is not the one that the kubeconfig trusts; set --pki-dir to this cluster's pki directory",
+            pki.display()
+        );
+    }
+    Ok((ca, passphrase))
+}

@@ -1,0 +1,136 @@
+//! `reckon backup list`: the ranges of history that can be restored for each cluster, and the gaps between them.
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use history::archive::{Archive, Chains, Moment};
+use serde_json::{Value, json};
+
+use super::{URLS, size};
+use client::output::{self, Format, table};
+
+#[derive(clap::Args)]
+#[command(after_help = format!("\
+Examples:
+  reckon backup list --from s3://backups/reckon
+
+Each row is a contiguous range of history; any moment within it can be restored. A cluster has several rows if archiving stopped for \
+longer than its history retention. The history between two rows is lost. A restore starts at the newest base before its moment; bases within a row are \
+listed below the table.
+
+{URLS}"))]
+pub struct Args {
+    /// The URL of the backups
+    #[arg(long, value_name = "URL")]
+    from: String,
+    /// Print machine-readable output in this format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    output: Option<Format>,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let archive = Archive::open(&args.from)?;
+    let mut items = Vec::new();
+    let (mut gaps, mut wrong, mut needless) = (Vec::new(), Vec::new(), Vec::new());
+    for cluster in archive.clusters().await? {
+        let chains = match Chains::of(&archive, cluster).await {
+            Ok(chains) => chains,
+            Err(error) => {
+                items.push(json!({ "cluster": cluster, "error": error.to_string() }));
+                continue;
+            }
+        };
+        items.extend(chains.all.iter().map(|chain| {
+            let mut item = json!({
+                "cluster": cluster, "first": chain.first(), "last": chain.last(), "begins": chain.begins().map(|begins| begins.milli()),
+                "time": chain.time().milli(), "events": chain.events(), "files": chain.files().count(), "bytes": chain.bytes(),
+            });
+            let bases = chains.spare.iter().map(|base| (&base.head.beginning, &base.pages));
+            let bases = bases.filter(|(at, _)| (chain.first()..=chain.last()).contains(&at.revision));
+            let bases = bases.map(|(at, pages)| {
+                let bytes: u64 = pages.iter().map(|page| page.bytes).sum();
+                json!({ "revision": at.revision, "time": at.clock.milli(), "bytes": bytes })
+            });
+            let bases: Vec<Value> = bases.collect();
+            if !bases.is_empty() {
+                item["bases"] = bases.into();
+            }
+            item
+        }));
+        if let (true, Err(error)) = (chains.all.is_empty(), chains.holding(Moment::End)) {
+            items.push(json!({ "cluster": cluster, "error": error.to_string() }));
+            continue;
+        }
+        gaps.extend(
+            chains
+                .gaps()
+                .into_iter()
+                .map(|gap| json!({ "cluster": cluster, "first": gap.first, "last": gap.last })),
+        );
+        wrong.extend(chains.wrong.iter().map(ToString::to_string));
+        needless.extend(chains.needless.iter().map(ToString::to_string));
+    }
+    let answer = json!({ "url": args.from, "items": items, "gaps": gaps, "wrong": wrong, "needless": needless });
+    output::print(args.output, &answer, || {
+        let rows = items.iter().map(|item| {
+            let number = |field: &str| item[field].to_string();
+            let text = |field: &str| item[field].as_str().unwrap_or_default().to_owned();
+            if item["error"].is_string() {
+                return vec![text("cluster"), format!("unusable: {}", text("error"))];
+            }
+            vec![
+                text("cluster"),
+                format!("{} to {}", number("first"), number("last")),
+                item["begins"]
+                    .as_str()
+                    .unwrap_or("cluster creation")
+                    .to_owned(),
+                text("time"),
+                number("events"),
+                number("files"),
+                size(item["bytes"].as_u64().unwrap_or_default()),
+            ]
+        });
+        let rows: Vec<_> = rows.collect();
+        if rows.is_empty() {
+            return format!("No backups found at {}.\n", args.from);
+        }
+        let header = [
+            "CLUSTER",
+            "REVISIONS",
+            "FROM",
+            "TO",
+            "EVENTS",
+            "FILES",
+            "SIZE",
+        ];
+        let gaps = gaps.iter().map(|gap| {
+            let cluster = gap["cluster"].as_str().unwrap_or_default();
+            let (first, last) = (&gap["first"], &gap["last"]);
+            format!("Cluster {cluster}: revisions {first} to {last} are missing.\n")
+        });
+        let wrong = wrong.iter().chain(&needless);
+        let wrong = wrong.map(|wrong| output::escape(wrong) + "\n");
+        let below: String = items
+            .iter()
+            .flat_map(base_lines)
+            .chain(gaps)
+            .chain(wrong)
+            .collect();
+        table(&header, rows) + &below
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn base_lines(item: &Value) -> impl Iterator<Item = String> {
+    let cluster = item["cluster"].as_str().unwrap_or_default();
+    let bases = item["bases"].as_array().into_iter().flatten();
+    bases.map(move |base| {
+        format!(
+            "Cluster {cluster}: base at revision {} ({}), {}.\n",
+            base["revision"],
+            base["time"].as_str().unwrap_or_default(),
+            size(base["bytes"].as_u64().unwrap_or_default())
+        )
+    })
+}

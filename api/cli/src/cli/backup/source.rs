@@ -1,0 +1,86 @@
+//! Reads backup files from a server's API, for `reckon backup create` and `reckon fork`.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use eventstore_disk::backup::{Base, Continue};
+use history::archive::{ArchiveError, Next, Source};
+use http::StatusCode;
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use crate::cli::progress::Progress;
+use client::rest::{Client, RequestError};
+
+/// How Kubernetes says that a revision is still to come.
+const IN_THE_FUTURE: &str = "Too large resource version";
+
+pub struct ApiSource<'a> {
+    pub client: &'a Client,
+    /// Told of each page of a base, whose length is not known in advance.
+    pub progress: &'a Progress,
+}
+
+#[async_trait]
+impl Source for ApiSource<'_> {
+    async fn cluster(&self) -> Result<Uuid, ArchiveError> {
+        let status = self.client.get("/reckon/v1/status").await.map_err(failed)?;
+        let cluster = status["cluster"]
+            .as_str()
+            .and_then(|text| text.parse().ok());
+        cluster
+            .ok_or_else(|| ArchiveError::Source("the server's status has no cluster id".to_owned()))
+    }
+
+    async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
+        let from = from.map(|from| json!(from).to_string()).unwrap_or_default();
+        let path = format!("/reckon/v1/backup/base?continue={}", encoded(&from));
+        let page = file(self.client.bytes(&path).await.map_err(failed)?);
+        if let Some(Ok(head)) = page.as_deref().map(Base::read_head) {
+            self.progress.doing(&format!(
+                "Copying the objects as of revision {}: page {}",
+                head.beginning.revision,
+                head.page + 1
+            ));
+        }
+        Ok(page)
+    }
+
+    async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError> {
+        let path = format!("/reckon/v1/backup/events?after={after}");
+        match self.client.bytes(&path).await {
+            Ok(answer) => Ok(file(answer).map_or(Next::Nothing, Next::Segment)),
+            Err(RequestError::Rejected { code, .. }) if code == StatusCode::GONE => {
+                Ok(Next::Pruned)
+            }
+            // The server has asked the others whether it is behind before it says so.
+            Err(RequestError::Rejected { message, .. }) if message.contains(IN_THE_FUTURE) => {
+                Err(ArchiveError::ahead(after))
+            }
+            Err(failure) => Err(failed(failure)),
+        }
+    }
+
+    async fn keyring_after(&self, after: u64) -> Result<Option<Bytes>, ArchiveError> {
+        let path = format!("/reckon/v1/backup/keys?after={after}");
+        match self.client.bytes(&path).await {
+            Ok(answer) => Ok(file(answer)),
+            // A server of a release without encryption.
+            Err(RequestError::Rejected { code, .. }) if code == StatusCode::NOT_FOUND => Ok(None),
+            Err(failure) => Err(failed(failure)),
+        }
+    }
+}
+
+/// A JSON response says that there is no file.
+fn file(answer: Bytes) -> Option<Bytes> {
+    let is_json = serde_json::from_slice::<Value>(&answer).is_ok();
+    (!is_json).then_some(answer)
+}
+
+pub(super) fn failed(failure: RequestError) -> ArchiveError {
+    ArchiveError::Source(failure.to_string())
+}
+
+fn encoded(text: &str) -> String {
+    url::form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}

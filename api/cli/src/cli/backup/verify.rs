@@ -1,0 +1,110 @@
+//! `reckon backup verify`: loads the whole backup as a restore would, then discards the result.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail};
+use history::archive::{Archive, Chains, Report, Verified, select_cluster, verify};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::{URLS, size};
+use crate::cli::progress::Progress;
+use client::exit_code::INTERRUPTED;
+use client::output::{self, Format};
+use client::signal::shutdown_signal;
+
+#[derive(clap::Args)]
+#[command(after_help = format!("\
+Examples:
+  reckon backup verify --from s3://backups/reckon
+
+Reads every file, and needs temporary space for the history in $TMPDIR. Reports gaps: history that the cluster pruned before it was \
+archived. Fails if a file is corrupt, or is missing between other files, unless other files cover the same revisions. To repair a \
+backup, delete the corrupt files: 'reckon backup create', or a leader with --archive, rewrites the history that the cluster still has.
+
+{URLS}"))]
+pub struct Args {
+    /// The URL of the backup
+    #[arg(long, value_name = "URL")]
+    from: String,
+    /// The id of the cluster to verify, if the URL has backups of several
+    #[arg(long, value_name = "ID")]
+    cluster: Option<Uuid>,
+    /// Print machine-readable output in this format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    output: Option<Format>,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let archive = Archive::open(&args.from)?;
+    let progress = Progress::start("Scanning the backup");
+    let cluster = select_cluster(&archive, args.cluster).await?;
+    let chains = Chains::of(&archive, cluster).await?;
+    // What is loaded has Secrets, and must not stay.
+    let stop = shutdown_signal()?;
+    let folder = tempfile::Builder::new()
+        .prefix("reckon-verify-")
+        .tempdir()
+        .context("failed to create a temporary directory; check $TMPDIR")?;
+    let told = |step| progress.of_archive(step);
+    let report = tokio::select! {
+        report = verify(&archive, &chains, folder.path(), told) => Some(report),
+        () = stop => None,
+    };
+    drop(progress);
+    let Some(report) = report.transpose()? else {
+        let place = folder.path().display().to_string();
+        folder.close().with_context(|| {
+            format!(
+                "failed to remove {place}, which contains data from the backup; remove it manually"
+            )
+        })?;
+        output::eprint_line("Interrupted: the backup was only partly verified.");
+        return Ok(ExitCode::from(INTERRUPTED));
+    };
+    let stretches: Vec<Value> = report.sound.iter().map(stretch).collect();
+    let gaps = report.gaps.iter();
+    let gaps: Vec<Value> = gaps
+        .map(|gap| json!({ "first": gap.first, "last": gap.last }))
+        .collect();
+    let newest = report.sound.last();
+    let answer = json!({
+        "ok": report.wrong.is_empty(), "cluster": cluster, "stretches": stretches, "gaps": gaps, "brokenOff": report.incomplete,
+        "wrong": report.wrong, "needless": report.needless, "last": newest.map(|newest| newest.chain.last()),
+        "digest": newest.map(|newest| newest.digest.to_string()),
+    });
+    output::print(args.output, &answer, || text(cluster, &report))?;
+    match report.wrong.len() {
+        0 => Ok(ExitCode::SUCCESS),
+        many => bail!("backup verification failed: {many} of its parts are corrupt or missing"),
+    }
+}
+
+fn stretch(verified: &Verified) -> Value {
+    let chain = &verified.chain;
+    json!({
+        "first": chain.first(), "last": chain.last(), "begins": chain.begins().map(|begins| begins.milli()), "time": chain.time().milli(),
+        "events": verified.events, "versions": verified.versions, "bytes": chain.bytes(), "digest": verified.digest.to_string(),
+    })
+}
+
+fn text(cluster: Uuid, report: &Report) -> String {
+    let sound = report.sound.iter().map(|verified| {
+        format!(
+            "Verified {} events of cluster {cluster}, {}, {}; the digest is {}.\n",
+            verified.events,
+            verified.chain,
+            size(verified.chain.bytes()),
+            verified.digest
+        )
+    });
+    let gaps = report.gaps.iter();
+    let gaps = gaps.map(|gap| format!("Gap: {gap} are not in this backup.\n"));
+    let incomplete = match report.incomplete {
+        0 => String::new(),
+        pages => format!("{pages} pages belong to incomplete base snapshots and are not needed.\n"),
+    };
+    let wrong = report.wrong.iter().chain(&report.needless);
+    let wrong = wrong.map(|wrong| output::escape(wrong) + "\n");
+    sound.chain(gaps).chain([incomplete]).chain(wrong).collect()
+}

@@ -1,0 +1,177 @@
+//! `reckon fork`: a throw-away local cluster with the objects that a cluster or a backup had at one moment.
+//!
+//! `directory` holds its files, and `serve` runs its server and its simulated nodes in this process.
+
+mod directory;
+mod serve;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use history::archive::{Archive, Moment, Source, keyring, select_cluster};
+use history::restore::new_cluster::fork::{self, Forked};
+use uuid::Uuid;
+
+use super::backup::{ApiSource, URLS};
+use super::operator;
+use super::progress::Progress;
+use crate::secret_keys::{self, KeyArgs, Unlocked};
+use crate::up::Interrupts;
+use client::commands::resource::escape;
+use client::connection::Connection;
+use client::exit_code::INTERRUPTED;
+use client::input;
+use client::output::eprint_line;
+use directory::Directory;
+
+/// The time that the runtime's threads get to end before the files are removed.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(clap::Args)]
+#[command(after_help = format!("\
+Examples:
+  reckon fork --at 10m
+  reckon fork --from s3://backups/reckon --at 2026-11-21T08:00:00Z
+  reckon fork --at 1042 --data-dir ./incident   keep it when it ends
+  reckon fork --data-dir ./incident             continue a kept fork
+
+The fork has every object of that moment, with its uid and status. A simulated node takes the place of each Node that was Ready, and \
+reports new pods as running without starting containers. The fork listens on loopback only, has a CA of its own, and calls no agent, \
+webhook or archive. The source is only read. Ctrl-C stops the fork and, without --data-dir, removes its data, which includes every Secret.
+
+{URLS}"))]
+pub struct Args {
+    /// The revision or time to start from, such as 1042, 10m or yesterday [default: now, or the end of the backup]
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    at: Option<String>,
+    /// Fork the backup at this URL instead of the kubeconfig's cluster
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
+    /// With --from: the id of the cluster to fork, if the URL has backups of several
+    #[arg(long, value_name = "ID", requires = "from")]
+    cluster: Option<Uuid>,
+    /// Keep the fork in this directory, or continue the fork that it holds [default: a temporary directory]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The port to listen on, at 127.0.0.1 [default: a free port, or that of the kept fork]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    api_port: Option<u16>,
+    #[command(flatten)]
+    keys: KeyArgs,
+    /// If the key of the Secrets is not at hand, fork everything else
+    #[arg(long)]
+    without_secrets: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub fn run(args: Args) -> Result<ExitCode> {
+    // It is dropped after the runtime, whose threads write to it.
+    let mut directory = Directory::open(args.data_dir.as_deref())?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .thread_stack_size(server::STACK_BYTES)
+        .enable_all()
+        .build()
+        .context("failed to start the async runtime")?;
+    let ended = runtime.block_on(start(&args, &mut directory));
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    ended
+}
+
+async fn start(args: &Args, directory: &mut Directory) -> Result<ExitCode> {
+    let mut interrupts = Interrupts::new()?;
+    let kept = directory.record()?;
+    if kept.is_some() && (args.at.is_some() || args.from.is_some()) {
+        bail!(
+            "{} already holds a fork: omit --at and --from to continue it, or use another --data-dir",
+            directory.root().display()
+        );
+    }
+    let port = args.api_port.or(kept.as_ref().map(|record| record.port));
+    let socket = serve::bind(port.unwrap_or(0))?;
+    let forked = match kept {
+        Some(record) => record.forked,
+        None => {
+            let (data_dir, pki) = (
+                directory.create_server_data()?,
+                directory.root().join("pki"),
+            );
+            tokio::select! {
+                forked = create(args, &data_dir, &pki) => forked?,
+                () = interrupts.next() => {
+                    eprint_line("Interrupted: no fork was created.");
+                    return Ok(ExitCode::from(INTERRUPTED));
+                }
+            }
+        }
+    };
+    directory.keep(&forked, socket.local_addr()?.port())?;
+    if !forked.missing_secrets.is_empty() {
+        let names = forked.missing_secrets.join(", ");
+        eprint_line(&format!(
+            "warning: the fork lacks the Secrets that cannot be decrypted: {names}"
+        ));
+    }
+    let (format, kms) = (args.connection.output, args.keys.kms_endpoint.as_deref());
+    serve::run(socket, directory, &forked, format, kms, interrupts.next()).await?;
+    eprint_line(&directory.farewell());
+    Ok(ExitCode::SUCCESS)
+}
+
+/// `pki`: the fork's own, which gets a copy of the key file.
+async fn create(args: &Args, data_dir: &Path, pki: &Path) -> Result<Forked> {
+    let (forked, key_file) = load(args, data_dir).await?;
+    if let Some(key_file) = key_file {
+        secret_keys::copy(&key_file, pki)?;
+    }
+    Ok(forked)
+}
+
+/// Also returns the key file that opens the source's Secrets.
+async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<PathBuf>)> {
+    let (user, pki) = (operator(), args.connection.pki_directories());
+    if let Some(url) = &args.from {
+        let at = match &args.at {
+            Some(at) => Some(input::time::for_reading(at, None).await?),
+            None => None,
+        };
+        let (archive, moment) = (Archive::open(url)?, Moment::parse(at.as_deref())?);
+        let copies = keyring::load(&archive, select_cluster(&archive, args.cluster).await?).await?;
+        let Unlocked { keys, key_file } = args
+            .keys
+            .unlock(&copies, &pki, args.without_secrets)
+            .await?;
+        let progress = Progress::start("Scanning the backup");
+        let on_progress = |step| progress.of_archive(step);
+        let forking = fork::of_backup(
+            &archive,
+            args.cluster,
+            moment,
+            data_dir,
+            &user,
+            &keys,
+            on_progress,
+        );
+        return Ok((forking.await?, key_file));
+    }
+    let client = &args.connection.client()?;
+    let at = input::time::for_reading(args.at.as_deref().unwrap_or("now"), Some(client)).await?;
+    // A list tells the revision that a moment stands for.
+    let path = format!("/at/{}/api/v1/namespaces?limit=1", escape(&at));
+    let list = client.get(&path).await?;
+    let revision = list["metadata"]["resourceVersion"].as_str();
+    let revision = revision.and_then(|text| text.parse().ok());
+    let revision = revision.filter(|revision| *revision > 0);
+    let revision = revision.with_context(|| format!("the cluster has no state at {at}"))?;
+    let progress = &Progress::start("Copying the objects");
+    let source = ApiSource { client, progress };
+    let copy = source.keyring_after(0).await?;
+    let unlocking = args
+        .keys
+        .unlock(copy.as_slice(), &pki, args.without_secrets);
+    let Unlocked { keys, key_file } = unlocking.await?;
+    let forking = fork::of_cluster(&source, revision, data_dir, &user, &keys);
+    Ok((forking.await?, key_file))
+}

@@ -1,0 +1,253 @@
+//! The command line: the list of commands, and the flags and setup that they share. One file per command.
+//!
+//! Commands print their result to standard output, and progress and warnings to standard error.
+
+mod agent;
+mod backup;
+mod certificate;
+mod completion;
+mod config_file;
+mod demo_image;
+mod fork;
+mod join;
+mod offline;
+mod parent;
+mod progress;
+mod replay;
+mod restore;
+mod secrets;
+mod server;
+mod simulate;
+mod up;
+mod verify;
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use clap::{CommandFactory, Parser, Subcommand};
+use client::commands::{
+    apply, blame, checkpoint, console, diff, effects, export, history, hold, kubeconfig, member,
+    revocation, shred, status, token, token_key, version, why,
+};
+
+/// What members log unless told otherwise. openraft tells each message that did not get through.
+const DEFAULT_LOG: &str = "info,openraft=error";
+/// Revisions that a cluster passes over where another may have given them out: far more than one writes between two looks of its archive, or
+/// while one of its servers lags.
+const REVISION_GAP: u64 = 1_000_000;
+const EXAMPLES: &str = "\
+Examples:
+  sudo reckon up                        three servers and an agent on this machine, in ./reckon-data
+  reckon up --agents 0                  servers only; needs neither root nor containerd
+  sudo reckon server --init             the first server of a cluster on several machines
+  export KUBECONFIG=$PWD/reckon-data/admin.kubeconfig
+  kubectl create deployment web --image=IMAGE --replicas=3
+  reckon history deployment/web         who changed it, when, and how
+  reckon why pod/NAME                   trace a pod back to the request that caused it";
+
+/// A Kubernetes whose database is its history
+///
+/// Every change of desired state is an event in a replicated log. Unmodified kubectl works against it, and any read can specify a past
+/// revision or time.
+#[derive(Parser)]
+#[command(name = "reckon", version, after_help = EXAMPLES, arg_required_else_help = true, propagate_version = true)]
+pub struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Start a complete cluster on this machine: servers, agents, certificates and a kubeconfig
+    Up(Box<up::Args>),
+    /// Run a server (control plane member)
+    Server(Box<server::Args>),
+    /// Run a node agent, or simulated nodes
+    Agent(Box<agent::Args>),
+    /// Show the role, term, revision and digest of each server
+    Status(status::Args),
+    /// Open the web console in a browser, with the kubeconfig's identity
+    Console(console::Args),
+    /// List, add, promote and remove servers, and transfer leadership
+    Member(member::Args),
+    /// Create, list and delete join tokens for servers and agents
+    Token(token::Args),
+    /// List, rotate and retire the keys that sign service account tokens
+    TokenKey(token_key::Args),
+    /// Print a kubeconfig with a new client certificate for a user
+    Kubeconfig(kubeconfig::Args),
+    /// Revoke certificates, and list the revocations
+    Certificate(revocation::Args),
+    /// Apply a set of manifests as one event, or not at all
+    Apply(apply::Args),
+    /// List who changed an object, a kind, a namespace or the cluster, and when
+    History(history::Args),
+    /// Write history as JSON Lines, a Kubernetes audit log or Parquet
+    Export(export::Args),
+    /// Explain an object's state, and trace its causes back to a user's request
+    Why(why::Args),
+    /// Show all that a change caused, as a tree
+    Effects(effects::Args),
+    /// Make the controllers' recorded decisions again, show them, and compare them with the record
+    Replay(replay::Args),
+    /// Start a throw-away local cluster from a moment of a cluster or a backup, with simulated nodes
+    Fork(fork::Args),
+    /// Show how an object, a namespace or the cluster differs between two revisions or times
+    Diff(diff::Args),
+    /// Show who set each field of an object, and when
+    Blame(blame::Args),
+    /// Restore an object, a namespace or the cluster to a past state, or create a cluster from a backup
+    Restore(restore::Args),
+    /// Create, list and verify backups in a directory or an object store
+    Backup(backup::Args),
+    /// Show how Secrets are encrypted, enable that, and rotate the key
+    Secrets(secrets::Args),
+    /// Make the past versions of a Secret unreadable for good
+    Shred(shred::Args),
+    /// Create, list and release holds, which protect history from pruning
+    Hold(hold::Args),
+    /// Print the revision and digest of the history, signed by a server
+    Checkpoint(checkpoint::Args),
+    /// Verify the digests of the whole history on every server, or a checkpoint
+    Verify(verify::Args),
+    /// Run a simulation test: the production code on a simulated network, disk and clock
+    Simulate(simulate::Args),
+    /// Build a small web server image, for a first deployment without a registry
+    DemoImage(demo_image::Args),
+    /// Print a shell completion script
+    Completion(completion::Args),
+    /// Print the version
+    Version(version::Args),
+}
+
+/// The process's command line, completed from the file that `--config` names.
+pub fn parse() -> Result<Cli> {
+    let arguments = config_file::expand(&Cli::command(), std::env::args_os().collect())?;
+    Ok(Cli::parse_from(arguments))
+}
+
+pub fn run(cli: Cli) -> Result<ExitCode> {
+    match cli.command {
+        Command::Up(args) => up::run(*args),
+        Command::Server(args) => server::run(*args),
+        Command::Agent(args) => agent::run(*args),
+        Command::Status(args) => block_on(status::run(args)),
+        Command::Console(args) => block_on(console::run(args)),
+        Command::Member(args) => block_on(member::run(args)),
+        Command::Token(args) => block_on(token::run(args)),
+        Command::TokenKey(args) => block_on(token_key::run(args)),
+        Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
+        Command::Certificate(args) => block_on(revocation::run(args)),
+        Command::Apply(args) => block_on(apply::run(args)),
+        Command::History(args) => block_on(history::run(args)),
+        Command::Export(args) => block_on(export::run(args)),
+        Command::Why(args) => block_on(why::run(args)),
+        Command::Effects(args) => block_on(effects::run(args)),
+        Command::Replay(args) => block_on(replay::run(args)),
+        Command::Fork(args) => fork::run(args),
+        Command::Diff(args) => block_on(diff::run(args)),
+        Command::Blame(args) => block_on(blame::run(args)),
+        Command::Restore(args) => block_on(restore::run(args)),
+        Command::Backup(args) => block_on(backup::run(args)),
+        Command::Secrets(args) => block_on(secrets::run(args)),
+        Command::Shred(args) => block_on(shred::run(args)),
+        Command::Hold(args) => block_on(hold::run(args)),
+        Command::Checkpoint(args) => block_on(checkpoint::run(args)),
+        Command::Verify(args) => block_on(verify::run(args)),
+        Command::Simulate(args) => simulate::run(args),
+        Command::DemoImage(args) => demo_image::run(args),
+        Command::Completion(args) => completion::run(args),
+        Command::Version(args) => version::run(args),
+    }
+}
+
+/// Clients need one thread.
+fn block_on<T>(future: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("failed to start the async runtime")?
+        .block_on(future)
+}
+
+/// Who works on a server's directory: the user of this process.
+fn operator() -> String {
+    let user = nix::unistd::User::from_uid(nix::unistd::geteuid());
+    let user = user.ok().flatten().map(|user| user.name);
+    user.unwrap_or_else(|| "unknown".to_owned())
+}
+
+/// What a member says goes to standard error, which `reckon up` keeps as its log. `RECKON_LOG` says how much (`info`, `raft=debug`).
+fn log_to_stderr() {
+    let filter = tracing_subscriber::EnvFilter::try_from_env("RECKON_LOG")
+        .unwrap_or_else(|_| DEFAULT_LOG.into());
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr)
+        .with_ansi(false)
+        // Of a line that cannot be written, for nobody reads it any more or the disk is full, it would tell by `eprintln!`: that panics,
+        // and ends whatever wanted to log.
+        .log_internal_errors(false)
+        .init();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::builder::StyledStr;
+    use clap::{Arg, Command};
+
+    /// The width that help is wrapped to where a terminal has more, or there is none.
+    const WIDTH: usize = 100;
+
+    fn check(command: &Command) {
+        let help = command.get_after_help().map(ToString::to_string);
+        let help = help.unwrap_or_default();
+        let lines: Vec<&str> = help.lines().collect();
+        for (number, line) in lines.iter().enumerate() {
+            let next = lines.get(number + 1).copied().unwrap_or_default();
+            let is_example = line.starts_with(' ');
+            let right = match is_example {
+                true => line.chars().count() <= WIDTH,
+                false => next.is_empty() || next.starts_with(' ') || line.is_empty(),
+            };
+            assert!(right, "{}: {line:?} is broken twice", command.get_name());
+        }
+        command.get_subcommands().for_each(check);
+    }
+
+    /// A paragraph is one line, which the terminal's width breaks, and an example fits.
+    #[test]
+    fn help_is_broken_where_the_terminal_ends() {
+        check(&Cli::command());
+    }
+
+    /// The commands and arguments at or below `command` that have no help text, hidden ones included.
+    fn undocumented(command: &Command, parents: &str) -> Vec<String> {
+        let is_blank =
+            |help: Option<&StyledStr>| help.is_none_or(|help| help.to_string().trim().is_empty());
+        let path = format!("{parents}{}", command.get_name());
+        let mut missing = Vec::from_iter(is_blank(command.get_about()).then(|| path.clone()));
+        let arguments = command
+            .get_arguments()
+            .filter(|arg| is_blank(arg.get_help()));
+        missing.extend(arguments.map(|arg| format!("{path}: {}", arg.get_id())));
+        for subcommand in command.get_subcommands() {
+            missing.extend(undocumented(subcommand, &format!("{path} ")));
+        }
+        missing
+    }
+
+    #[test]
+    fn every_command_and_argument_has_help() {
+        assert_eq!(undocumented(&Cli::command(), ""), [""; 0]);
+
+        let nested = Command::new("new").arg(Arg::new("flag").long("flag").hide(true));
+        let incomplete =
+            Cli::command().mut_subcommand("member", |member| member.subcommand(nested));
+        assert_eq!(
+            undocumented(&incomplete, ""),
+            ["reckon member new", "reckon member new: flag"]
+        );
+    }
+}

@@ -1,0 +1,220 @@
+//! `reckon replay`: decides the controllers' recorded rounds again, on a server or from a backup, and compares the results.
+
+mod text;
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail};
+use history::archive::Archive;
+use history::replay::{Replay, Request, of_backup};
+use indicatif::ProgressBar;
+use seams::{Runtime, ThreadRuntime};
+use serde_json::Value;
+use tokio::sync::mpsc;
+use uuid::Uuid;
+
+use super::backup::{URLS, progress};
+use super::progress::Progress;
+use client::commands::resource::escape;
+use client::connection::Connection;
+use client::exit_code::INTERRUPTED;
+use client::input;
+use client::output::{self, Format};
+use client::rest::Client;
+use client::signal::shutdown_signal;
+
+#[derive(clap::Args)]
+#[command(after_help = format!("\
+Examples:
+  reckon replay
+  reckon replay --from 10m --controller scheduler
+  reckon replay --from 1200 --break-on deployment/web -n shop
+  reckon replay --backup s3://backups/reckon --from yesterday --to today
+
+Every round in the range is compared. Decisions that differ are always shown; --controller, --break-on and --verbose show others. The \
+exit code is 1 if a round differs. A round that is not comparable is no failure. With -o json, each line is one JSON object, and the \
+last is the summary.
+
+{URLS}"))]
+pub struct Args {
+    /// Start at this revision or time, such as 1200, 10m or yesterday [default: the start of the history]
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+    from: Option<String>,
+    /// End at this revision or time [default: the end of the history]
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+    to: Option<String>,
+    /// Show the decisions that concern this object, and stop after the first round in which one writes or waits
+    #[arg(long, value_name = "KIND/NAME", num_args = 1..=2, action = clap::ArgAction::Set)]
+    break_on: Vec<String>,
+    /// The namespace of the --break-on object, and the one in which you may replay [default: the namespace of the kubeconfig context]
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Show the decisions of this controller, such as deployment, replicaset or scheduler
+    #[arg(long, value_name = "NAME")]
+    controller: Option<String>,
+    /// Show every decision
+    #[arg(short, long, conflicts_with_all = ["controller", "break_on"])]
+    verbose: bool,
+    /// Print the values of Secrets instead of masking them
+    #[arg(long)]
+    show_secrets: bool,
+    /// Replay the backup at this URL, without a cluster. Needs space for its history in $TMPDIR
+    #[arg(long, value_name = "URL")]
+    backup: Option<String>,
+    /// The id of the cluster to replay, if the URL has backups of several
+    #[arg(long, value_name = "ID", requires = "backup")]
+    cluster: Option<Uuid>,
+    /// With --backup: load the history before the newest base that precedes --from too. It has the agents' earlier sessions
+    #[arg(long, requires = "backup")]
+    full_history: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    if args.from.as_ref().is_some_and(|from| from.contains("://")) {
+        bail!("--from takes a revision or a time; to replay a backup, use --backup URL");
+    }
+    let mut printer = Printer {
+        format: args.connection.output,
+        bar: progress(0),
+        has_difference: None,
+    };
+    match &args.backup {
+        None => live(&args, &mut printer).await?,
+        Some(url) => {
+            // The loaded history contains Secrets, so an interruption must remove it too.
+            let stop = shutdown_signal()?;
+            tokio::select! {
+                replayed = offline(url, &args, &mut printer) => replayed?,
+                () = stop => return Ok(ExitCode::from(INTERRUPTED)),
+            }
+        }
+    }
+    match printer.has_difference {
+        Some(false) => Ok(ExitCode::SUCCESS),
+        Some(true) => Ok(ExitCode::FAILURE),
+        None => bail!("the replay ended without a summary; the server may have stopped"),
+    }
+}
+
+impl Args {
+    async fn request(&self, client: Option<&Client>) -> Result<Request> {
+        let moment = async |text: &Option<String>| match text {
+            Some(text) => input::time::for_reading(text, client).await.map(Some),
+            None => Ok(None),
+        };
+        let name = self.break_on.get(1).map(String::as_str);
+        let break_on = self
+            .break_on
+            .first()
+            .map(|first| input::object::join(first, name));
+        Ok(Request {
+            from: moment(&self.from).await?,
+            to: moment(&self.to).await?,
+            controller: self.controller.clone(),
+            break_on: break_on.transpose()?,
+            namespace: self.namespace.clone().or_else(|| client?.namespace.clone()),
+            verbose: self.verbose,
+            show_secrets: self.show_secrets,
+        })
+    }
+}
+
+async fn live(args: &Args, printer: &mut Printer) -> Result<()> {
+    let client = args.connection.client()?;
+    let request = args.request(Some(&client)).await?;
+    let mut path = format!(
+        "/reckon/v1/replay?verbose={}&showSecrets={}",
+        request.verbose, request.show_secrets
+    );
+    for (name, value) in [
+        ("from", request.from),
+        ("to", request.to),
+        ("controller", request.controller),
+        ("breakOn", request.break_on),
+        ("namespace", request.namespace),
+    ] {
+        path.extend(value.map(|value| format!("&{name}={}", escape(&value))));
+    }
+    let mut lines = client.lines(&path).await?;
+    while let Some(line) = lines.next().await? {
+        printer.print(&line)?;
+    }
+    Ok(())
+}
+
+async fn offline(url: &str, args: &Args, printer: &mut Printer) -> Result<()> {
+    let (archive, request) = (Archive::open(url)?, args.request(None).await?);
+    let folder = tempfile::Builder::new()
+        .prefix("reckon-replay-")
+        .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
+        .tempdir()
+        .context("failed to create a temporary directory; check $TMPDIR")?;
+    let loading = Progress::start("Scanning the backup");
+    let (on_progress, full) = (|step| loading.of_archive(step), args.full_history);
+    let replay = of_backup(
+        &archive,
+        args.cluster,
+        &request,
+        full,
+        folder.path(),
+        on_progress,
+    );
+    let replay = replay.await?;
+    drop(loading);
+    let (sender, mut lines) = mpsc::channel(Replay::MAX_QUEUED_LINES);
+    let printing = async move {
+        while let Some(line) = lines.recv().await {
+            printer.print(&line)?;
+        }
+        Ok(())
+    };
+    let ((), printed) = tokio::join!(
+        replay.run(ThreadRuntime.worker("replay")?, sender),
+        printing
+    );
+    printed
+}
+
+struct Printer {
+    format: Option<Format>,
+    bar: ProgressBar,
+    /// Known once the summary has come.
+    has_difference: Option<bool>,
+}
+
+impl Printer {
+    fn print(&mut self, line: &Value) -> Result<()> {
+        match line["type"].as_str().unwrap_or_default() {
+            "progress" => {
+                let number = |field: &str| line[field].as_u64().unwrap_or_default();
+                self.show_progress(number("revision"), number("to"));
+                return Ok(());
+            }
+            "error" => bail!("{}", line["message"].as_str().unwrap_or_default()),
+            "summary" => {
+                self.has_difference = Some(line["different"] != 0);
+                self.bar.finish_and_clear();
+            }
+            _ => {}
+        }
+        let text = match self.format {
+            Some(Format::Json) => format!("{line}\n"),
+            Some(Format::Yaml) => format!("---\n{}", output::yaml(line)?),
+            None => text::line(line)?,
+        };
+        self.bar.suspend(|| output::write(&text))
+    }
+
+    fn show_progress(&self, revision: u64, last: u64) {
+        self.bar.set_length(last);
+        self.bar.set_position(revision);
+    }
+}
+
+impl Drop for Printer {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}

@@ -1,0 +1,202 @@
+//! `reckon restore`: returns objects of a running cluster to a state from its history or from a backup, or creates a new cluster from a
+//! backup.
+
+use std::process::ExitCode;
+
+use anyhow::{Result, bail};
+use serde_json::json;
+
+use client::commands::live_restore;
+use client::commands::resource::Target;
+use client::connection::Connection;
+use client::exit_code::INTERRUPTED;
+use client::rest::Client;
+use client::signal::shutdown_signal;
+use client::{input, output};
+
+mod from_backup;
+mod upload;
+
+#[derive(clap::Args)]
+#[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
+#[command(mut_arg("secrets_key_file", |file| file.requires("from")))]
+#[command(mut_arg("kms_endpoint", |endpoint| endpoint.requires("from")))]
+#[command(after_help = "\
+Examples:
+  reckon restore configmap/a --at 120 --dry-run
+  reckon restore configmap/a --at 120
+  reckon restore --namespace shop --at 2026-11-21T08:00:00Z
+  reckon restore --all-namespaces --at 1042  all desired state in the cluster
+  reckon restore --from s3://backups/reckon -n shop --at 2026-11-21T08:00:00Z
+  reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new
+  reckon restore --from s3://backups/reckon --keep-workloads --data-dir /var/lib/reckon
+
+Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required.
+
+Objects that changed since that moment are reverted, deleted objects are recreated with what they owned, and newer objects are deleted. \
+An object whose immutable fields differ is deleted and recreated. On a terminal, deletions are listed and need your confirmation. \
+Status, Nodes, Leases and Events are not restored, and what a built-in controller recreates is left to it. A terminating namespace or \
+object is waited for, up to 30 s. If any object is skipped, the exit code is 1. The data of volumes is neither restored nor, without \
+--delete-volume-data, deleted. A restore is an ordinary change: 'reckon history' shows \
+who ran it, and restoring the revision before it undoes it.
+
+A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id, each \
+referring to the previous one. Dependents of an owner that must be recreated also go into a later event, because the owner's new uid is \
+known only then. Ctrl-C stops between two events and reports the progress; run the same command to resume.
+
+With --from and a namespace or an object, the past state comes from that backup, which may be another cluster's. The command reads it \
+and uploads the objects, up to 64 MiB, to the running cluster.
+
+With --from and --data-dir, the command creates the data directory of the first server of a new cluster. That cluster has the old \
+cluster's history from the newest base before the moment on (see 'reckon backup list' and --full-history). It starts from the \
+desired state at that moment, without controller-owned or finished pods, Nodes, Leases or status; --keep-workloads keeps the Nodes and \
+pods. The old cluster's agents rejoin it. Its revisions continue above any that the old cluster may have issued (--revision-gap); \
+clients at a skipped revision must relist. Start it with 'reckon server --init --data-dir DIR' and join the other servers, or, on one \
+machine, with 'reckon up --data-dir DIR'.")]
+pub struct Args {
+    /// The object to restore [default: all objects in the namespace, or in the cluster]
+    #[arg(value_name = "KIND/NAME")]
+    object: Option<String>,
+    /// The object's name, if the first argument is only a kind
+    name: Option<String>,
+    /// The namespace to restore or, with KIND/NAME, the object's namespace
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Restore the whole cluster, regardless of the namespace of the kubeconfig context
+    #[arg(short = 'A', long, conflicts_with_all = ["object", "namespace"])]
+    all_namespaces: bool,
+    /// The revision or time to restore to, such as 1042, 10m or 2026-11-21T08:00+01:00. A time of day needs an offset [default with
+    /// --from: the end of the backup]
+    #[arg(
+        long,
+        value_name = "REVISION|TIME",
+        allow_hyphen_values = true,
+        required_unless_present = "from"
+    )]
+    at: Option<String>,
+    #[command(flatten)]
+    backup: from_backup::Flags,
+    /// Show what would change, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    live: live_restore::Flags,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let is_scoped = args.object.is_some() || args.namespace.is_some();
+    if let Some(url) = args.backup.from.as_ref().filter(|_| !is_scoped) {
+        let (at, format) = (args.moment(None).await?, args.connection.output);
+        let pki = args.connection.pki_directories();
+        return from_backup::run(url, &args.backup, at, args.dry_run, format, pki).await;
+    }
+    let client = args.connection.client()?;
+    let clock = args.backup.from.is_none().then_some(&client);
+    let mut asked = json!({ "at": args.moment(clock).await?, "dryRun": args.dry_run });
+    match &args.object {
+        Some(object) => {
+            let object = input::object::join(object, args.name.as_deref())?;
+            let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
+            target.name_in(&mut asked);
+        }
+        None => asked["namespace"] = json!(args.whole_namespace(client.namespace.as_deref())?),
+    }
+    if let Some(url) = &args.backup.from {
+        // The loaded history contains Secrets, so an interruption must remove it too.
+        let (stop, pki) = (shutdown_signal()?, args.connection.pki_directories());
+        tokio::select! {
+            added = upload::add_objects(&mut asked, url, &args.backup, &client, &pki) => added?,
+            () = stop => {
+                output::eprint_line("Interrupted: nothing was changed.");
+                return Ok(ExitCode::from(INTERRUPTED));
+            }
+        }
+    }
+    live_restore::run(&client, asked, &args.live, args.connection.output).await
+}
+
+impl Args {
+    /// `--at` as a revision or an RFC 3339 time.
+    async fn moment(&self, client: Option<&Client>) -> Result<Option<String>> {
+        match &self.at {
+            Some(at) => input::time::for_writing(at, client).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// What to restore where no object is named; None: the cluster. Whoever has chosen a namespace for all commands does not expect this
+    /// one to go beyond it, and to delete what is new there.
+    fn whole_namespace(&self, of_context: Option<&str>) -> Result<Option<&str>> {
+        match (self.namespace.as_deref(), of_context) {
+            (None, Some(namespace)) if !self.all_namespaces => bail!(
+                "the kubeconfig context sets the namespace {namespace}: use '-n {namespace}' to restore that namespace, or \
+                 '--all-namespaces' to restore the whole cluster"
+            ),
+            (asked, _) => Ok(asked),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_restored_whole() {
+        #[derive(clap::Parser)]
+        struct Restore {
+            #[command(flatten)]
+            args: Args,
+        }
+        // Flags; the context's namespace; the namespace that is restored, `*` for all, or a part of why none is.
+        for (flags, of_context, expected) in [
+            ("--at 1", None, Ok("*")),
+            ("--at 1 -A", None, Ok("*")),
+            ("--at 1 -n shop", None, Ok("shop")),
+            ("--at 1 -n shop", Some("other"), Ok("shop")),
+            ("--at 1 --all-namespaces", Some("shop"), Ok("*")),
+            (
+                "--at 1",
+                Some("shop"),
+                Err("'-n shop' to restore that namespace"),
+            ),
+            ("--at 1 --dry-run", Some("shop"), Err("'--all-namespaces'")),
+            ("--at 1 -A -n shop", None, Err("cannot be used with")),
+            ("--at 1 -A cm/a", None, Err("cannot be used with")),
+            ("--from file:///b", None, Err("--data-dir")),
+            ("--from file:///b --dry-run", None, Ok("*")),
+            ("--from file:///b -n shop", None, Ok("shop")),
+            (
+                "--from file:///b -n shop --data-dir d",
+                None,
+                Err("cannot be used with"),
+            ),
+            (
+                "--from file:///b cm/a --keep-workloads",
+                None,
+                Err("cannot be used with"),
+            ),
+            ("--at 1 --keep-workloads", None, Err("--from")),
+            (
+                "-A --from file:///b --data-dir d",
+                None,
+                Err("cannot be used with"),
+            ),
+        ] {
+            let words = ["restore"].into_iter().chain(flags.split(' '));
+            let parsed = <Restore as clap::Parser>::try_parse_from(words);
+            let whole = parsed.map_err(|error| error.to_string()).and_then(|it| {
+                let whole = it.args.whole_namespace(of_context);
+                let whole = whole.map(|namespace| namespace.unwrap_or("*").to_owned());
+                whole.map_err(|error| error.to_string())
+            });
+            match (whole, expected) {
+                (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{flags}"),
+                (Err(found), Err(part)) => assert!(found.contains(part), "{flags}: {found}"),
+                (found, expected) => panic!("{flags}: {found:?}, expected {expected:?}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! `reckon restore --from` into a running cluster: reads one namespace or object from the backup, and adds it to the request.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail};
+use apiserver::secrets::generation_of;
+use eventstore::{Key, Object, View};
+use history::archive::{Archive, Moment, keyring};
+use history::restore::backup_objects::{self, Selection};
+use history::restore::upload::{MAX_BYTES, MAX_OBJECTS};
+use serde_json::{Value, json};
+use types::json::items;
+
+use super::from_backup::Flags;
+use crate::cli::backup::size;
+use crate::cli::progress::Progress;
+use client::rest::Client;
+
+/// The request's other fields, and the JSON around each object.
+const REQUEST_BYTES: usize = 4_096;
+const ENTRY_BYTES: usize = 32;
+
+/// `request` names the scope and the moment, as for `POST /reckon/v1/restore`. `pki`: where to look for a key file.
+pub async fn add_objects(
+    request: &mut Value,
+    url: &str,
+    flags: &Flags,
+    client: &Client,
+    pki: &[PathBuf],
+) -> Result<()> {
+    let field = |name: &str| request[name].as_str();
+    let namespace = field("namespace").unwrap_or_default();
+    let selection = match (field("resource"), field("name")) {
+        (Some(resource), Some(name)) => Selection::Object(Key::new(resource, namespace, name)),
+        _ => Selection::Namespace(namespace.to_owned()),
+    };
+    let (archive, moment) = (Archive::open(url)?, Moment::parse(field("at"))?);
+    let folder = tempfile::Builder::new()
+        .prefix("reckon-restore-")
+        .permissions(PermissionsExt::from_mode(0o700))
+        .tempdir()
+        .context("failed to create a temporary directory; check $TMPDIR")?;
+    let progress = Progress::start("Scanning the backup");
+    let on_progress = |step| progress.of_archive(step);
+    let reading = backup_objects::read(
+        &archive,
+        flags.cluster,
+        moment,
+        &selection,
+        folder.path(),
+        on_progress,
+    );
+    let (cluster, revision, mut objects) = reading.await?;
+    if has_foreign_secrets(client, &objects).await? {
+        let copies = keyring::load(&archive, cluster).await?;
+        let unlocking = flags.keys.unlock(&copies, pki, flags.without_secrets);
+        let secrets = unlocking.await?.keys.secrets(&View::default());
+        // One that stays sealed is uploaded all the same, so that the server skips it and does not delete its own.
+        for object in &mut objects {
+            if let Ok(opened) = secrets.open(object) {
+                *object = opened;
+            }
+        }
+    }
+    let sizes = objects.iter();
+    let sizes = sizes.map(|object| object.bytes.len() + object.key.resource.len() + ENTRY_BYTES);
+    let bytes = sizes.sum::<usize>() + REQUEST_BYTES;
+    if bytes > MAX_BYTES || objects.len() > MAX_OBJECTS {
+        bail!(
+            "{} objects of {} are too many for one restore into a running cluster, which takes {MAX_OBJECTS} objects and {}; restore \
+             single objects, or a new cluster with --data-dir",
+            objects.len(),
+            size(bytes as u64),
+            size(MAX_BYTES as u64)
+        );
+    }
+    let entries = objects.iter();
+    let entries = entries.map(|it| json!({"resource": &*it.key.resource, "object": it.to_value()}));
+    request["objects"] = entries.collect();
+    request["at"] = json!(revision.to_string());
+    request["source"] = json!({"url": url, "cluster": cluster});
+    Ok(())
+}
+
+/// Whether the running cluster lacks the keys of a Secret. It has those of its own backups, and opens such Secrets itself.
+async fn has_foreign_secrets(client: &Client, objects: &[Arc<Object>]) -> Result<bool> {
+    let needed = Vec::from_iter(objects.iter().filter_map(|object| generation_of(object)));
+    if needed.is_empty() {
+        return Ok(false);
+    }
+    let status = client.get("/reckon/v1/encryption").await;
+    let status = status.context("failed to ask the cluster for the keys that it has")?;
+    let known = items(&status["generationIds"]);
+    Ok(needed
+        .iter()
+        .any(|id| !known.contains(&json!(format!("{id:016x}")))))
+}

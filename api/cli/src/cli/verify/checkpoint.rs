@@ -1,0 +1,171 @@
+//! `reckon verify --checkpoint`: checks a checkpoint's signature, and recomputes its digest here, from a server's events or from a backup.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, anyhow, bail};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use history::archive::{Archive, Chains, select_cluster};
+use security::checkpoint::{ChainPage, Checkpoint, Proof, Recomputed};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use crate::cli::progress::Progress;
+use client::connection::Connection;
+use client::exit_code::INTERRUPTED;
+use client::rest::{RequestError, Server};
+use client::signal::shutdown_signal;
+use client::{kubeconfig, output};
+
+#[derive(clap::Args)]
+#[group(id = "checkpoint-flags")]
+pub struct Flags {
+    /// Also prove that history up to this checkpoint, a file from 'reckon checkpoint', was not rewritten
+    #[arg(long, value_name = "FILE")]
+    checkpoint: Option<PathBuf>,
+    /// The CA certificate that the checkpoint's signer must be from [default: the kubeconfig's]
+    #[arg(long, value_name = "FILE", requires = "checkpoint")]
+    ca: Option<PathBuf>,
+    /// Verify the checkpoint against the backup at this URL instead of the cluster
+    #[arg(long, value_name = "URL", requires = "checkpoint")]
+    pub from: Option<String>,
+    /// The id of the cluster whose backup is read [default: the checkpoint's]
+    #[arg(long, value_name = "ID", requires = "from")]
+    cluster: Option<Uuid>,
+}
+
+/// A checkpoint whose signature is good.
+pub struct Trusted {
+    checkpoint: Checkpoint,
+    signer: String,
+}
+
+impl Flags {
+    /// None without `--checkpoint`.
+    pub fn read(&self, connection: &Connection) -> Result<Option<Trusted>> {
+        let Some(path) = &self.checkpoint else {
+            return Ok(None);
+        };
+        let checkpoint: Checkpoint = serde_saphyr::from_str(&read(path)?)
+            .with_context(|| format!("{} is not a checkpoint", path.display()))?;
+        let ca = match &self.ca {
+            Some(path) => read(path)?,
+            None => ca_of(connection).context("failed to find the cluster's CA; use --ca")?,
+        };
+        let signer = checkpoint.verify(ca.as_bytes());
+        let signer = signer.map_err(|why| anyhow!("{} is not valid: {why}", path.display()))?;
+        Ok(Some(Trusted { checkpoint, signer }))
+    }
+}
+
+fn read(path: &Path) -> Result<String> {
+    std::fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
+}
+
+fn ca_of(connection: &Connection) -> Result<String> {
+    let file = kubeconfig::read(&connection.paths())?;
+    let config = kubeconfig::resolve(&file, connection.context.as_deref())?;
+    let roots = config.root_cert.context("the kubeconfig has no CA")?;
+    let pem = |der: &Vec<u8>| {
+        let der = STANDARD.encode(der);
+        format!("-----BEGIN CERTIFICATE-----\n{der}\n-----END CERTIFICATE-----\n")
+    };
+    Ok(roots.iter().map(pem).collect())
+}
+
+impl Trusted {
+    /// The server only supplies the events.
+    pub async fn against_server(&self, server: &Server) -> Result<Value, RequestError> {
+        let mut chain = Recomputed::default();
+        let proof = loop {
+            let path = format!("/reckon/v1/chain?after={}", chain.revision);
+            let page = serde_json::from_value::<ChainPage>(server.get(&path).await?);
+            let page = page.map_err(|error| server.invalid_response(error))?;
+            match chain.add(&page, self.checkpoint.revision) {
+                Ok(true) => {}
+                added => break added.and_then(|_| chain.prove(&self.checkpoint)),
+            }
+        };
+        Ok(self.report(proof))
+    }
+
+    pub async fn against_backup(
+        &self,
+        url: &str,
+        flags: &Flags,
+        connection: &Connection,
+    ) -> Result<ExitCode> {
+        // The loaded history contains Secrets, so an interruption must remove it too.
+        let stop = shutdown_signal()?;
+        let report = tokio::select! {
+            report = self.load(url, flags.cluster.unwrap_or(self.checkpoint.cluster)) => report?,
+            () = stop => return Ok(ExitCode::from(INTERRUPTED)),
+        };
+        if report["ok"] != true && connection.output.is_none() {
+            bail!("{}", report["error"].as_str().unwrap_or_default());
+        }
+        output::print(connection.output, &report, || text("backup", &report))?;
+        Ok(ExitCode::from(u8::from(report["ok"] != true)))
+    }
+
+    /// Loading recomputes the chain, and checks each object against the hash in its event.
+    async fn load(&self, url: &str, cluster: Uuid) -> Result<Value> {
+        let (archive, progress) = (Archive::open(url)?, Progress::start("Scanning the backup"));
+        let chains = Chains::of(&archive, select_cluster(&archive, Some(cluster)).await?).await?;
+        let folder = tempfile::Builder::new()
+            .prefix("reckon-verify-")
+            .permissions(PermissionsExt::from_mode(0o700))
+            .tempdir()
+            .context("failed to create a temporary directory; check $TMPDIR")?;
+        let (revision, on_progress) = (self.checkpoint.revision, |step| progress.of_archive(step));
+        let loading = chains.recompute(&archive, revision, folder.path(), on_progress);
+        let (loaded, without) = loading.await?;
+        let proof = Proof {
+            first: loaded.begins.map_or(0, |base| base.revision) + 1,
+            events: loaded.events,
+        };
+        let proof = proof.check(&self.checkpoint, loaded.view.revision, loaded.view.digest);
+        let mut report = self.report(proof);
+        report["withoutObjects"] = json!(without);
+        Ok(report)
+    }
+
+    fn report(&self, proof: Result<Proof, String>) -> Value {
+        let Checkpoint { revision, time, .. } = &self.checkpoint;
+        let mut report =
+            json!({"ok": proof.is_ok(), "revision": revision, "time": time, "signer": self.signer});
+        match proof {
+            Ok(proof) => {
+                (report["first"], report["events"]) = (json!(proof.first), json!(proof.events))
+            }
+            Err(error) => report["error"] = json!(error),
+        }
+        report
+    }
+}
+
+/// What is proven of one copy of history, and what is not.
+pub fn text(source: &str, report: &Value) -> String {
+    let plain = |value: &Value| output::escape(value.as_str().unwrap_or_default());
+    if report["ok"] != true {
+        let why = plain(&report["error"]);
+        return format!("{source}: the checkpoint does not hold: {why}\n");
+    }
+    let mut text = format!(
+        "{source}: revisions {} to {} are unchanged since {} signed the checkpoint at {}\n",
+        report["first"],
+        report["revision"],
+        plain(&report["signer"]),
+        plain(&report["time"])
+    );
+    if let Some(first @ 2..) = report["first"].as_u64() {
+        text += &format!("{source}: not proven, because pruned: all before revision {first}\n");
+    }
+    let without = report["withoutObjects"].as_array().into_iter().flatten();
+    let without = Vec::from_iter(without.map(plain)).join(", ");
+    if !without.is_empty() {
+        text += &format!("{source}: not proven, because pruned: the contents of {without}\n");
+    }
+    text
+}

@@ -1,0 +1,368 @@
+//! The cluster's certificates: one certificate authority (CA) signs those of servers, agents and the administrator.
+//!
+//! Each start reuses them, and reissues with the same key any certificate whose issuer or expiry differs from the CA's or whose names
+//! changed. Only an operator changes the CA key, because copied kubeconfigs must keep working. An unusable key or CA is reported and never replaced.
+
+pub mod saved;
+
+use std::io::ErrorKind;
+use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use chrono::{DateTime, Utc};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose,
+};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+use security::authority::issued::serial_number;
+use security::authority::renewal::is_issued_by;
+use security::authority::{RENEW_S, SERVED_NAMES, SERVERS_GROUP};
+use x509_parser::extensions::GeneralName;
+
+use crate::files;
+use crate::owner::Owner;
+use client::kubeconfig::{self, Kubeconfig, NamedUser};
+
+const DAY_S: i64 = 86_400;
+/// As kubeadm's. What it signs lasts as long: see `security::authority`.
+const AUTHORITY_S: i64 = 3_650 * DAY_S;
+
+/// The common name of the authorities that Reckon creates. It renews no others.
+const AUTHORITY_NAME: &str = "reckon-ca";
+
+const PEM_END: &str = "-----END CERTIFICATE-----";
+
+/// The directory that holds `pki/`, and the owner of new files.
+struct Directory {
+    root: PathBuf,
+    owner: Option<Owner>,
+}
+
+impl Directory {
+    fn path(&self, name: &str) -> PathBuf {
+        self.root.join(name)
+    }
+
+    fn write(&self, name: &str, bytes: &[u8], mode: u32) -> Result<()> {
+        files::replace(&self.path(name), bytes, mode, |beside| {
+            self.owner.map_or(Ok(()), |owner| owner.chown(beside))
+        })
+    }
+}
+
+pub struct Pki {
+    directory: Directory,
+    now_s: i64,
+    now_ms: i64,
+    authority: Issuer<'static, KeyPair>,
+    authority_pem: String,
+    /// The authority's end, and that of all that it signs.
+    ends_s: i64,
+}
+
+/// Where a certificate and its key lie, and what they are.
+pub struct Pair {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+    pub certificate_pem: String,
+    pub key_pem: String,
+}
+
+impl Pki {
+    /// The authority in `root/pki`; made if there is none.
+    pub fn open(root: &Path, owner: Option<Owner>, now: DateTime<Utc>) -> Result<Self> {
+        let folder = root.join("pki");
+        std::fs::create_dir_all(&folder)
+            .with_context(|| format!("failed to create the directory {}", folder.display()))?;
+        owner.map_or(Ok(()), |owner| owner.chown_recursive(&folder))?;
+        let root = root.to_owned();
+        let directory = Directory { root, owner };
+        let known = read(&directory, "ca.crt")?;
+        if known.is_some() && read(&directory, "ca.key")?.is_none() {
+            bail!(
+                "the CA key {} is missing: restore it from a backup. If it is lost, remove its directory to create a new CA; copied \
+                 kubeconfigs and servers on other machines will not trust the new one",
+                directory.path("pki/ca.key").display()
+            );
+        }
+        let (key, now_s) = (key(&directory, "ca")?, now.timestamp());
+        let lasting = match &known {
+            Some(pem) => lasts(pem, &key, now).with_context(|| {
+                let path = directory.path("pki/ca.crt");
+                format!("invalid CA certificate {}", path.display())
+            })?,
+            None => None,
+        };
+        let (authority_pem, ends_s) = match (known, lasting) {
+            (Some(pem), Some(ends_s)) => (pem, ends_s),
+            (known, _) => {
+                let ends_s = now_s + AUTHORITY_S;
+                let mut params = params(AUTHORITY_NAME, None, now_s, ends_s);
+                params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+                params.key_usages = vec![
+                    KeyUsagePurpose::KeyCertSign,
+                    KeyUsagePurpose::CrlSign,
+                    KeyUsagePurpose::DigitalSignature,
+                ];
+                let mut pem = params
+                    .self_signed(&key)
+                    .context("failed to sign the CA certificate")?
+                    .pem();
+                // The other CAs of a bundle stay.
+                let others = known.as_deref().and_then(|it| it.split_once(PEM_END));
+                pem.push_str(others.map_or("", |(_, others)| others.trim_start()));
+                directory.write("pki/ca.crt", pem.as_bytes(), 0o644)?;
+                (pem, ends_s)
+            }
+        };
+        let authority =
+            Issuer::from_ca_cert_pem(&authority_pem, key).context("failed to load pki/ca.crt")?;
+        Ok(Self {
+            directory,
+            now_s,
+            now_ms: now.timestamp_millis(),
+            authority,
+            authority_pem,
+            ends_s,
+        })
+    }
+
+    pub fn authority(&self) -> PathBuf {
+        self.directory.path("pki/ca.crt")
+    }
+
+    /// With it servers sign the certificates of servers that join.
+    pub fn authority_key(&self) -> PathBuf {
+        self.directory.path("pki/ca.key")
+    }
+
+    pub fn authority_pem(&self) -> &str {
+        &self.authority_pem
+    }
+
+    /// `pki/FILE.crt`, for serving under `name` and `hosts`, and for being a client of the other servers.
+    pub fn server(&self, file: &str, name: &str, hosts: &[String]) -> Result<Pair> {
+        let mut names = vec![name.to_string()];
+        names.extend(SERVED_NAMES.map(str::to_string));
+        names.extend_from_slice(hosts);
+        names.sort();
+        names.dedup();
+        self.pair(file, name, SERVERS_GROUP, Some(names))
+    }
+
+    pub fn agent(&self, node: &str) -> Result<Pair> {
+        self.pair(node, &format!("system:node:{node}"), "system:nodes", None)
+    }
+
+    pub fn simulated_nodes(&self) -> Result<Pair> {
+        self.pair(
+            "simulated-nodes",
+            "system:simulated-nodes",
+            "system:simulated-nodes",
+            None,
+        )
+    }
+
+    /// The administrator's kubeconfig to replace the one at `path`. `servers`: name and `https://host:port` of each.
+    pub fn admin_kubeconfig(
+        &self,
+        path: &Path,
+        servers: &[(String, String)],
+    ) -> Result<Kubeconfig> {
+        let pair = self.administrator()?;
+        let user = NamedUser {
+            name: "admin".to_owned(),
+            user: kubeconfig::certificate_user(&pair.certificate_pem, &pair.key_pem),
+        };
+        let config = kubeconfig::for_user(user, self.authority_pem(), servers);
+        Ok(kubeconfig::renewed(path, config))
+    }
+
+    pub fn administrator(&self) -> Result<Pair> {
+        self.pair("admin", "admin", "system:masters", None)
+    }
+
+    /// `names`: those it serves under, in order; without, it is a client's alone.
+    fn pair(
+        &self,
+        file: &str,
+        common_name: &str,
+        organization: &str,
+        names: Option<Vec<String>>,
+    ) -> Result<Pair> {
+        let key = key(&self.directory, file)?;
+        let certificate = format!("pki/{file}.crt");
+        let fits = |pem: &String| {
+            CertificateInfo::parse(pem).is_some_and(|info| {
+                info.key == key.public_key_raw()
+                    && is_issued_by(pem.as_bytes(), self.authority_pem.as_bytes())
+                    && info.begins_s <= self.now_s
+                    && info.ends_s == self.ends_s
+                    && names.as_ref().is_none_or(|names| info.names == *names)
+            })
+        };
+        let known = read(&self.directory, &format!("{file}.crt"))?.filter(fits);
+        let certificate_pem = match known {
+            Some(pem) => pem,
+            None => {
+                let mut params = params(common_name, Some(organization), self.now_s, self.ends_s);
+                params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+                params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+                params.use_authority_key_identifier_extension = true;
+                let serial = serial_number(self.now_ms).map_err(anyhow::Error::msg)?;
+                params.serial_number = Some(serial);
+                if let Some(names) = names {
+                    params
+                        .extended_key_usages
+                        .push(ExtendedKeyUsagePurpose::ServerAuth);
+                    params.subject_alt_names = CertificateParams::new(names)
+                        .context("invalid server name for a certificate")?
+                        .subject_alt_names;
+                }
+                let pem = params
+                    .signed_by(&key, &self.authority)
+                    .with_context(|| format!("failed to sign {certificate}"))?
+                    .pem();
+                self.directory.write(&certificate, pem.as_bytes(), 0o644)?;
+                pem
+            }
+        };
+        let key_file = self.directory.path(&format!("pki/{file}.key"));
+        Ok(Pair {
+            certificate: self.directory.path(&certificate),
+            key: key_file,
+            certificate_pem,
+            key_pem: key.serialize_pem(),
+        })
+    }
+}
+
+/// The key in `pki/NAME.key`, made if there is none. Nobody but the owner may read it.
+fn key(directory: &Directory, name: &str) -> Result<KeyPair> {
+    let file = format!("pki/{name}.key");
+    if let Some(pem) = read(directory, &format!("{name}.key"))? {
+        let path = directory.path(&file);
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))
+            .with_context(|| format!("failed to restrict the permissions of {file}"))?;
+        return KeyPair::from_pem(&pem)
+            .with_context(|| format!("{} is not a PEM private key", path.display()));
+    }
+    let key = KeyPair::generate().context("failed to generate a private key")?;
+    directory.write(&file, key.serialize_pem().as_bytes(), 0o600)?;
+    Ok(key)
+}
+
+/// None: it is not there. What can't be read is no such thing.
+fn read(directory: &Directory, name: &str) -> Result<Option<String>> {
+    let path = directory.path("pki").join(name);
+    match std::fs::read(&path) {
+        // A damaged one is found out by whoever takes it apart.
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error).with_context(|| format!("failed to read {}", path.display())),
+    }
+}
+
+/// From yesterday, for the clocks of several machines never agree.
+fn params(
+    common_name: &str,
+    organization: Option<&str>,
+    now_s: i64,
+    ends_s: i64,
+) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params
+        .distinguished_name
+        .push(DnType::CommonName, common_name);
+    if let Some(organization) = organization {
+        params
+            .distinguished_name
+            .push(DnType::OrganizationName, organization);
+    }
+    let at =
+        |unix_s: i64| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_s.max(0) as u64);
+    params.not_before = at(now_s - DAY_S);
+    params.not_after = at(ends_s);
+    params
+}
+
+/// When this key's authority ends; None when that is soon, and it is to be signed anew. An error where it is not what it should be.
+fn lasts(pem: &str, key: &KeyPair, now: DateTime<Utc>) -> Result<Option<i64>> {
+    let anew = "remove the file to have it reissued with the same key, which existing clients will still trust";
+    let Some(info) = CertificateInfo::parse(pem) else {
+        bail!("the file is corrupt: {anew}");
+    };
+    if info.key != key.public_key_raw() {
+        bail!("it does not match ca.key in the same directory: restore the matching key");
+    }
+    if info.begins_s > now.timestamp() {
+        let begins = DateTime::from_timestamp(info.begins_s, 0).unwrap_or_default();
+        bail!(
+            "it is not valid before {}, but the system date is {}: correct the clock. If the clock is correct, {anew}",
+            begins.date_naive(),
+            now.date_naive()
+        );
+    }
+    let ends_s = info.ends_s;
+    let is_due = info.common_name == AUTHORITY_NAME && ends_s - now.timestamp() < RENEW_S;
+    Ok((!is_due).then_some(ends_s))
+}
+
+/// The fields of a parsed certificate.
+struct CertificateInfo {
+    common_name: String,
+    begins_s: i64,
+    ends_s: i64,
+    key: Vec<u8>,
+    /// In order.
+    names: Vec<String>,
+}
+
+impl CertificateInfo {
+    /// Returns `None` if the certificate is corrupt.
+    fn parse(pem: &str) -> Option<Self> {
+        let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+        let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
+        let mut names: Vec<String> = match certificate.subject_alternative_name() {
+            Ok(Some(extension)) => extension
+                .value
+                .general_names
+                .iter()
+                .filter_map(name)
+                .collect(),
+            _ => Vec::new(),
+        };
+        names.sort();
+        let validity = certificate.validity();
+        let common_name = certificate.subject().iter_common_name().next();
+        let common_name = common_name.and_then(|name| name.as_str().ok());
+        Some(Self {
+            common_name: common_name.unwrap_or_default().to_owned(),
+            begins_s: validity.not_before.timestamp(),
+            ends_s: validity.not_after.timestamp(),
+            key: certificate.public_key().subject_public_key.data.to_vec(),
+            names,
+        })
+    }
+}
+
+fn name(name: &GeneralName) -> Option<String> {
+    match name {
+        GeneralName::DNSName(name) => Some(name.to_string()),
+        GeneralName::IPAddress(bytes) => match bytes.len() {
+            4 => Some(IpAddr::from(<[u8; 4]>::try_from(*bytes).ok()?).to_string()),
+            16 => Some(IpAddr::from(<[u8; 16]>::try_from(*bytes).ok()?).to_string()),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,138 @@
+//! `reckon apply --atomic`: applies a set of manifests as one event, or not at all.
+
+use std::fs;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail};
+use http::Method;
+use serde_json::{Value, json};
+use types::json::{items, text};
+
+use super::resource::escape;
+use crate::connection::Connection;
+use crate::output;
+use crate::rest::RequestError;
+
+/// The extensions of the files that are read from a directory, as with kubectl.
+const EXTENSIONS: [&str; 3] = ["json", "yaml", "yml"];
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon apply --atomic -f manifests/ -R
+  kubectl kustomize overlays/prod | reckon apply --atomic -f - --dry-run
+
+The objects are merged as by 'kubectl apply --server-side', in any order. If one is refused, nothing is written and every error is listed.")]
+pub struct Args {
+    /// Apply all objects as one event, or none. Required; without it, use kubectl
+    #[arg(long, required = true)]
+    atomic: bool,
+    /// A YAML or JSON file, a directory of them, or - for standard input; may be repeated
+    #[arg(short, long = "filename", value_name = "PATH", required = true)]
+    filenames: Vec<PathBuf>,
+    /// Also read subdirectories
+    #[arg(short = 'R', long)]
+    recursive: bool,
+    /// The namespace of objects that name none [default: the context's]
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Check everything and show the result, but write nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Take over fields that other managers own
+    #[arg(long)]
+    force_conflicts: bool,
+    /// The manager that owns the applied fields. The default lets you switch between this command and kubectl
+    #[arg(long, value_name = "NAME", default_value = "kubectl")]
+    field_manager: String,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let mut files = Vec::new();
+    for path in &args.filenames {
+        read(path, args.recursive, &mut files)?;
+    }
+    let client = args.connection.client()?;
+    let namespace = args.namespace.as_ref().or(client.namespace.as_ref());
+    let path = format!(
+        "/reckon/v1/apply?fieldValidation=Strict&fieldManager={}&namespace={}&force={}{}",
+        escape(&args.field_manager),
+        escape(namespace.map_or("default", String::as_str)),
+        args.force_conflicts,
+        if args.dry_run { "&dryRun=All" } else { "" },
+    );
+    let report = match client
+        .ask(Method::POST, &path, &json!({"files": files}))
+        .await
+    {
+        Err(RequestError::Rejected { code, message, .. }) if code == 422 => bail!(message),
+        Err(RequestError::Rejected { code, .. }) if code == 404 => {
+            bail!("this server does not support atomic apply; upgrade it")
+        }
+        answer => answer?,
+    };
+    for object in items(&report["objects"]) {
+        for warning in items(&object["warnings"]) {
+            let line = format!("Warning: {}: {}", text(&object["source"]), text(warning));
+            output::eprint_line(&output::escape(&line));
+        }
+    }
+    output::print(args.connection.output, &report, || describe(&report))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn read(path: &Path, recursive: bool, files: &mut Vec<Value>) -> Result<()> {
+    let failed = || format!("failed to read {}", path.display());
+    if !path.is_dir() {
+        let mut text = String::new();
+        match path == Path::new("-") {
+            true => drop(
+                std::io::stdin()
+                    .read_to_string(&mut text)
+                    .with_context(failed)?,
+            ),
+            false => text = fs::read_to_string(path).with_context(failed)?,
+        }
+        files.push(json!({"name": path.to_string_lossy(), "text": text}));
+        return Ok(());
+    }
+    let entries = fs::read_dir(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let mut entries = entries.with_context(failed)?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for path in entries.iter().map(fs::DirEntry::path) {
+        let is_wanted = match path.is_dir() {
+            // A link to a directory could lead in a circle.
+            true => recursive && !path.is_symlink(),
+            false => path
+                .extension()
+                .is_some_and(|own| EXTENSIONS.iter().any(|known| own == *known)),
+        };
+        if is_wanted {
+            read(&path, recursive, files)?;
+        }
+    }
+    Ok(())
+}
+
+fn describe(report: &Value) -> String {
+    let mut lines = String::new();
+    for object in items(&report["objects"]) {
+        let kind = format!(
+            "{}.{}",
+            text(&object["kind"]).to_lowercase(),
+            text(&object["group"])
+        );
+        let (name, result) = (text(&object["name"]), text(&object["result"]));
+        lines += &output::escape(&format!("{}/{name} {result}", kind.trim_end_matches('.')));
+        lines.push('\n');
+    }
+    match report["revision"].as_u64() {
+        Some(revision) => format!("{lines}Applied as one event, revision {revision}.\n"),
+        None if report["dryRun"] == true => lines + "Dry run: nothing was written.\n",
+        None => lines + "Nothing changed.\n",
+    }
+}

@@ -1,0 +1,29 @@
+//! `reckon checkpoint`: prints the cluster's revision and digest, signed by a server.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+
+use crate::connection::Connection;
+use crate::output::{self, Format};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon checkpoint > checkpoint.json
+  reckon verify --checkpoint checkpoint.json
+
+Keep the file, and a copy of the cluster's CA certificate, where the cluster's administrators cannot change them.")]
+pub struct Args {
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let client = args.connection.client()?;
+    let checkpoint = client.find("/reckon/v1/checkpoint").await?;
+    let checkpoint = checkpoint.context("this server cannot sign checkpoints; upgrade it")?;
+    let format = args.connection.output.unwrap_or(Format::Json);
+    output::print(Some(format), &checkpoint, String::new)?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,104 @@
+//! `reckon diff`: how objects differ between two moments.
+
+mod object;
+mod render;
+mod scope;
+
+use std::process::ExitCode;
+
+use anyhow::{Result, bail};
+
+use crate::connection::Connection;
+use crate::input::{self, time};
+use crate::rest::RequestError;
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon diff deployment/web --from 1042 --to 1100
+  reckon diff deployment web --from 10m
+  reckon diff pod/web-1 -n shop --from 1042 --to 1100 --show-managed-fields
+  reckon diff -n shop --from yesterday --to today    a namespace
+  reckon diff deployments -A --from 1h               one kind in all namespaces
+  reckon diff -A --from 10m --summary                the cluster
+
+For more than one object, only desired state is compared unless --show-observed is given.
+
+If an object did not exist at one of the two moments, that side is empty. The exit code is 0 whether or not there is a difference.")]
+pub struct Args {
+    /// The object, named as in kubectl, such as deployment/web, or only a kind [default: all objects]
+    #[arg(value_name = "KIND[/NAME]")]
+    object: Option<String>,
+    /// The object's name, if the first argument is only a kind
+    name: Option<String>,
+    /// The namespace [default: the namespace of the kubeconfig context, or 'default']
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Compare the whole cluster
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    all_namespaces: bool,
+    /// The revision or time (10m, yesterday, 2026-11-21T08:00:00Z) to compare from
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    from: String,
+    /// The revision or time to compare to [default: now]
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    to: Option<String>,
+    /// List the objects that differ, without their diffs
+    #[arg(long, conflicts_with = "output")]
+    summary: bool,
+    /// Also compare status, and observed kinds such as Nodes, Events and Leases
+    #[arg(long)]
+    show_observed: bool,
+    /// Include metadata.managedFields
+    #[arg(long)]
+    show_managed_fields: bool,
+    /// Print the values of Secrets instead of masking them
+    #[arg(long)]
+    show_secrets: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// `--from` and `--to` as the server takes them.
+pub struct Moments {
+    from: String,
+    to: Option<String>,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let client = args.connection.client()?;
+    let moments = Moments {
+        from: time::for_reading(&args.from, Some(&client)).await?,
+        to: match &args.to {
+            Some(to) => Some(time::for_reading(to, Some(&client)).await?),
+            None => None,
+        },
+    };
+    let word = args
+        .object
+        .as_deref()
+        .map(|first| input::object::join(first, args.name.as_deref()));
+    match word.transpose()?.as_deref() {
+        Some(object) if object.contains('/') => {
+            if args.all_namespaces || args.summary {
+                bail!(
+                    "--all-namespaces and --summary apply to a kind, a namespace or the cluster, not to one object"
+                );
+            }
+            match object::run(&client, &args, object, &moments).await {
+                // The server can show an object to an auditor, and a Secret with its values masked.
+                Err(error) if is_forbidden(&error) => {
+                    let (kind, name) = object.split_once('/').unwrap_or_default();
+                    scope::run(&client, &args, (Some(kind), name), &moments).await?;
+                }
+                result => result?,
+            }
+        }
+        kind => scope::run(&client, &args, (kind, ""), &moments).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn is_forbidden(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(RequestError::Rejected { code, .. }) if *code == 403)
+}

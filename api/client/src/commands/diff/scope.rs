@@ -1,0 +1,75 @@
+//! `reckon diff` for a kind, a namespace or the cluster. The server compares the objects, and masks Secrets.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::{Args, Moments, render};
+use crate::commands::event_text;
+use crate::commands::resource::escape;
+use crate::output;
+use crate::rest::Client;
+
+/// Text is printed page by page. JSON and YAML are one document, so all pages are collected first.
+pub async fn run(
+    client: &Client,
+    args: &Args,
+    (kind, name): (Option<&str>, &str),
+    moments: &Moments,
+) -> Result<()> {
+    let namespace = args.namespace.as_deref().or(client.namespace.as_deref());
+    let namespace = match args.all_namespaces {
+        true => "",
+        false => namespace.unwrap_or("default"),
+    };
+    let path = format!(
+        "/reckon/v1/diff?from={}&to={}&namespace={}&resource={}&name={}&observed={}&managedFields={}&showSecrets={}",
+        escape(&moments.from),
+        escape(moments.to.as_deref().unwrap_or_default()),
+        escape(namespace),
+        escape(kind.unwrap_or_default()),
+        escape(name),
+        args.show_observed || !name.is_empty(),
+        args.show_managed_fields,
+        args.show_secrets
+    );
+    let format = args.connection.output;
+    let (mut token, mut collected, mut count) = (String::new(), Vec::new(), 0);
+    let (from, to) = loop {
+        let mut page = client
+            .get(&format!("{path}&continue={}", escape(&token)))
+            .await?;
+        let (from, to) = (page["from"].take(), page["to"].take());
+        for item in page["items"].as_array_mut().into_iter().flatten() {
+            count += 1;
+            match format {
+                Some(_) => collected.push(item.take()),
+                None if args.summary => output::write(&summary(item))?,
+                None => print_diff(item, [&from, &to])?,
+            }
+        }
+        match page["continue"].as_str() {
+            Some(next) => next.clone_into(&mut token),
+            None => break (from, to),
+        }
+    };
+    if count == 0 && format.is_none() {
+        output::eprint_line(&format!(
+            "No differences between revisions {from} and {to}."
+        ));
+    }
+    let answer = json!({ "from": from, "to": to, "items": collected });
+    output::print(format, &answer, String::new)
+}
+
+fn summary(item: &Value) -> String {
+    let change = item["change"].as_str().unwrap_or_default();
+    format!("{change:<9}   {}\n", event_text::key(&item["key"]))
+}
+
+fn print_diff(item: &mut Value, revisions: [&Value; 2]) -> Result<()> {
+    let key = event_text::key(&item["key"]);
+    let names = revisions.map(|revision| format!("{key} at {revision}"));
+    let [before, mut after] =
+        ["before", "after"].map(|side| Some(item[side].take()).filter(Value::is_object));
+    render::print(&render::diff(&before, &mut after, &names)?)
+}

@@ -1,0 +1,102 @@
+//! `reckon export`: writes changes to standard output, oldest first. It holds one page, and for Parquet one row group, at a time.
+
+mod audit;
+mod parquet;
+mod writer;
+
+use std::io::{self, BufWriter, ErrorKind, IsTerminal};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail};
+
+use self::parquet::Parquet;
+use super::search::{self, MAX_PAGE, Search};
+use crate::connection::Connection;
+use crate::output;
+use audit::AuditLog;
+use writer::{JsonLines, Writer};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon export > history.jsonl
+  reckon export --format audit --since yesterday --until today > audit.log
+  reckon export --format parquet > history.parquet
+  reckon export deployments -n shop --user alice | jq .diff
+
+Without -n or an object, the whole cluster is exported. Each line or row is one change, with the object as it was afterwards, or last was if the \
+change removed it.")]
+pub struct Args {
+    /// The format to write
+    #[arg(long, value_enum, default_value = "jsonl")]
+    format: Format,
+    #[command(flatten)]
+    search: search::Args,
+    /// Leave out the controllers' changes that 'reckon history' folds into a count
+    #[arg(long)]
+    fold: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Format {
+    /// JSON Lines, with the items of /reckon/v1/changes
+    Jsonl,
+    /// A Kubernetes audit log: one audit.k8s.io/v1 Event per line
+    Audit,
+    /// A Parquet file, for DuckDB and other SQL engines
+    Parquet,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    if args.connection.output.is_some() {
+        bail!("export does not take --output; choose the format with --format");
+    }
+    if matches!(args.format, Format::Parquet) && io::stdout().is_terminal() {
+        bail!(
+            "Parquet is binary and is not written to a terminal; redirect it, as in '> history.parquet'"
+        );
+    }
+    let client = args.connection.client()?;
+    let mut search = args.search.resolve(&client, None).await?;
+    search.set("unfold", &(!args.fold).to_string());
+    search.set("objects", "true");
+    let lines = JsonLines(BufWriter::new(io::stdout()));
+    let writer: Box<dyn Writer> = match args.format {
+        Format::Jsonl => Box::new(lines),
+        Format::Audit => Box::new(AuditLog(lines)),
+        Format::Parquet => Box::new(Parquet::new(lines.0)?),
+    };
+    match export(&search, writer, args.search.since.is_none()).await? {
+        // The reader has all it wants, as with `| head`.
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
+        written => written.context("failed to write the export")?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The outer error is the server's, and the inner one the writer's.
+async fn export(
+    search: &Search<'_>,
+    mut writer: Box<dyn Writer>,
+    from_the_start: bool,
+) -> Result<io::Result<()>> {
+    let mut page = search.page("oldest", MAX_PAGE, None).await?;
+    if from_the_start && page.horizon > 0 {
+        let horizon = page.horizon;
+        output::eprint_line(&format!(
+            "History before revision {horizon} has been pruned."
+        ));
+    }
+    loop {
+        if let Err(error) = page.items.iter().try_for_each(|item| writer.write(item)) {
+            return Ok(Err(error));
+        }
+        let Some(token) = page.token else {
+            return Ok(writer.finish());
+        };
+        let next = search.page("oldest", MAX_PAGE, Some(&token)).await;
+        page = next.context("the export is incomplete")?;
+    }
+}

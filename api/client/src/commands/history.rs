@@ -1,0 +1,257 @@
+//! `reckon history`: lists the changes of an object, a kind, a namespace or the cluster, or the outcome of one request.
+
+mod object;
+mod table;
+
+use std::process::ExitCode;
+
+use anyhow::{Result, bail};
+use kinds::mask;
+use serde_json::{Value, json};
+
+use super::resource::{Target, escape};
+use super::search::{self, Folded, MAX_PAGE, Search, Unsupported};
+use crate::connection::Connection;
+use crate::output::{self, Format};
+use crate::rest::Client;
+use table::{Scope, Table};
+
+/// Changes listed without `--limit`. They arrive newest first and are printed newest last, so all are held in memory.
+const DEFAULT_LIMIT: usize = 10_000;
+/// Past changes that `--follow` starts with, without `--since` and `--limit`.
+const FOLLOW_BACKLOG: usize = 10;
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon history deployment/web
+  reckon history deployments -n shop --field spec.replicas
+  reckon history -n shop --verb delete --since yesterday --until today
+  reckon history -A --user alice --since 2026-11-21T08:00:00Z --until 2026-11-21T12:00:00Z
+  reckon history -A --since 10m --follow
+
+Without -n or -A, the namespace is that of the kubeconfig context, or 'default'. Changes are listed oldest first. A deleted object keeps its \
+history. By default only the newest 10,000 changes are listed: use --limit to change that number, and --before to page through older changes.
+
+With -o and one object but no filter, every change is listed and Secrets are not masked.")]
+pub struct Args {
+    #[command(flatten)]
+    search: search::Args,
+    /// List only the newest N changes
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: Option<u32>,
+    /// List only changes older than the event at this revision
+    #[arg(long, value_name = "REVISION")]
+    before: Option<u64>,
+    /// Keep printing changes as they happen
+    #[arg(short, long, conflicts_with_all = ["until", "before"])]
+    follow: bool,
+    /// List controllers' status updates and other routine changes instead of counting them
+    #[arg(long)]
+    unfold: bool,
+    /// Show the outcome of one request, by the Audit-Id header of the request or its response
+    #[arg(long, value_name = "AUDIT-ID", conflicts_with_all = [
+        "object", "all_namespaces", "since", "until", "user", "verb", "selector", "field", "limit", "before", "follow", "unfold",
+    ])]
+    id: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// The newest changes of a search, oldest first.
+#[derive(Default)]
+struct Listing {
+    items: Vec<Value>,
+    folded: Folded,
+    /// The `--before` that lists older changes, if there may be some.
+    older: Option<u64>,
+    /// The newest revision that was searched.
+    revision: u64,
+    horizon: u64,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let (client, format) = (args.connection.client()?, args.connection.output);
+    if let Some(id) = &args.id {
+        let namespace = args.search.namespace.as_ref().or(client.namespace.as_ref());
+        let namespace = escape(namespace.map_or("", String::as_str));
+        let path = format!("/reckon/v1/history?id={}&namespace={namespace}", escape(id));
+        let outcome = client.get(&path).await?;
+        output::print(format, &outcome, || outcome_text(&outcome))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let namespace = client.namespace.as_deref().unwrap_or("default");
+    let mut search = args.search.resolve(&client, Some(namespace)).await?;
+    search.set("unfold", &args.unfold.to_string());
+    if let Some(before) = args.before {
+        search.set_range("before", &before.to_string());
+    }
+    let limit = match args.limit {
+        Some(limit) => limit as usize,
+        None if args.follow && args.search.since.is_none() => FOLLOW_BACKLOG,
+        None => DEFAULT_LIMIT,
+    };
+    let is_plain = !args.search.has_filter() && !args.follow;
+    if let Some(target) = search.object.as_ref().filter(|_| is_plain) {
+        return object_history(&args, &client, &search, target, limit).await;
+    }
+    let listing = newest(&search, limit).await?;
+    let mut table = Table::for_stdout(match (&search.object, &search.namespace) {
+        (Some(_), _) => Scope::Object,
+        (None, Some(_)) => Scope::Namespace,
+        (None, None) => Scope::Cluster,
+    });
+    if args.follow {
+        note_older(&args, &listing, limit);
+        let mut folded = listing.folded;
+        print_followed(format, &mut table, &listing.items, &mut folded)?;
+        let mut show = |page: search::Page| {
+            folded.add(page.folded);
+            print_followed(format, &mut table, &page.items, &mut folded)
+        };
+        search.follow(listing.revision, &mut show).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let value = json!({"items": listing.items, "before": listing.older, "folded": listing.folded});
+    output::print(format, &value, || {
+        table.rows(&listing.items) + &table.folded(listing.folded)
+    })?;
+    if format.is_none() && listing.is_empty() {
+        output::eprint_line("No changes found.");
+    }
+    note_older(&args, &listing, limit);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// One object without a filter, where an empty history is an error.
+async fn object_history(
+    args: &Args,
+    client: &Client,
+    search: &Search<'_>,
+    target: &Target,
+    limit: usize,
+) -> Result<ExitCode> {
+    let format = args.connection.output;
+    // Programs rely on the content of `-o json`, which therefore does not come from a search.
+    let searched = match format {
+        Some(_) => None,
+        None => match newest(search, limit).await {
+            Err(error) if error.is::<Unsupported>() => None,
+            listing => Some(listing?).filter(|listing| !listing.is_empty()),
+        },
+    };
+    let listing = match searched {
+        Some(listing) => listing,
+        None => {
+            let (mut items, older) = object::list(client, target, limit, args.before).await?;
+            if format.is_none() && !args.search.show_secrets {
+                let mut masked = Value::Array(items);
+                mask::items(&mut masked);
+                items = serde_json::from_value(masked)?;
+            }
+            Listing {
+                items,
+                older,
+                ..Listing::default()
+            }
+        }
+    };
+    if listing.is_empty() {
+        bail!("no history found for {target}");
+    }
+    let value = json!({"items": listing.items, "before": listing.older});
+    output::print(format, &value, || {
+        let mut table = Table::for_stdout(Scope::Object);
+        table.rows(&listing.items) + &table.folded(listing.folded)
+    })?;
+    note_older(args, &listing, limit);
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Listing {
+    fn is_empty(&self) -> bool {
+        self.items.is_empty() && self.folded == Folded::default()
+    }
+}
+
+async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
+    let mut listing = Listing::default();
+    let mut token = None;
+    loop {
+        let size = MAX_PAGE.min(limit - listing.items.len());
+        let page = search.page("newest", size, token.as_deref()).await?;
+        listing.items.extend(page.items);
+        listing.folded.add(page.folded);
+        listing.revision = listing.revision.max(page.revision);
+        listing.horizon = page.horizon;
+        token = page.token;
+        if token.is_none() || listing.items.len() >= limit {
+            break;
+        }
+    }
+    listing.items.reverse();
+    // The oldest event is listed again, because it may have more changes.
+    let oldest = listing.items.first().filter(|_| token.is_some());
+    listing.older = oldest.and_then(|item| Some(item["revision"].as_u64()? + 1));
+    Ok(listing)
+}
+
+/// Says so if the listing starts later than the user asked for.
+fn note_older(args: &Args, listing: &Listing, limit: usize) {
+    match (listing.older, listing.horizon) {
+        (Some(older), _) if args.limit.is_none() && limit == DEFAULT_LIMIT => {
+            output::eprint_line(&format!(
+                "Showing the newest {limit} changes; use '--before {older}' to list older ones."
+            ));
+        }
+        (None, horizon @ 1..) if args.search.since.is_none() => output::eprint_line(&format!(
+            "History before revision {horizon} has been pruned."
+        )),
+        _ => {}
+    }
+}
+
+/// Prints changes as they come: as rows with the count of what was folded since the last ones, as JSON lines, or as YAML documents.
+fn print_followed(
+    format: Option<Format>,
+    table: &mut Table,
+    items: &[Value],
+    folded: &mut Folded,
+) -> Result<()> {
+    if items.is_empty() {
+        return Ok(());
+    }
+    let text = match format {
+        None => table.rows(items) + &table.folded(std::mem::take(folded)),
+        Some(Format::Json) => items.iter().map(|item| item.to_string() + "\n").collect(),
+        Some(Format::Yaml) => {
+            let document = |item| Ok(format!("---\n{}", output::yaml(item)?));
+            items.iter().map(document).collect::<Result<String>>()?
+        }
+    };
+    output::line(text.trim_end_matches('\n'));
+    Ok(())
+}
+
+/// What became of one request.
+fn outcome_text(outcome: &Value) -> String {
+    let revisions = outcome["revisions"]
+        .as_array()
+        .map_or(&[][..], Vec::as_slice);
+    let all: Vec<String> = revisions.iter().map(Value::to_string).collect();
+    // A restore may have taken several events.
+    match (outcome["why"].as_str(), &all[..]) {
+        (Some(why), []) => format!("rejected: {why}\n"),
+        (Some(why), some) => format!(
+            "partly accepted as revision {}, then rejected: {why}\n",
+            some.join(", ")
+        ),
+        (None, [] | [_]) => format!("accepted as revision {}\n", outcome["revision"]),
+        (None, many) => format!("accepted as revisions {}\n", many.join(", ")),
+    }
+}
+
+/// One object's changes as a table.
+pub fn text(items: &[Value]) -> String {
+    Table::for_stdout(Scope::Object).rows(items)
+}

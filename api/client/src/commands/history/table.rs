@@ -1,0 +1,308 @@
+//! Changes as text that fits the terminal: a table if there is room, otherwise two or more lines per change.
+//!
+//! The actor is never shortened. Output to a pipe or a file is always a table, whatever its width.
+
+use serde_json::Value;
+
+use crate::commands::event_text::{actor, changes, field, intent, mutations, time};
+use crate::commands::search::Folded;
+use crate::output::escape;
+
+const GAP: &str = "   ";
+const INDENT: &str = "    ";
+/// The width of the INTENT column on a terminal.
+const MAX_INTENT: usize = 30;
+/// A table needs this much room for its CHANGE column.
+const MIN_CHANGE: usize = 30;
+const MIN_WIDTH: usize = 20;
+/// Lines for a change's object, intent and fields when there is no room for a table.
+const MAX_DETAIL_LINES: usize = 3;
+/// The columns up to and including ACTOR.
+const LEADING_COLUMNS: usize = 3;
+/// Fields that change along with others, and are shown only if no other did.
+const INCIDENTAL: [&str; 2] = [
+    "metadata.generation",
+    "metadata.annotations[\"kubectl.kubernetes.io/last-applied-configuration\"]",
+];
+
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub enum Scope {
+    Object,
+    Namespace,
+    Cluster,
+}
+
+pub struct Table {
+    scope: Scope,
+    /// None for no limit.
+    width: Option<usize>,
+    /// The widths of all columns but the last. They only grow, so that followed rows line up.
+    columns: Vec<usize>,
+    has_header: bool,
+}
+
+impl Table {
+    /// As wide as `$COLUMNS`, or else as the terminal.
+    pub fn for_stdout(scope: Scope) -> Self {
+        let columns = std::env::var("COLUMNS").ok();
+        let width = columns.and_then(|columns| columns.parse().ok());
+        let width = width.or_else(|| comfy_table::Table::new().width().map(usize::from));
+        Self::new(scope, width.filter(|width| *width > 0))
+    }
+
+    fn new(scope: Scope, width: Option<usize>) -> Self {
+        Self {
+            scope,
+            width: width.map(|width| width.max(MIN_WIDTH)),
+            columns: Vec::new(),
+            has_header: false,
+        }
+    }
+
+    /// The lines for these changes, after the header if they are the first.
+    pub fn rows(&mut self, items: &[Value]) -> String {
+        let header = [
+            "REVISION",
+            "TIME",
+            "ACTOR",
+            "NAMESPACE",
+            "OBJECT",
+            "INTENT",
+            "CHANGE",
+        ];
+        let header = self.in_scope(header.map(String::from));
+        let rows: Vec<_> = items.iter().map(|one| self.in_scope(cells(one))).collect();
+        self.columns.resize(header.len() - 1, 0);
+        for row in rows.iter().chain([&header]) {
+            for (column, cell) in self.columns.iter_mut().zip(row) {
+                *column = width_of(cell).max(*column);
+            }
+        }
+        if let (Some(_), Some(intent)) = (self.width, self.columns.last_mut()) {
+            *intent = MAX_INTENT.min(*intent);
+        }
+        let used: usize = self.columns.iter().map(|column| column + GAP.len()).sum();
+        if let Some(width) = self.width.filter(|width| used + MIN_CHANGE > *width) {
+            return rows.iter().map(|row| stacked(row, width)).collect();
+        }
+        let header = (!self.has_header && !rows.is_empty()).then_some(&header);
+        self.has_header |= header.is_some();
+        let lines = header.into_iter().chain(&rows);
+        lines.map(|row| self.aligned(row)).collect()
+    }
+
+    /// The line that counts folded changes; empty if there are none.
+    pub fn folded(&self, folded: Folded) -> String {
+        let counts = [
+            (folded.status_updates, "status update"),
+            (folded.other, "routine change"),
+        ];
+        let counts = counts.iter().filter(|(count, _)| *count > 0);
+        let counts: Vec<String> = counts
+            .map(|(count, noun)| format!("{count} {noun}{}", if *count == 1 { "" } else { "s" }))
+            .collect();
+        if counts.is_empty() {
+            return String::new();
+        }
+        let counts = counts.join(" and ");
+        let text = format!("Folded: {counts} by controllers (see --unfold)");
+        wrap(&text, self.width.unwrap_or(usize::MAX)).join("\n") + "\n"
+    }
+
+    fn in_scope(&self, cells: [String; 7]) -> Vec<String> {
+        let [revision, time, actor, namespace, object, intent, change] = cells;
+        let mut row = vec![revision, time, actor];
+        row.extend((self.scope >= Scope::Cluster).then_some(namespace));
+        row.extend((self.scope >= Scope::Namespace).then_some(object));
+        row.extend([intent, change]);
+        row
+    }
+
+    fn aligned(&self, row: &[String]) -> String {
+        let mut line = String::new();
+        for (index, cell) in row.iter().enumerate() {
+            let Some(column) = self.columns.get(index) else {
+                line += cell;
+                break;
+            };
+            let cell = shorten(cell, *column);
+            line += &cell;
+            line += &" ".repeat(column - width_of(&cell));
+            line += GAP;
+        }
+        shorten(line.trim_end(), self.width.unwrap_or(usize::MAX)) + "\n"
+    }
+}
+
+/// The revision, time and actor in full, and the rest indented below them.
+fn stacked(row: &[String], width: usize) -> String {
+    let (leading, details) = row.split_at(LEADING_COLUMNS);
+    let details: Vec<&str> = details.iter().map(String::as_str).collect();
+    let room = width - INDENT.len();
+    let mut details = wrap(details.join(GAP).trim_start(), room);
+    if details.len() > MAX_DETAIL_LINES {
+        let rest = details.split_off(MAX_DETAIL_LINES - 1).join(" ");
+        details.push(shorten(&rest, room));
+    }
+    let details = details.into_iter().map(|line| INDENT.to_owned() + &line);
+    let lines = wrap(&leading.join(GAP), width).into_iter().chain(details);
+    lines.map(|line| line + "\n").collect()
+}
+
+fn cells(item: &Value) -> [String; 7] {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let key = &item["key"];
+    let object = match (item["kind"].as_str(), key["resource"].as_str()) {
+        (Some(kind), _) => format!("{}/{}", kind.to_lowercase(), text(&key["name"])),
+        (None, Some(resource)) => format!("{resource}/{}", text(&key["name"])),
+        (None, None) => String::new(),
+    };
+    [
+        item["revision"].to_string(),
+        time(item),
+        who(item),
+        text(&key["namespace"]),
+        object,
+        intent(item),
+        [vec![what(item)], mutations(item)].concat().join("; "),
+    ]
+    .map(|cell| escape(&cell))
+}
+
+/// `admin by kubectl`, or `admin via namespace-controller` for a deletion that admin's own led to.
+fn who(item: &Value) -> String {
+    let Some(mut user) = item["deletedBy"].get("actor").cloned() else {
+        return actor(&item["actor"]);
+    };
+    user["client"] = Value::Null;
+    let executor = item["actor"]["name"].as_str().unwrap_or_default();
+    format!("{} via {executor}", actor(&user))
+}
+
+fn what(item: &Value) -> String {
+    let Some(change) = item["change"].as_str() else {
+        return item["happened"].as_str().unwrap_or_default().to_owned();
+    };
+    let mut diff = item["diff"].as_array().cloned().unwrap_or_default();
+    if item["verb"] == "delete" {
+        let state = if change == "updated" {
+            "terminating"
+        } else {
+            change
+        };
+        let with = &item["deletedBy"]["key"];
+        return match (with["resource"].as_str(), with["name"].as_str()) {
+            (Some(resource), Some(name)) if *with != item["key"] => {
+                format!("{state} with {resource}/{name}")
+            }
+            _ => state.to_owned(),
+        };
+    }
+    // A search for a field gives its first value.
+    if let ("created", Some(first)) = (change, diff.first()) {
+        return format!("created; {}", field(first));
+    }
+    let is_incidental = |line: &Value| INCIDENTAL.iter().any(|path| line["path"] == *path);
+    if !diff.iter().all(is_incidental) {
+        diff.retain(|line| !is_incidental(line));
+    }
+    changes(&serde_json::json!({"change": change, "diff": diff}))
+}
+
+/// An upper bound: from the first block with wide characters on, all but Latin letters, punctuation and arrows count as two columns.
+fn width_of_char(character: char) -> usize {
+    match character {
+        '\0'..'\u{1100}' | '\u{1e00}'..'\u{2300}' => 1,
+        _ => 2,
+    }
+}
+
+fn width_of(text: &str) -> usize {
+    text.chars().map(width_of_char).sum()
+}
+
+/// The length in bytes of the longest prefix that fits `width`.
+fn fitting(text: &str, width: usize) -> usize {
+    let mut used = 0;
+    let overflow = text.char_indices().find(|(_, character)| {
+        used += width_of_char(*character);
+        used > width
+    });
+    overflow.map_or(text.len(), |(index, _)| index)
+}
+
+fn shorten(text: &str, width: usize) -> String {
+    match fitting(text, width) == text.len() {
+        true => text.to_owned(),
+        false => format!("{}…", &text[..fitting(text, width - 1)]),
+    }
+}
+
+/// Breaks at spaces where it can. `width` is at least 2.
+fn wrap(mut text: &str, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    while !text.is_empty() {
+        let mut end = fitting(text, width);
+        if end < text.len() && !text[end..].starts_with(' ') {
+            end = text[..end].rfind(' ').map_or(end, |space| space + 1);
+        }
+        lines.push(text[..end].trim_end().to_owned());
+        text = text[end..].trim_start();
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn items() -> [Value; 2] {
+        let bob =
+            json!({"kind": "user", "name": "bob", "impersonator": "admin", "client": "kubectl/v1"});
+        let key = json!({"resource": "configmaps", "namespace": "shop", "name": "a"});
+        let diff = json!([
+            {"path": "metadata.generation", "from": 1, "to": 2},
+            {"path": "data.k", "from": "\x1b[2K", "to": "界".repeat(30)},
+        ]);
+        let deleted_by = json!({"actor": bob, "key": {"resource": "namespaces", "name": "shop"}});
+        [
+            json!({"revision": 7, "time": "T", "actor": bob, "intent": "Patch", "kind": "ConfigMap", "key": key, "change": "updated", "diff": diff}),
+            json!({"revision": 9, "time": "T", "actor": {"kind": "reconciler", "name": "gc"}, "intent": "Collect", "kind": "ConfigMap",
+                "key": key, "verb": "delete", "change": "deleted", "deletedBy": deleted_by}),
+        ]
+    }
+
+    #[test]
+    fn layouts() {
+        let table = "\
+REVISION   TIME   ACTOR                     OBJECT        INTENT    CHANGE
+7          T      admin as bob by kubectl   configmap/a   Patch     data.k: \\x1b[2K → 界界界界界界…
+9          T      admin as bob via gc       configmap/a   Collect   deleted with namespaces/shop
+";
+        let stacked = "\
+9   T   admin as bob via gc
+    shop   configmap/a   Collect
+    deleted with namespaces/shop
+";
+        let rows = |scope, width, items: &[Value]| Table::new(scope, Some(width)).rows(items);
+        assert_eq!(rows(Scope::Namespace, 100, &items()), table);
+        assert_eq!(rows(Scope::Cluster, 36, &items()[1..]), stacked);
+    }
+
+    #[test]
+    fn every_width_is_kept_and_shows_the_impersonator() {
+        for width in MIN_WIDTH..200 {
+            let mut table = Table::new(Scope::Cluster, Some(width));
+            let folded = Folded {
+                status_updates: 12,
+                other: 1,
+            };
+            let text = table.rows(&items()) + &table.folded(folded);
+            assert!(text.lines().all(|line| width_of(line) <= width), "{text}");
+            let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert_eq!(words.matches("admin as bob").count(), 2, "{text}");
+            assert!(words.contains("12 status updates and 1 routine change by"));
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Sends a restore request and follows its progress. If the stream breaks, the next server resumes the restore by its id.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use http::{Method, StatusCode};
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::commands::resource::escape;
+use crate::output;
+use crate::rest::{Client, Lines, RequestError, Server};
+
+/// Rounds of all servers in which nothing more was done, and the pause between two: an election, or a server that is started again.
+const ROUNDS_MAX: usize = 30;
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// What is known of it so far.
+pub struct Restore {
+    asked: Value,
+    /// A server has been asked, and what it did about it is not known.
+    is_asked: bool,
+    /// The last line.
+    told: Value,
+    items: Vec<Value>,
+    bar: ProgressBar,
+}
+
+impl Restore {
+    pub fn new(asked: Value) -> Self {
+        let style = ProgressStyle::with_template("{bar:30} {pos} of {len} objects");
+        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+        Self {
+            asked,
+            is_asked: false,
+            told: Value::Null,
+            items: Vec::new(),
+            bar: ProgressBar::new(0).with_style(style),
+        }
+    }
+
+    /// The answer, once all is done.
+    pub async fn run(&mut self, client: &Client) -> Result<Value> {
+        let mut rounds = 0;
+        loop {
+            let mut earlier_error = None;
+            for server in client.servers() {
+                let before = self.revisions().len();
+                match self.listen(server).await {
+                    Ok(answer) => {
+                        self.bar.finish_and_clear();
+                        return Ok(answer);
+                    }
+                    Err(failure) if !self.may_go_on(&failure) => {
+                        self.bar.finish_and_clear();
+                        return Err(failure.into());
+                    }
+                    Err(failure) => earlier_error = Some(failure.or_earlier(earlier_error)),
+                }
+                if self.revisions().len() > before {
+                    rounds = 0;
+                }
+            }
+            let failure = earlier_error.context("a client has at least one server")?;
+            rounds += 1;
+            if !self.has_begun() || rounds > ROUNDS_MAX {
+                self.bar.finish_and_clear();
+                return match self.revisions() {
+                    [] => Err(failure.into()),
+                    _ => Err(failure).with_context(|| self.so_far()),
+                };
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// What is done and how to go on, for who reads nothing else of it.
+    pub fn so_far(&self) -> String {
+        let id = self.told["id"].as_str().unwrap_or_default();
+        let revisions: Vec<String> = self.revisions().iter().map(Value::to_string).collect();
+        let done = match (self.has_begun(), &revisions[..]) {
+            _ if self.asked["dryRun"] == true => return "nothing was changed".to_owned(),
+            (false, _) if self.is_asked => {
+                return "the restore may be in progress or complete. Run the same command to resume it"
+                    .to_owned();
+            }
+            (false, _) => return "nothing was changed".to_owned(),
+            (true, []) => "nothing has been restored yet".to_owned(),
+            (true, some) => format!(
+                "{} of {} objects were restored, in revision {}",
+                self.told["done"],
+                self.told["of"],
+                some.join(", ")
+            ),
+        };
+        format!(
+            "{done}; the step in progress may still complete (check with 'reckon history --id {id}'). Run the same command to resume"
+        )
+    }
+
+    fn announce_wait(&self, keys: &[Value]) {
+        let first = keys.first().and_then(Value::as_str).unwrap_or_default();
+        let objects = match keys.len() {
+            0 | 1 => output::escape(first),
+            count => format!("{} and {} more", output::escape(first), count - 1),
+        };
+        let line = format!("Waiting for the deletion of {objects} to finish...");
+        self.bar.suspend(|| output::eprint_line(&line));
+    }
+
+    fn has_begun(&self) -> bool {
+        !self.told.is_null()
+    }
+
+    fn revisions(&self) -> &[Value] {
+        self.told["revisions"]
+            .as_array()
+            .map_or(&[][..], Vec::as_slice)
+    }
+
+    /// Whether another server, or the same one a moment later, may do what this one did not.
+    fn may_go_on(&self, failure: &RequestError) -> bool {
+        match failure {
+            RequestError::Diverged { .. } => true,
+            RequestError::Unreachable { connected, .. } => self.has_begun() || !connected,
+            RequestError::InvalidResponse { .. } => self.has_begun(),
+            // One that has not begun has done nothing when it says so.
+            RequestError::Rejected { code, .. } => [
+                StatusCode::TOO_MANY_REQUESTS,
+                StatusCode::SERVICE_UNAVAILABLE,
+                StatusCode::GATEWAY_TIMEOUT,
+            ]
+            .contains(code),
+        }
+    }
+
+    async fn listen(&mut self, server: &Server) -> Result<Value, RequestError> {
+        if self.has_begun() {
+            self.asked["id"] = self.told["id"].clone();
+        }
+        let path = match self.asked["objects"].is_array() {
+            true => "/reckon/v1/restore/upload?lines=true",
+            false => "/reckon/v1/restore?lines=true",
+        };
+        // The server authorizes the request by its query, before it reads the body.
+        let namespace = escape(self.asked["namespace"].as_str().unwrap_or_default());
+        let path = format!("{path}&namespace={namespace}");
+        let body = self.asked.to_string().into();
+        let was_asked = std::mem::replace(&mut self.is_asked, true);
+        let answer = server.exchange(Method::POST, &path, body).await;
+        let answer = answer.inspect_err(|failure| {
+            let did_nothing = match failure {
+                RequestError::Rejected { .. } | RequestError::Diverged { .. } => true,
+                RequestError::Unreachable { connected, .. } => !connected,
+                RequestError::InvalidResponse { .. } => false,
+            };
+            self.is_asked = was_asked || !did_nothing;
+        })?;
+        let mut lines = Lines::new(server, answer);
+        let mut is_first = true;
+        while let Some(mut line) = lines.next().await? {
+            if line["error"].is_object() {
+                let status = &line["error"];
+                let code = status["code"].as_u64().unwrap_or_default();
+                let code = StatusCode::from_u16(code as u16);
+                let code = code.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+                return Err(RequestError::from_status(code, status, &[]));
+            }
+            if std::mem::take(&mut is_first) {
+                // It tells all that was done before, too.
+                self.items.clear();
+            }
+            if let Value::Array(items) = line["items"].take() {
+                self.items.extend(items);
+            }
+            if line["left"].is_array() {
+                line["items"] = json!(std::mem::take(&mut self.items));
+                return Ok(line);
+            }
+            self.bar.set_length(line["of"].as_u64().unwrap_or_default());
+            self.bar
+                .set_position(line["done"].as_u64().unwrap_or_default());
+            if line["waitingFor"].is_array() && !self.told["waitingFor"].is_array() {
+                self.announce_wait(super::list(&line["waitingFor"]));
+            }
+            self.told = line;
+        }
+        Err(server.invalid_response("the stream ended before the restore finished"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_stops_it_is_told_what_may_have_been_done() {
+        for (is_asked, dry_run, says) in [
+            (false, false, "nothing was changed"),
+            (true, true, "nothing was changed"),
+            (true, false, "may be in progress or complete"),
+        ] {
+            let mut restore = Restore::new(json!({ "dryRun": dry_run }));
+            restore.is_asked = is_asked;
+            let said = restore.so_far();
+            assert!(said.contains(says), "{is_asked} {dry_run}: {said}");
+        }
+    }
+
+    #[test]
+    fn what_another_server_may_do() {
+        let refused = |code: u16| {
+            RequestError::from_status(StatusCode::from_u16(code).unwrap(), &json!({}), &[])
+        };
+        for told in [Value::Null, json!({ "done": 0 })] {
+            let mut restore = Restore::new(json!({}));
+            restore.told = told;
+            for (code, expected) in [
+                // No leader, or behind the moment that was asked for: another need not be.
+                (503, true),
+                (504, true),
+                (429, true),
+                (404, false),
+                (409, false),
+            ] {
+                let goes_on = restore.may_go_on(&refused(code));
+                assert_eq!(goes_on, expected, "{code} after {}", restore.told);
+            }
+        }
+    }
+}

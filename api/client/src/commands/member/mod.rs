@@ -1,0 +1,142 @@
+//! `reckon member`: lists and changes the cluster's servers. One file per subcommand.
+
+mod add;
+mod history;
+mod list;
+mod promote;
+mod remove;
+mod transfer_leader;
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use clap::Subcommand;
+use http::Method;
+use serde_json::Value;
+
+use crate::connection::Connection;
+use crate::output::{self, table};
+use crate::rest::RequestError;
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon member list
+  reckon member add server-4 10.0.0.4:6443 --promote
+  reckon member remove server-2
+  reckon member transfer-leader server-3
+
+To replace a dead server, remove it, add it again (the name can be reused; the id will be new), and start it with an empty data \
+directory. If a majority of the servers is permanently lost, see --recover-from-disk in 'reckon server --help'.")]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// List the members and invited servers, with their role, address and replication lag
+    List(list::Args),
+    /// Invite a new server, and print the command that starts it
+    Add(add::Args),
+    /// Promote a learner that has caught up to a voter
+    Promote(promote::Args),
+    /// Remove a server from the cluster, whether or not it is running
+    Remove(remove::Args),
+    /// List the membership changes of a server, with their time and actor
+    History(history::Args),
+    /// Transfer leadership to another server
+    TransferLeader(transfer_leader::Args),
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    match args.command {
+        Command::List(args) => list::run(args).await,
+        Command::Add(args) => add::run(args).await,
+        Command::Promote(args) => promote::run(args).await,
+        Command::Remove(args) => remove::run(args).await,
+        Command::History(args) => history::run(args).await,
+        Command::TransferLeader(args) => transfer_leader::run(args).await,
+    }
+}
+
+/// Has an act done, which is answered with the list of the members as it is then.
+async fn act(connection: &Connection, path: &str, body: &Value, done: &str) -> Result<ExitCode> {
+    let members = connection
+        .client()?
+        .ask(Method::POST, path, body)
+        .await
+        .map_err(server_message)?;
+    output::print(connection.output, &members, || {
+        format!("{done}\n\n{}", text(&members))
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reports a rejection by the server's message alone, which already explains it.
+pub(super) fn server_message(failure: RequestError) -> anyhow::Error {
+    match failure {
+        RequestError::Rejected { message, .. } => anyhow::anyhow!(message),
+        other => other.into(),
+    }
+}
+
+fn text(answer: &Value) -> String {
+    let rows = answer["members"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(row)
+        .collect();
+    table(
+        &[
+            "ID",
+            "NAME",
+            "ROLE",
+            "ADDRESS",
+            "REACHABLE",
+            "LAG",
+            "TOKEN EXPIRES",
+        ],
+        rows,
+    )
+}
+
+fn row(member: &Value) -> Vec<String> {
+    let text = |field: &str| match &member[field] {
+        Value::Null => "-".to_string(),
+        Value::Bool(yes) => if *yes { "yes" } else { "no" }.to_string(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    ["id", "name", "role", "address", "answers", "lag", "expires"]
+        .map(text)
+        .to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_member_and_one_that_is_invited() {
+        let check = |member: Value, expected: [&str; 7]| assert_eq!(row(&member), expected);
+        check(
+            json!({ "id": 1, "name": "server-1", "role": "leader", "address": "h:1", "answers": true, "lag": 0 }),
+            ["1", "server-1", "leader", "h:1", "yes", "0", "-"],
+        );
+        check(
+            json!({ "id": 4, "name": "server-4", "role": "invited", "address": "h:4", "expires": "2026-11-21T09:12:03Z" }),
+            [
+                "4",
+                "server-4",
+                "invited",
+                "h:4",
+                "-",
+                "-",
+                "2026-11-21T09:12:03Z",
+            ],
+        );
+    }
+}

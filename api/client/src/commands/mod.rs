@@ -1,0 +1,25 @@
+//! One module for each command, with its `Args` and its `run`. For a command that also works on local files, the part that talks to a server.
+
+pub mod apply;
+pub mod blame;
+pub mod checkpoint;
+pub mod console;
+pub mod diff;
+pub mod effects;
+pub mod encryption;
+pub mod event_text;
+pub mod export;
+pub mod history;
+pub mod hold;
+pub mod kubeconfig;
+pub mod live_restore;
+pub mod member;
+pub mod resource;
+pub mod revocation;
+pub mod search;
+pub mod shred;
+pub mod status;
+pub mod token;
+pub mod token_key;
+pub mod version;
+pub mod why;

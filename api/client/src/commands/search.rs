@@ -1,0 +1,199 @@
+//! What `reckon history` and `reckon export` share: the flags that choose changes, and the requests to `/reckon/v1/changes`.
+
+mod follow;
+
+use anyhow::{Context, Result, bail};
+use http::StatusCode;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::resource::{Target, escape};
+use crate::input;
+use crate::rest::{Client, RequestError};
+
+/// The most items that a server returns in one page.
+pub const MAX_PAGE: usize = 1_000;
+
+#[derive(clap::Args)]
+#[group(id = "search")]
+pub struct Args {
+    /// A kind such as deployments, or an object such as deployment/web [default: every kind]
+    #[arg(value_name = "KIND[/NAME]")]
+    object: Option<String>,
+    /// The object's name, if the first argument is only a kind
+    name: Option<String>,
+    /// Only this namespace
+    #[arg(short, long)]
+    pub namespace: Option<String>,
+    /// All namespaces, and cluster-scoped objects
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    all_namespaces: bool,
+    /// Only changes at or after this time or revision, such as 10m, yesterday or 2026-11-21T08:00:00Z
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+    pub since: Option<String>,
+    /// Only changes at or before this time or revision
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+    until: Option<String>,
+    /// Only changes by this user (also as an impersonator), controller or node
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    user: Option<String>,
+    /// Only changes with one of these verbs; update includes patch
+    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["create", "update", "patch", "delete"])]
+    verb: Vec<String>,
+    /// Only objects with these labels before or after the change, such as app=web
+    #[arg(short = 'l', long, value_name = "SELECTOR")]
+    selector: Option<String>,
+    /// Only changes to this field, such as spec.replicas
+    #[arg(long, value_name = "PATH")]
+    field: Option<String>,
+    /// Print the values of Secrets instead of masking them
+    #[arg(long)]
+    pub show_secrets: bool,
+}
+
+/// A search, with its object and moments resolved.
+pub struct Search<'a> {
+    client: &'a Client,
+    /// The object, if the search names one in one namespace.
+    pub object: Option<Target>,
+    /// None for all namespaces.
+    pub namespace: Option<String>,
+    /// The query parameters that give the range, and all the others.
+    range: String,
+    filters: String,
+}
+
+#[derive(Default, Deserialize)]
+pub struct Page {
+    /// Moved out of the response, because deserializing would copy every object.
+    #[serde(skip)]
+    pub items: Vec<Value>,
+    pub folded: Folded,
+    #[serde(rename = "continue")]
+    pub token: Option<String>,
+    pub revision: u64,
+    pub horizon: u64,
+}
+
+/// Counts of controllers' changes that matched and are not listed.
+#[derive(Clone, Copy, Default, PartialEq, Deserialize, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Folded {
+    pub status_updates: u64,
+    pub other: u64,
+}
+
+/// The server is of a release that cannot search history.
+#[derive(Debug, thiserror::Error)]
+#[error("this server cannot search history; upgrade it, or name one object and use no filter")]
+pub struct Unsupported;
+
+impl Args {
+    /// Whether anything but the scope is restricted.
+    pub fn has_filter(&self) -> bool {
+        let texts = [
+            &self.since,
+            &self.until,
+            &self.user,
+            &self.selector,
+            &self.field,
+        ];
+        texts.iter().any(|text| text.is_some()) || !self.verb.is_empty()
+    }
+
+    /// `default_namespace` applies without `-n` and `-A`; None stands for all namespaces, except for a named object.
+    pub async fn resolve<'a>(
+        &self,
+        client: &'a Client,
+        default_namespace: Option<&str>,
+    ) -> Result<Search<'a>> {
+        let given = self.namespace.as_deref().filter(|name| !name.is_empty());
+        let namespace = given.or(default_namespace).filter(|_| !self.all_namespaces);
+        let mut search = Search {
+            client,
+            object: None,
+            namespace: namespace.map(str::to_owned),
+            range: String::new(),
+            filters: String::new(),
+        };
+        if let Some(first) = &self.object {
+            let word = input::object::join(first, self.name.as_deref())?;
+            if word.contains('/') {
+                let target = Target::resolve(client, &word, given).await?;
+                search.set("resource", &target.resource());
+                search.set("name", &target.name);
+                if !self.all_namespaces || target.namespace.is_empty() {
+                    search.namespace = Some(target.namespace.clone());
+                    search.object = Some(target);
+                }
+            } else if word.is_empty() {
+                bail!("the kind is empty; specify one such as deployments, or leave it out");
+            } else {
+                search.set("resource", &word);
+            }
+        }
+        for (name, value) in [
+            ("namespace", search.namespace.clone()),
+            ("user", self.user.clone()),
+            ("verb", Some(self.verb.join(","))),
+            ("labelSelector", self.selector.clone()),
+            ("field", self.field.clone()),
+            ("showSecrets", Some(self.show_secrets.to_string())),
+        ] {
+            search.set(name, &value.unwrap_or_default());
+        }
+        for (name, moment) in [("since", &self.since), ("until", &self.until)] {
+            if let Some(moment) = moment {
+                let moment = input::time::for_reading(moment, Some(client)).await?;
+                search.set_range(name, &moment);
+            }
+        }
+        Ok(search)
+    }
+}
+
+impl Search<'_> {
+    /// Adds a query parameter.
+    pub fn set(&mut self, name: &str, value: &str) {
+        self.filters += &format!("&{name}={}", escape(value));
+    }
+
+    /// Adds a query parameter that bounds the range, and so does not apply to `follow`.
+    pub fn set_range(&mut self, name: &str, value: &str) {
+        self.range += &format!("&{name}={}", escape(value));
+    }
+
+    /// Reads the first page, or the one that `token` names. `order` is `newest` or `oldest`.
+    pub async fn page(&self, order: &str, limit: usize, token: Option<&str>) -> Result<Page> {
+        let path = format!(
+            "/reckon/v1/changes?order={order}&limit={limit}&continue={}{}{}",
+            escape(token.unwrap_or_default()),
+            self.filters,
+            self.range
+        );
+        match self.client.get(&path).await {
+            Err(RequestError::Rejected {
+                code: StatusCode::NOT_FOUND,
+                ..
+            }) => Err(Unsupported.into()),
+            response => Page::from_json(response?),
+        }
+    }
+}
+
+impl Page {
+    fn from_json(mut json: Value) -> Result<Self> {
+        let Some(Value::Array(items)) = json.get_mut("items").map(Value::take) else {
+            bail!("invalid page of history: it has no items");
+        };
+        let page = serde_json::from_value(json).context("invalid page of history")?;
+        Ok(Self { items, ..page })
+    }
+}
+
+impl Folded {
+    pub fn add(&mut self, more: Self) {
+        self.status_updates += more.status_updates;
+        self.other += more.other;
+    }
+}

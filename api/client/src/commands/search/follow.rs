@@ -1,0 +1,83 @@
+//! Follows a search. When a server fails, it resumes on the next one from the last page's token, so no change is lost or repeated.
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use http::{Method, StatusCode};
+
+use super::{MAX_PAGE, Page, Search};
+use crate::commands::resource::escape;
+use crate::rest::{Lines, RequestError, Server};
+
+/// Connections in a row that may fail without delivering a page.
+const MAX_FAILURES: usize = 60;
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+struct Position {
+    /// The query parameter that says where to resume.
+    parameter: String,
+    failures: usize,
+}
+
+impl Search<'_> {
+    /// Passes each page of changes after `revision` to `show`. Returns only with an error.
+    pub async fn follow(
+        &self,
+        revision: u64,
+        show: &mut dyn FnMut(Page) -> Result<()>,
+    ) -> Result<()> {
+        let mut position = Position {
+            parameter: format!("since={}", revision + 1),
+            failures: 0,
+        };
+        for server in self.client.servers().iter().cycle() {
+            let failure = self.stream(server, &mut position, show).await?;
+            position.failures += 1;
+            if is_final(&failure) || position.failures >= MAX_FAILURES {
+                return Err(anyhow!(failure).context("failed to follow history"));
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+
+    /// Reads one server's stream, and returns why it ended.
+    async fn stream(
+        &self,
+        server: &Server,
+        position: &mut Position,
+        show: &mut dyn FnMut(Page) -> Result<()>,
+    ) -> Result<RequestError> {
+        let path = format!(
+            "/reckon/v1/changes?follow=true&limit={MAX_PAGE}&{}{}",
+            position.parameter, self.filters
+        );
+        let mut lines = match server.send(Method::GET, &path).await {
+            Ok(response) => Lines::new(server, response),
+            Err(failure) => return Ok(failure),
+        };
+        loop {
+            let line = match lines.next().await {
+                Ok(Some(line)) => line,
+                Ok(None) => return Ok(server.unreachable(true, "the stream ended")),
+                Err(failure) => return Ok(failure),
+            };
+            if line["kind"] == "Status" {
+                let code = serde_json::from_value(line["code"].clone()).unwrap_or_default();
+                let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+                return Ok(RequestError::from_status(code, &line, b""));
+            }
+            let page = Page::from_json(line)?;
+            let token = page.token.as_deref().unwrap_or_default();
+            position.parameter = format!("continue={}", escape(token));
+            position.failures = 0;
+            show(page)?;
+        }
+    }
+}
+
+/// Whether every server would answer the same. A 404 comes from one that has not been upgraded yet.
+fn is_final(failure: &RequestError) -> bool {
+    let retried = [StatusCode::NOT_FOUND, StatusCode::TOO_MANY_REQUESTS];
+    matches!(failure, RequestError::Rejected { code, .. } if code.is_client_error() && !retried.contains(code))
+}

@@ -1,0 +1,97 @@
+//! `reckon shred`: destroys the keys of a Secret's past versions, and says what that has reached.
+
+use std::process::ExitCode;
+
+use anyhow::{Result, bail};
+use http::Method;
+use serde_json::{Value, json};
+use types::json::{items, text};
+
+use super::resource::{Target, escape};
+use crate::connection::Connection;
+use crate::{input, output};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon shred secret/db-password -n shop
+
+All past versions become unreadable for good, also those of a deleted Secret. The current version stays readable, so first change or \
+delete a value that must go. No event is altered, and 'reckon verify' still succeeds.
+
+A backup keeps the old keys until it is written to again. To reach copies of it, rotate the key and destroy the old one.
+
+The exit code is 1 if a member has not erased the keys yet, or if versions from before 'reckon secrets enable' remain.")]
+pub struct Args {
+    /// The Secret
+    #[arg(value_name = "secret/NAME")]
+    object: String,
+    /// The Secret's name, if the first argument is only the kind
+    name: Option<String>,
+    /// The Secret's namespace [default: that of the kubeconfig context]
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Shred even if the cluster's history has no such Secret any more, because a backup may have it
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let client = args.connection.client()?;
+    let object = input::object::join(&args.object, args.name.as_deref())?;
+    let mut named = json!({});
+    let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
+    target.name_in(&mut named);
+    if named["resource"] != "secrets" {
+        bail!("only Secrets are encrypted, and so only they can be shredded");
+    }
+    let path = format!(
+        "/reckon/v1/shred?namespace={}&name={}&force={}",
+        escape(text(&named["namespace"])),
+        escape(text(&named["name"])),
+        args.force
+    );
+    let answer = client.ask(Method::POST, &path, &json!({})).await?;
+    let unreached = unreached(&answer);
+    output::print(args.connection.output, &answer, || {
+        let current = match answer["exists"] == true {
+            true => " Its current version stays readable.",
+            false => "",
+        };
+        format!(
+            "Shredded {} versions of the Secret {}/{} at revision {}.{current}\n{}A backup keeps the old keys until it is written to again.\n",
+            answer["shreddedVersions"],
+            text(&answer["namespace"]),
+            text(&answer["name"]),
+            answer["revision"],
+            unreached.concat(),
+        )
+    })?;
+    Ok(match unreached.is_empty() {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    })
+}
+
+/// A line for each thing on the servers that is still readable.
+fn unreached(answer: &Value) -> Vec<String> {
+    let members = items(&answer["members"]).iter();
+    let members = members
+        .filter(|member| member["erased"] != true)
+        .map(|member| {
+            format!(
+                "{} still has the keys, and erases them when it catches up: {}\n",
+                text(&member["name"]),
+                text(&member["error"])
+            )
+        });
+    let count = answer["unencryptedVersions"]
+        .as_u64()
+        .filter(|count| *count > 0);
+    let unencrypted = count.map(|count| {
+        format!("{count} versions from before encryption was enabled stay readable until retention removes them.\n")
+    });
+    members.chain(unencrypted).collect()
+}

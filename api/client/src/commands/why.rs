@@ -1,0 +1,151 @@
+//! `reckon why`: prints an object's present state, and the chains of causes from its creation and its deletion back to a request.
+
+mod state;
+
+use std::process::ExitCode;
+
+use anyhow::{Result, bail};
+use kinds::mask;
+use serde_json::Value;
+
+use super::event_text::{actor, changes, intent, key, mutations, time};
+use super::resource::Target;
+use crate::connection::Connection;
+use crate::{input, output};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon why pod/web-5d4f9c-abcde
+  reckon why deployment web -n shop
+  reckon why pod/web-1 --revision 1203
+  reckon why pod/web-1 -o json
+
+It shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. Then it follows the \
+causes from the object's creation, or only those from the change given by --revision, to an event that no other event caused.")]
+pub struct Args {
+    /// The object, named as in kubectl, such as deployment/web
+    #[arg(value_name = "KIND/NAME")]
+    object: String,
+    /// The object's name, if the first argument is only a kind
+    name: Option<String>,
+    /// The object's namespace [default: the namespace of the kubeconfig context, or 'default']
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Explain the change at this revision instead of the object's present state
+    #[arg(long)]
+    revision: Option<u64>,
+    /// Print the values of Secrets instead of masking them
+    #[arg(long)]
+    show_secrets: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let client = args.connection.client()?;
+    let object = input::object::join(&args.object, args.name.as_deref())?;
+    let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
+    let mut path = format!("/reckon/v1/why?{}", target.query());
+    path.push_str(&match args.revision {
+        Some(revision) => format!("&revision={revision}"),
+        None => format!("&state=true&showSecrets={}", args.show_secrets),
+    });
+    let mut answer = client.get(&path).await?;
+    if args.connection.output.is_none() && !args.show_secrets {
+        mask::items(&mut answer["chain"]);
+    }
+    if answer["chain"][0].is_null() && answer["state"].is_null() {
+        bail!("no cause found in the history for {target}");
+    }
+    output::print(args.connection.output, &answer, || {
+        text(&target.to_string(), &answer)
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn text(target: &str, answer: &Value) -> String {
+    let present = &answer["state"];
+    let mut state = state::waiting(&present["waiting"]);
+    state += &deletion(&present["deletion"], present["exists"] == true);
+    if present["autoscaling"].is_object() {
+        state += "\nLast scaled by its autoscaler:\n";
+        state += &causes(&present["autoscaling"]);
+    }
+    state += &state::scheduling(&present["scheduling"]);
+    if !state.is_empty() {
+        state += match answer["chain"][0]["change"].as_str() {
+            Some("created") => "\nCreated:\n",
+            Some(_) => "\nIts oldest retained change:\n",
+            None => "\nIts history has been pruned.\n",
+        };
+    }
+    format!("{}\n{state}{}", output::escape(target), causes(answer))
+}
+
+/// Empty if the object is not being deleted.
+fn deletion(deletion: &Value, exists: bool) -> String {
+    let chain = deletion["chain"].as_array().map_or(&[][..], Vec::as_slice);
+    let (Some(first), Some(last)) = (chain.first(), chain.last()) else {
+        return String::new();
+    };
+    let state = if exists { "Being deleted" } else { "Deleted" };
+    let mut text = format!("\n{state} by {}", actor(&first["actor"]));
+    if chain.len() > 1 && last["actor"]["kind"] == "user" {
+        text += &format!(", after a request by {}", actor(&last["actor"]));
+    }
+    text + ":\n" + &causes(deletion)
+}
+
+/// `answer` has a `chain`, and says whether it is `complete`.
+fn causes(answer: &Value) -> String {
+    let chain = answer["chain"].as_array().map_or(&[][..], Vec::as_slice);
+    let mut text = String::new();
+    for (depth, event) in chain.iter().enumerate() {
+        let because = if depth == 0 { "" } else { "because " };
+        text.push_str(&format!(
+            "\n{because}revision {} at {}: {}\n",
+            event["revision"],
+            time(event),
+            actor(&event["actor"])
+        ));
+        let subject = match event["happened"].as_str() {
+            Some(happened) if event["key"].is_null() => output::escape(happened),
+            _ => key(&event["key"]),
+        };
+        text.push_str(&format!("    {}    {subject}\n", intent(event)));
+        if event["change"] == "updated" {
+            text.push_str(&format!("    {}\n", changes(event)));
+        }
+        for mutation in mutations(event) {
+            text.push_str(&format!("    {mutation}\n"));
+        }
+    }
+    if let Some(last) = chain.last().filter(|_| answer["complete"] != true) {
+        let cause = &last["cause"]["revision"];
+        text.push_str(&match answer["forbidden"] == true {
+            true => "\nbecause of a change to an object that you may not read\n".to_owned(),
+            false => format!("\nbecause revision {cause}, which is too far back to show\n"),
+        });
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_chain_that_goes_back_too_far_says_so() {
+        let chain = [json!({
+            "revision": 12, "time": "2026-11-21T09:12:03.123Z", "actor": {"kind": "reconciler", "name": "deployment"}, "intentText": "Create",
+            "key": {"resource": "pods", "namespace": "shop", "name": "web-1"}, "change": "created", "cause": {"revision": 9},
+        })];
+        let answer = |complete| json!({"chain": chain, "complete": complete});
+        let whole = "pods/web-1\n\nrevision 12 at 2026-11-21T09:12:03.123Z: reconciler deployment\n    Create    pods/shop/web-1\n";
+        let cut = format!("{whole}\nbecause revision 9, which is too far back to show\n");
+        assert_eq!(text("pods/web-1", &answer(true)), whole);
+        assert_eq!(text("pods/web-1", &answer(false)), cut);
+    }
+}

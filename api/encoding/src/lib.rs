@@ -1,0 +1,9 @@
+//! Text formats, read and written as Kubernetes and Go do: JSON, YAML, URLs and regular expressions. It is pure.
+//!
+//! Clients depend on the exact values and error texts, so every package that reads one of these formats does it here.
+
+pub mod go;
+pub mod json;
+pub mod pattern;
+pub mod uri;
+pub mod yaml;

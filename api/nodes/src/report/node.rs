@@ -1,0 +1,166 @@
+//! What an agent writes of its own Node: the object itself when there is none, some labels, and the status.
+
+mod cloud;
+mod extended;
+
+use super::{ReportError, Writer, labels, validate};
+use crate::pods::{PODS, Placed};
+use agent_protocol::proto::{Hello, NodeStatus};
+use cloud::{Cloud, merge_status};
+use eventstore::{Expectation, Expected, Intent, Key, View};
+use history::restore::new_cluster::fork;
+use serde_json::{Map, Value, json};
+use types::events::{InvolvedObject, Severity};
+use types::write::Operation;
+
+const NODES: &str = "nodes";
+/// Refused labels of one Hello that are reported.
+const REFUSALS_MAX: usize = 10;
+
+/// Checks that the certificate of simulated nodes does not take over a real node. The session must open under the returned
+/// expectation, because the view may be stale.
+pub(crate) fn check_simulated(view: &View, name: &str) -> Result<Expectation, String> {
+    let key = Key::new(NODES, "", name);
+    let is = match view.get(&key) {
+        Some(node) if node.to_value()["metadata"]["labels"][labels::SIMULATED] == "true" => {
+            Expected::Revision(node.revision())
+        }
+        Some(_) => {
+            return Err(format!(
+                "node {name:?} is not a simulated node (it lacks the label {}=true); choose another name",
+                labels::SIMULATED
+            ));
+        }
+        // A deleted Node no longer says what it was, and its pods would bring their Secrets along.
+        None if view.session(name).is_some()
+            && view
+                .list(PODS, None)
+                .any(|pod| Placed::of(pod).node == name) =>
+        {
+            return Err(format!(
+                "pods are still bound to the deleted node {name:?}; wait until they are gone"
+            ));
+        }
+        None => Expected::Absent,
+    };
+    Ok(Expectation { key, is })
+}
+
+impl Writer {
+    /// Whether the session of a known node must open before the Node is updated. A webhook that has to admit the update may run on
+    /// this very node, where it is reached through the session.
+    pub(crate) fn registers_later(&self) -> bool {
+        self.replica.view().get(&self.node_key()).is_some()
+            && self.registry.reviews_updates_of(NODES)
+    }
+
+    /// Creates the Node, or takes over its status and its labels under kubernetes.io, except what a cloud provider owns.
+    ///
+    /// A refused label is left out and reported. The session opens all the same, because the agent's pods are running.
+    pub(crate) async fn register(&self, hello: &Hello) -> Result<(), ReportError> {
+        let mut said = validate::parse("Hello.node", &hello.node)?;
+        let status = said.get_mut("status").map(Value::take);
+        let status = status.filter(Value::is_object).map(validate::node_status);
+        let status = status.transpose()?;
+        let (mut allowed, mut refused) = (Map::new(), Vec::new());
+        for (name, value) in said["metadata"]["labels"].as_object().into_iter().flatten() {
+            match labels::refusal(name, value, hello.simulated) {
+                None => drop(allowed.insert(name.clone(), value.clone())),
+                Some(why) => refused.push((name, value, why)),
+            }
+        }
+        // In a fork, a Node keeps the labels of the real one.
+        if hello.simulated && !fork::is_fork(&self.replica.view()) {
+            allowed.insert(labels::SIMULATED.to_owned(), json!("true"));
+        }
+        let spec = validate::node_spec(&said["spec"])?;
+        let cloud = Cloud::of(&said);
+        self.change(&self.node_key(), &|current| {
+            let Some(object) = current else {
+                let mut node = json!({
+                    "kind": "Node", "apiVersion": "v1", "metadata": {"name": self.node, "labels": allowed},
+                    "spec": spec, "status": status.clone().unwrap_or_else(|| json!({})),
+                });
+                cloud.prepare_new(&mut node);
+                return Some((Intent::Create, vec![Operation::Create(node)]));
+            };
+            let mut node = object.to_value();
+            let present = node["metadata"]["labels"].as_object().cloned();
+            let mut present = present.unwrap_or_default();
+            if !hello.simulated {
+                present.shift_remove(labels::SIMULATED);
+            }
+            for (name, value) in &allowed {
+                let is_providers = cloud.owns_label(name) && present.contains_key(name);
+                if labels::is_in_domain(name, "kubernetes.io") && !is_providers {
+                    present.insert(name.clone(), value.clone());
+                }
+            }
+            node["metadata"]["labels"] = present.into();
+            if let Some(status) = &status {
+                node["status"] = cloud.merge_first_status(&node["status"], status);
+            }
+            cloud.annotate(&mut node);
+            let mut operations = Vec::new();
+            let (stored, wanted) = (node["spec"].get("providerID"), spec.get("providerID"));
+            match (stored, wanted) {
+                (None, Some(id)) => {
+                    node["spec"]["providerID"] = id.clone();
+                    operations.push(Operation::Update(node.clone()));
+                }
+                (Some(stored), Some(wanted)) if stored != wanted => tracing::warn!(
+                    node = self.node, %stored, %wanted,
+                    "the agent's --provider-id differs from the Node's, which cannot be changed; delete the Node and restart the agent"
+                ),
+                _ => {}
+            }
+            operations.push(Operation::Status(node));
+            Some((Intent::Status, operations))
+        })
+        .await?;
+        for (name, value, why) in refused.into_iter().take(REFUSALS_MAX) {
+            self.report_refused_label(name, value, &why).await?;
+        }
+        Ok(())
+    }
+
+    async fn report_refused_label(
+        &self,
+        name: &str,
+        value: &Value,
+        why: &str,
+    ) -> Result<(), ReportError> {
+        let Some(node) = self.replica.view().get(&self.node_key()).cloned() else {
+            return Ok(());
+        };
+        // An administrator has set it, or an earlier release took it.
+        if node.to_value()["metadata"]["labels"].get(name) == Some(value) {
+            return Ok(());
+        }
+        let message = format!("The agent's label {name:?} was not set: {why}");
+        tracing::warn!(node = self.node, label = ?name, why, "refused a node label");
+        let involved = InvolvedObject {
+            api_version: "v1",
+            kind: "Node",
+            name: &self.node,
+            uid: &node.uid().to_string(),
+            ..InvolvedObject::default()
+        };
+        self.write_event(&involved, Severity::Warning, "LabelRefused", &message)
+            .await
+    }
+
+    pub(super) async fn write_node_status(&self, report: &NodeStatus) -> Result<(), ReportError> {
+        let status = validate::node_status(validate::parse("NodeStatus", &report.status)?)?;
+        self.change(&self.node_key(), &|current| {
+            let mut node = current?.to_value();
+            node["status"] = merge_status(&node["status"], &status);
+            Some((Intent::Status, vec![Operation::Status(node)]))
+        })
+        .await
+    }
+
+    pub(super) fn node_key(&self) -> Key {
+        Key::new(NODES, "", self.node.as_str())
+    }
+}

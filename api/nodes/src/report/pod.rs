@@ -1,0 +1,141 @@
+//! What an agent writes of the pods that are bound to its node: their status, and their removal once they have stopped.
+
+use super::{ReportError, Writer, validate};
+use crate::outbound::message;
+use crate::pods::{PODS, Placed};
+use agent_protocol::proto::{PodGone, PodRemoved, PodStatus, ServerMessage, server_message::Kind};
+use eventstore::{Intent, Key, Object};
+use serde_json::{Map, Value};
+use tokio::sync::mpsc;
+use types::deletion::{self, DeleteOptions};
+use types::write::Operation;
+
+impl Writer {
+    /// A mirror pod also answers to the uid of its static pod.
+    fn is_own(&self, pod: &Object, uid: &str) -> bool {
+        match pod.uid().to_string() == uid {
+            true => Placed::of(pod).node == self.node,
+            false => self.mirrored_uid(pod).as_deref() == Some(uid),
+        }
+    }
+
+    /// Whether this pod exists and is bound to the agent's node.
+    pub(super) fn has_pod(&self, namespace: &str, name: &str, uid: &str) -> bool {
+        let view = self.replica.view();
+        let pod = view.get(&Key::new(PODS, namespace, name));
+        pod.is_some_and(|pod| self.is_own(pod, uid))
+    }
+
+    pub(super) async fn write_pod_status(
+        &self,
+        report: &PodStatus,
+        outbound: &mpsc::Sender<ServerMessage>,
+    ) -> Result<(), ReportError> {
+        if !self.has_pod(&report.namespace, &report.name, &report.uid) {
+            // The pod is gone or was never this node's. The answer does not tell which.
+            let removed = PodRemoved {
+                namespace: report.namespace.clone(),
+                name: report.name.clone(),
+                uid: report.uid.clone(),
+                revision: self.replica.view().revision,
+            };
+            let _ = outbound.try_send(message(Kind::PodRemoved(removed)));
+            return Ok(());
+        }
+        let status = validate::pod_status(&report.status)?;
+        let key = Key::new(PODS, report.namespace.as_str(), report.name.as_str());
+        self.change(&key, &|current| {
+            let object = current.filter(|object| self.is_own(object, &report.uid))?;
+            let pod = with_status(object.to_value(), &status);
+            Some((Intent::Status, vec![Operation::Status(pod)]))
+        })
+        .await
+    }
+
+    /// A terminating pod has left the node, so its grace period ends. Only finalizers can still hold it.
+    pub(super) async fn write_pod_gone(&self, report: &PodGone) -> Result<(), ReportError> {
+        let key = Key::new(PODS, report.namespace.as_str(), report.name.as_str());
+        let finish = async |status: Option<&Value>| {
+            let decide = |current: Option<&Object>| {
+                let object = current
+                    .filter(|object| self.is_own(object, &report.uid) && object.is_terminating())?;
+                let (pod, delete) = (
+                    object.to_value(),
+                    Operation::Delete(DeleteOptions::immediately()),
+                );
+                if !deletion::has_finalizers(&pod, false) {
+                    let reason = format!("its containers are gone from {}", self.node).into();
+                    return Some((Intent::Remove { reason }, vec![delete]));
+                }
+                let last = status.map(|status| Operation::Status(with_status(pod, status)));
+                Some((Intent::Status, last.into_iter().chain([delete]).collect()))
+            };
+            self.change(&key, &decide).await
+        };
+        // An empty or invalid last status must not keep the pod.
+        let status = validate::pod_status(&report.status).ok();
+        match finish(status.as_ref()).await {
+            Err(ReportError::Invalid(_)) if status.is_some() => finish(None).await,
+            result => result,
+        }
+    }
+}
+
+fn with_status(mut pod: Value, status: &Value) -> Value {
+    pod["status"] = merged_status(&pod["status"], status);
+    pod
+}
+
+/// The agent's status, with what others write in it carried over: conditions it does not name, the QoS class, nominations.
+fn merged_status(before: &Value, said: &Value) -> Value {
+    let mut status = said.as_object().cloned().unwrap_or_else(Map::new);
+    for field in ["nominatedNodeName", "resourceClaimStatuses"] {
+        if let (None, Some(value)) = (status.get(field), before.get(field)) {
+            status.insert(field.to_owned(), value.clone());
+        }
+    }
+    // Set at creation, and immutable.
+    if let Some(class) = before.get("qosClass") {
+        status.insert("qosClass".to_owned(), class.clone());
+    }
+    let mut conditions = status
+        .get("conditions")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
+    for condition in before["conditions"].as_array().into_iter().flatten() {
+        // The agent ends a resize by leaving these out.
+        let is_resize = matches!(
+            condition["type"].as_str(),
+            Some("PodResizePending" | "PodResizeInProgress")
+        );
+        if !is_resize
+            && conditions
+                .iter()
+                .all(|said| said["type"] != condition["type"])
+        {
+            conditions.push(condition.clone());
+        }
+    }
+    status.insert("conditions".to_owned(), Value::Array(conditions));
+    Value::Object(status)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn resize_conditions_are_not_carried_over() {
+        let status = |names: &[&str]| {
+            let conditions = names.iter().map(|name| json!({"type": name}));
+            json!({"conditions": Vec::from_iter(conditions)})
+        };
+        let before = status(&["PodScheduled", "PodResizePending", "PodResizeInProgress"]);
+        assert_eq!(
+            merged_status(&before, &status(&["Ready"])),
+            status(&["Ready", "PodScheduled"])
+        );
+    }
+}

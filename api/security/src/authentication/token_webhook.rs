@@ -1,0 +1,158 @@
+//! Asks a webhook about a bearer token with a TokenReview, and caches its answers. A failure is not cached.
+
+use crate::config::TokenWebhookConfig;
+use crate::remote::Remote;
+use apiserver::filters::bearer::{Authenticated, TokenAuthenticator};
+use async_trait::async_trait;
+use aws_lc_rs::digest::{SHA256, digest};
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+use types::access::User;
+use types::json::or_default;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// A transient failure is retried once, after this pause.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const MAX_ANSWER_BYTES: usize = 1 << 20;
+const MAX_CACHED: usize = 8_192;
+
+type Answer = Option<Authenticated>;
+/// By the digest of the review, so that no token is kept. Each answer has the time when it expires.
+type Cache = BTreeMap<Vec<u8>, (Instant, Answer)>;
+
+pub(super) struct TokenWebhook {
+    remote: Remote,
+    api_version: String,
+    api_audiences: Vec<String>,
+    cache_ttl: Duration,
+    cache: Mutex<Cache>,
+}
+
+#[derive(Deserialize)]
+struct Review {
+    status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    authenticated: bool,
+    #[serde(deserialize_with = "or_default")]
+    user: UserInfo,
+    #[serde(deserialize_with = "or_default")]
+    audiences: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct UserInfo {
+    username: String,
+    #[serde(deserialize_with = "or_default")]
+    uid: String,
+    #[serde(deserialize_with = "or_default")]
+    groups: Vec<String>,
+    #[serde(deserialize_with = "or_default")]
+    extra: BTreeMap<String, Vec<String>>,
+}
+
+impl TokenWebhook {
+    pub fn new(config: &TokenWebhookConfig, api_audiences: Vec<String>) -> Result<Self, String> {
+        Ok(Self {
+            remote: Remote::from_kubeconfig(&config.kubeconfig)?,
+            api_version: format!("authentication.k8s.io/{}", config.version),
+            api_audiences,
+            cache_ttl: config.cache_ttl,
+            cache: Mutex::default(),
+        })
+    }
+
+    async fn ask(&self, review: Bytes, audiences: &[String]) -> Result<Answer, String> {
+        let post = || self.remote.post(review.clone(), TIMEOUT, MAX_ANSWER_BYTES);
+        let mut answer = post().await;
+        if answer.as_ref().is_err_and(|error| error.is_transient()) {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            answer = post().await;
+        }
+        // Neither error quotes the answer, which may repeat the token.
+        let answer = answer.map_err(|error| match error.status {
+            Some(status) => format!("it answered {status}"),
+            None => error.message,
+        })?;
+        let Review { status } =
+            serde_json::from_slice(&answer).map_err(|_| "its answer is not a TokenReview")?;
+        // A webhook that names no audiences vouches for the API server's own.
+        let mut valid_for = match status.audiences.is_empty() {
+            true => self.api_audiences.clone(),
+            false => status.audiences,
+        };
+        valid_for.retain(|audience| audiences.contains(audience));
+        if !status.authenticated || valid_for.is_empty() {
+            return Ok(None);
+        }
+        if status.user.username.is_empty() {
+            return Err("its answer has no username".to_owned());
+        }
+        Ok(Some(Authenticated {
+            user: User {
+                name: status.user.username,
+                uid: status.user.uid,
+                groups: status.user.groups,
+                extra: status.user.extra,
+                impersonator: None,
+            },
+            audiences: valid_for,
+        }))
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// In a full cache, refusals give way to users, so that a flood of invalid tokens evicts no valid one.
+    fn remember(&self, key: Vec<u8>, expires: Instant, answer: &Answer) {
+        let mut cache = self.cache();
+        if cache.len() >= MAX_CACHED {
+            let now = Instant::now();
+            cache.retain(|_, (expires, answer)| *expires > now && answer.is_some());
+        }
+        if cache.len() >= MAX_CACHED {
+            if answer.is_none() {
+                return;
+            }
+            cache.pop_first();
+        }
+        cache.insert(key, (expires, answer.clone()));
+    }
+}
+
+#[async_trait]
+impl TokenAuthenticator for TokenWebhook {
+    async fn authenticate(&self, token: &str, audiences: &[String]) -> Result<Answer, String> {
+        let audiences = match audiences.is_empty() {
+            true => &self.api_audiences,
+            false => audiences,
+        };
+        let review = json!({
+            "kind": "TokenReview", "apiVersion": self.api_version, "metadata": {},
+            "spec": {"token": token, "audiences": audiences},
+        });
+        let review = Bytes::from(review.to_string());
+        let (key, now) = (digest(&SHA256, &review).as_ref().to_vec(), Instant::now());
+        if let Some((expires, answer)) = self.cache().get(&key)
+            && *expires > now
+        {
+            return Ok(answer.clone());
+        }
+        let answer = self.ask(review, audiences).await;
+        let answer = answer.map_err(|why| format!("the token webhook failed: {why}"))?;
+        if let Some(expires) = now.checked_add(self.cache_ttl) {
+            self.remember(key, expires, &answer);
+        }
+        Ok(answer)
+    }
+}

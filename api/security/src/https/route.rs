@@ -1,0 +1,111 @@
+//! Resolves a URL or a Service to a connection's target, and connects to it.
+//!
+//! A Service's pod is reached through a tunnel to its node, as the Service proxy does, because a server need not be on the pod network.
+
+use super::{Connection, dial};
+use agent_protocol::proto::{PodPort, TunnelRequest, tunnel_request::Target};
+use apiserver::node_streams::NodeStreams;
+use apiserver::service_endpoints::{pod_of, ready_endpoints, service_port};
+use eventstore::Key;
+use http::Uri;
+use kinds::kind::WebhookAddress;
+use replica::Replica;
+use types::json::text;
+
+pub struct Route {
+    /// The name that the service's certificate must have.
+    pub host: String,
+    pub authority: String,
+    pub path: String,
+    pub via: Via,
+}
+
+pub enum Via {
+    Tcp(String, u16),
+    Tunnel(TunnelRequest),
+}
+
+impl Via {
+    pub async fn connect(self, nodes: &dyn NodeStreams) -> Result<Box<dyn Connection>, String> {
+        match self {
+            Self::Tunnel(request) => {
+                let tunnel = nodes.tunnel(request).await;
+                Ok(Box::new(tunnel.map_err(|error| error.message)?.io))
+            }
+            Self::Tcp(host, port) => dial(&host, port).await,
+        }
+    }
+}
+
+impl Route {
+    pub fn find(replica: &Replica, address: &WebhookAddress) -> Result<Self, String> {
+        match address {
+            WebhookAddress::Url(url) => {
+                Self::of_url(url).ok_or_else(|| format!("{url:?} is not an https URL"))
+            }
+            WebhookAddress::Service {
+                namespace,
+                name,
+                port,
+                path,
+            } => {
+                let host = format!("{name}.{namespace}.svc");
+                Ok(Self {
+                    via: endpoint(replica, namespace, name, *port)?,
+                    authority: format!("{host}:{port}"),
+                    host,
+                    path: if path.is_empty() { "/" } else { path }.to_owned(),
+                })
+            }
+        }
+    }
+
+    fn of_url(url: &str) -> Option<Self> {
+        let url: Uri = url.parse().ok()?;
+        let authority = url
+            .authority()
+            .filter(|_| url.scheme_str() == Some("https"))?;
+        let host = authority.host().trim_matches(['[', ']']).to_owned();
+        Some(Self {
+            via: Via::Tcp(host.clone(), authority.port_u16().unwrap_or(443)),
+            host,
+            authority: authority.to_string(),
+            path: url.path().to_owned(),
+        })
+    }
+}
+
+/// A random ready endpoint. One that is not a pod is outside the cluster, and is dialled directly.
+fn endpoint(replica: &Replica, namespace: &str, name: &str, port: u16) -> Result<Via, String> {
+    let view = replica.view();
+    let service = view.get(&Key::new("services", namespace, name));
+    let service =
+        service.ok_or_else(|| format!("service {name:?} not found in namespace {namespace:?}"))?;
+    let service = service.to_value();
+    if service["spec"]["type"] == "ExternalName" {
+        return Ok(Via::Tcp(
+            text(&service["spec"]["externalName"]).to_owned(),
+            port,
+        ));
+    }
+    let port_name = service_port(&service, &port.to_string()).map_err(|error| error.message)?;
+    let mut ready = ready_endpoints(replica, namespace, name, port_name).into_iter();
+    let found = ready.find_map(|(endpoint, port)| {
+        if endpoint["targetRef"]["kind"] != "Pod" {
+            return Some(Via::Tcp(
+                text(&endpoint["addresses"][0]).to_owned(),
+                port.try_into().ok()?,
+            ));
+        }
+        let pod = pod_of(&view, namespace, &endpoint)?;
+        Some(Via::Tunnel(TunnelRequest {
+            node_name: text(&pod["spec"]["nodeName"]).to_owned(),
+            namespace: namespace.to_owned(),
+            pod: text(&pod["metadata"]["name"]).to_owned(),
+            uid: text(&pod["metadata"]["uid"]).to_owned(),
+            // The agent's own TLS verifies nothing, so the session runs from this server through the tunnel.
+            target: Some(Target::PodPort(PodPort { port, tls: false })),
+        }))
+    });
+    found.ok_or_else(|| format!("no endpoints available for service {name:?}"))
+}
