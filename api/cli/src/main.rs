@@ -12,7 +12,16 @@ mod up;
 
 use std::process::ExitCode;
 
+use types::build::{self, Build};
+
 fn main() -> ExitCode {
+    let unknown = Build::WITHOUT_COMMIT;
+    build::set(Build {
+        commit: option_env!("RECKON_COMMIT").unwrap_or(unknown.commit),
+        date: option_env!("RECKON_COMMIT_DATE").unwrap_or(unknown.date),
+        is_modified: option_env!("RECKON_MODIFIED").is_some(),
+        ..unknown
+    });
     // One crypto provider for all of TLS; a second call would fail, and there is none.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     match cli::parse().and_then(cli::run) {

@@ -35,6 +35,7 @@ impl Collector for ServerCollector {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let mut page = Page(encoder);
         let replica = &self.replica;
+        build(&mut page)?;
         raft(&mut page, replica)?;
         log(&mut page, replica)?;
         queue(&mut page, replica)?;
@@ -45,6 +46,14 @@ impl Collector for ServerCollector {
         clock(&mut page, replica)?;
         decisions(&mut page, &self.broken)
     }
+}
+
+fn build(page: &mut Page) -> fmt::Result {
+    let build = types::build::current();
+    let help = "Always 1; the labels have the program's version and commit";
+    page.of("reckon_build_info", help, MetricType::Gauge)?
+        .encode_family(&[("version", build.version), ("commit", build.commit)])?
+        .encode_gauge(&1_u64)
 }
 
 fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {

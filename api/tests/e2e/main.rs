@@ -75,6 +75,7 @@ mod typed_input;
 mod unwell;
 mod up_command;
 mod upgrade;
+mod version;
 mod volumes;
 mod wait;
 mod why;

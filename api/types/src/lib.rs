@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod build;
 pub mod conditions;
 pub mod cron;
 pub mod csi;

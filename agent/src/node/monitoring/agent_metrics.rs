@@ -55,6 +55,12 @@ pub(super) fn render(monitor: &Monitor, disks: &Disks) -> String {
         "Always 1; the label has the agent's version.",
     )
     .sample(&[("git_version", &kubelet_version())], 1);
+    let build = types::build::current();
+    page.gauge(
+        "reckon_build_info",
+        "Always 1; the labels have the program's version and commit.",
+    )
+    .sample(&[("version", build.version), ("commit", build.commit)], 1);
     pods(&mut page, &views);
     let start_durations = lock(&monitor.pods).start_durations.clone();
     page.histogram(

@@ -71,7 +71,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         }
         ["version"] => document(
             call,
-            &version::document(env!("CARGO_PKG_VERSION"), &platform()),
+            &version::document(types::build::current(), &platform()),
         ),
         ["healthz" | "livez" | "readyz", check @ ..] => Ok(health(call, parts[0], check).await),
         ["metrics"] => Ok(Reply::new(

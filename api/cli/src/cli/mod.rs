@@ -116,7 +116,7 @@ enum Command {
     DemoImage(demo_image::Args),
     /// Print a shell completion script
     Completion(completion::Args),
-    /// Print the version
+    /// Print the version and commit of this program and of the server
     Version(version::Args),
 }
 
@@ -157,7 +157,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Simulate(args) => simulate::run(args),
         Command::DemoImage(args) => demo_image::run(args),
         Command::Completion(args) => completion::run(args),
-        Command::Version(args) => version::run(args),
+        Command::Version(args) => block_on(version::run(args)),
     }
 }
 

@@ -2,13 +2,14 @@
 
 use serde_json::{Value, json};
 use types::KUBERNETES_VERSION;
+use types::build::Build;
 
 /// The release whose API is served.
 const MAJOR: &str = "1";
 const MINOR: &str = "36";
 
-/// The document; `build` is this program's own version, `platform` as `linux/amd64`.
-pub fn document(build: &str, platform: &str) -> Value {
+/// The document; `platform` is written as `linux/amd64`.
+pub fn document(build: &Build, platform: &str) -> Value {
     json!({
         "major": MAJOR,
         "minor": MINOR,
@@ -16,17 +17,17 @@ pub fn document(build: &str, platform: &str) -> Value {
         "emulationMinor": MINOR,
         "minCompatibilityMajor": MAJOR,
         "minCompatibilityMinor": "35",
-        "gitVersion": git_version(build),
-        "gitCommit": "",
-        "gitTreeState": "clean",
-        "buildDate": "1970-01-01T00:00:00Z",
+        "gitVersion": git_version(build.version),
+        "gitCommit": build.commit,
+        "gitTreeState": if build.is_modified { "dirty" } else { "clean" },
+        "buildDate": build.date,
         "goVersion": "",
         "compiler": "rustc",
         "platform": platform,
     })
 }
 
-/// `v1.36.2+reckon.0.1.0`: a semantic version, whose build part says who serves it.
+/// `v1.36.2+reckon.0.3.0`: a semantic version, whose build part says who serves it.
 pub fn git_version(build: &str) -> String {
     format!("v{KUBERNETES_VERSION}+reckon.{build}")
 }
@@ -37,7 +38,11 @@ mod tests {
 
     #[test]
     fn it_has_the_fields_of_the_reference() {
-        let document = document("0.1.0", "linux/amd64");
+        let build = Build {
+            version: "0.1.0",
+            ..Build::WITHOUT_COMMIT
+        };
+        let document = document(&build, "linux/amd64");
         assert_eq!(document["gitVersion"], "v1.36.2+reckon.0.1.0");
         assert!(KUBERNETES_VERSION.starts_with(&format!("{MAJOR}.{MINOR}.")));
         let Some(reference) = crate::resources::recorded::reference("version.json") else {

@@ -29,6 +29,10 @@ fn check_files(site: &Site, prefix: &str) -> PathBuf {
     let read = |file: &str| site.read(&format!("root{prefix}/{file}"));
     assert!(read("share/bash-completion/completions/reckon").contains("--tls-san"));
     assert!(read("share/doc/reckon/install.md").contains("--init"));
+    assert_eq!(
+        read("share/doc/reckon/VERSION").trim(),
+        tool(site, &site.program.to_string_lossy(), "version --client").trim()
+    );
     let program = site.path(&format!("root{prefix}/bin/reckon"));
     for role in ["server", "agent"] {
         assert!(site.path(&format!("root/etc/reckon/{role}.toml")).is_file());
@@ -95,6 +99,13 @@ fn full_deb_runs_a_pod() {
     ] {
         assert!(depends.contains(package), "{depends}");
     }
+    let fields = tool(&site, "dpkg-deb", "--field reckon.deb Version Commit");
+    let expected = format!(
+        "Version: {}\nCommit: {}",
+        env!("CARGO_PKG_VERSION"),
+        crate::version::commit()
+    );
+    assert!(fields.starts_with(&expected), "{fields}");
     let conffiles = tool(&site, "dpkg-deb", "--info reckon.deb conffiles");
     assert_eq!(
         conffiles,
