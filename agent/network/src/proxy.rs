@@ -74,7 +74,10 @@ fn uses_ipv6(cluster: &Cluster, node_name: &str) -> bool {
 
 async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWatch) {
     let (udp_targets, receiver) = watch::channel(UdpTargets::new());
-    let _cleaner = AbortOnDropHandle::new(tokio::spawn(conntrack::run(family, receiver)));
+    let _cleaner = AbortOnDropHandle::new(tokio::spawn(tasks::finite(
+        "conntrack",
+        conntrack::run(family, receiver),
+    )));
     let mut proxy = Proxy {
         config,
         family,

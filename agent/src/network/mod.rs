@@ -137,33 +137,41 @@ impl NodeNetwork {
             unsupported: self.unsupported.clone(),
             policies: self.policies.clone(),
         };
-        tasks.spawn(watcher.run(sessions));
+        tasks.spawn(tasks::finite("cluster-watch", watcher.run(sessions)));
         let network = self.clone();
-        tasks.spawn(async move { network.keep_attached().await });
+        tasks.spawn(tasks::endless("pod-network", async move {
+            network.keep_attached().await
+        }));
         if self.config.service_proxy {
             let config = ProxyConfig {
                 table: self.names.services_table(),
                 node_name: self.node_name.clone(),
                 node_ip: self.node_ip,
             };
-            tasks.spawn(proxy::run(config, self.cluster.subscribe()));
+            tasks.spawn(tasks::endless(
+                "service-proxy",
+                proxy::run(config, self.cluster.subscribe()),
+            ));
         }
         let table = self.names.policy_table();
         match self.policies.clone() {
-            Some(policies) => tasks.spawn(policies.run(PolicyConfig {
+            Some(policies) => tasks.spawn(tasks::endless("network-policy", policies.run(PolicyConfig {
                 table,
                 node_name: self.node_name.clone(),
                 bridge: self.routes.as_ref().map(|_| self.names.bridge()),
-            })),
-            None => tasks.spawn(async move {
+            }))),
+            None => tasks.spawn(tasks::finite("network-policy-removal", async move {
                 if let Err(error) = policy::delete_table(&table).await {
                     tracing::warn!(%error, "failed to remove the NetworkPolicy rules of an earlier run");
                 }
-            }),
+            })),
         };
         if self.config.cluster_dns.is_empty() {
             let (config, cluster) = (self.config.clone(), self.cluster.subscribe());
-            tasks.spawn(keep_dns(config, cluster, self.attachment.subscribe()));
+            tasks.spawn(tasks::endless(
+                "cluster-dns",
+                keep_dns(config, cluster, self.attachment.subscribe()),
+            ));
         }
     }
 

@@ -333,34 +333,51 @@ impl Agent {
         let (opened, sessions) = watch::channel(Seen::default());
         let (plugins, clock) = (&self.context.plugins, self.config.wall_clock.clone());
         plugins.spawn(&mut tasks, dialer.clone(), clock, sessions.clone());
-        tasks.spawn(plugin_upkeep::run(self.context.clone()));
+        tasks.spawn(tasks::endless(
+            "plugin-upkeep",
+            plugin_upkeep::run(self.context.clone()),
+        ));
         self.network.spawn(&mut tasks, dialer.clone(), sessions);
         self.context.tokens.connect(dialer.clone());
         let context = self.context.clone();
-        tasks.spawn(async move { context.tokens.follow_keys().await });
-        tasks.spawn(link::keep(
-            LinkConfig {
-                node_name: self.config.node_name.clone(),
-                simulated: false,
-                servers: self.config.servers.clone(),
-                seen: recall(&self.config.data_dir),
-                jitter: Jitter::of(self.config.seed, &self.config.node_name),
-            },
-            dialer.clone(),
-            self.context.outbox.clone(),
-            commands,
-            outgoing,
-            self.describe(&health, &status),
-            self.remember(opened),
+        tasks.spawn(tasks::endless("token-keys", async move {
+            context.tokens.follow_keys().await
+        }));
+        tasks.spawn(tasks::finite(
+            "session",
+            link::keep(
+                LinkConfig {
+                    node_name: self.config.node_name.clone(),
+                    simulated: false,
+                    servers: self.config.servers.clone(),
+                    seen: recall(&self.config.data_dir),
+                    jitter: Jitter::of(self.config.seed, &self.config.node_name),
+                },
+                dialer.clone(),
+                self.context.outbox.clone(),
+                commands,
+                outgoing,
+                self.describe(&health, &status),
+                self.remember(opened),
+            ),
         ));
         let settings = configz::render(&self.config);
         let monitor = Monitor::new(self.context.clone(), &self.config.node_name, settings);
-        tasks.spawn(monitoring::report_usage(monitor.clone()));
-        tasks.spawn(policy_events::run(self.context.clone()));
-        tasks.spawn(background::import(self.context.clone()));
-        tasks.spawn(background::rotate_logs(
-            self.context.clone(),
-            self.config.logs.clone(),
+        tasks.spawn(tasks::finite(
+            "usage-reports",
+            monitoring::report_usage(monitor.clone()),
+        ));
+        tasks.spawn(tasks::finite(
+            "policy-events",
+            policy_events::run(self.context.clone()),
+        ));
+        tasks.spawn(tasks::endless(
+            "image-import",
+            background::import(self.context.clone()),
+        ));
+        tasks.spawn(tasks::endless(
+            "log-rotation",
+            background::rotate_logs(self.context.clone(), self.config.logs.clone()),
         ));
         let mut node = NodeLoop::new(
             self.context.clone(),
@@ -371,10 +388,9 @@ impl Agent {
             monitor,
         );
         let (listed, looks) = mpsc::channel(1);
-        tasks.spawn(background::list(
-            self.context.clone(),
-            self.service.clone(),
-            listed,
+        tasks.spawn(tasks::finite(
+            "container-list",
+            background::list(self.context.clone(), self.service.clone(), listed),
         ));
         let local = node.spawn_local(&mut tasks, &self.config, dialer);
         let mode = tokio::select! {

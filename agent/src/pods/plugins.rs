@@ -75,15 +75,19 @@ impl Plugins {
     ) {
         self.csi.connect(dialer, clock);
         let (csi, devices) = (self.csi.clone(), self.devices.clone());
-        tasks.spawn(watch_sockets(
-            self.root.join(REGISTRY),
-            csi.clone(),
-            devices.clone(),
+        tasks.spawn(tasks::endless(
+            "plugin-registry",
+            watch_sockets(self.root.join(REGISTRY), csi.clone(), devices.clone()),
         ));
-        tasks.spawn(async move { csi.keep_drivers_reported(sessions).await });
+        tasks.spawn(tasks::endless("csi-drivers", async move {
+            csi.keep_drivers_reported(sessions).await
+        }));
         let dir = self.root.join(DEVICE_PLUGINS);
         match devices::listen(&dir) {
-            Ok(listener) => drop(tasks.spawn(devices.serve(listener, dir))),
+            Ok(listener) => drop(tasks.spawn(tasks::endless(
+                "device-registration",
+                devices.serve(listener, dir),
+            ))),
             Err(error) => {
                 tracing::error!(dir = %dir.display(), %error, "failed to listen for device plugins")
             }

@@ -79,12 +79,15 @@ pub async fn run_simulated(
     );
     let mut nodes = tokio::task::JoinSet::new();
     for index in 1..=config.count {
-        nodes.spawn(run_numbered(
-            config.clone(),
-            cloud.clone(),
-            index,
-            dialer.clone(),
-            wall_clock.clone(),
+        nodes.spawn(tasks::finite(
+            "simulated-node",
+            run_numbered(
+                config.clone(),
+                cloud.clone(),
+                index,
+                dialer.clone(),
+                wall_clock.clone(),
+            ),
         ));
     }
     while nodes.join_next().await.is_some() {}

@@ -27,7 +27,10 @@ pub async fn run_stand_ins(
     for (node, index) in nodes.into_iter().zip(1..) {
         let (dialer, wall_clock) = (dialer.clone(), wall_clock.clone());
         let identity = identity(&node, index);
-        tasks.spawn(run_node(config.clone(), identity, dialer, wall_clock));
+        tasks.spawn(tasks::finite(
+            "simulated-node",
+            run_node(config.clone(), identity, dialer, wall_clock),
+        ));
     }
     std::future::pending::<()>().await;
 }

@@ -101,8 +101,12 @@ impl Hub {
             tasks: Mutex::default(),
         }));
         let tasks = vec![
-            tokio::spawn(route::run(replica, secrets, follows)).abort_handle(),
-            tokio::spawn(session_liveness::run(hub.clone())).abort_handle(),
+            tokio::spawn(tasks::finite(
+                "pod-router",
+                route::run(replica, secrets, follows),
+            ))
+            .abort_handle(),
+            tasks::spawn("session-liveness", session_liveness::run(hub.clone())),
         ];
         *hub.0.tasks.lock().unwrap_or_else(PoisonError::into_inner) = tasks;
         hub

@@ -10,6 +10,7 @@ use agent_protocol::proto::{
 };
 use agent_protocol::{has_nodes_of, replaces};
 use eventstore::{Actor, Cause, Command, Intent, Rejection, View};
+use futures::FutureExt;
 use futures::{Stream, StreamExt};
 use history::restore::new_cluster::{fork, lineage};
 use replica::{Draft, ProposeError};
@@ -222,11 +223,13 @@ impl Hub {
             reports.register(hello);
         }
         // Ends with the session, however that ends.
-        let _worker = AbortOnDropHandle::new(tokio::spawn(worker));
+        let mut worker = AbortOnDropHandle::new(tokio::spawn(worker)).fuse();
         loop {
             let next = tokio::select! {
                 biased;
                 _ = ended.wait_for(|end| *end) => break SessionEnd::Unavailable("the session was closed by this server".to_owned()),
+                // Without the worker, heartbeats would keep alive a session whose reports are lost.
+                Err(error) = &mut worker => break SessionEnd::Unavailable(format!("failed to write the node's reports: {error}")),
                 next = timeout(SESSION_TIMEOUT, inbound.next()) => next,
             };
             let kind = match next {

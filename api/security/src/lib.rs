@@ -34,7 +34,10 @@ pub fn start(
     registry: &Registry,
     background: &mut Vec<AbortHandle>,
 ) -> Result<Security, String> {
-    background.push(tokio::spawn(policy_status::run(registry.clone())).abort_handle());
+    background.push(tasks::spawn(
+        "policy-status",
+        policy_status::run(registry.clone()),
+    ));
     let mut security = Security {
         audit: audit::start(&config.audit, background)?.into(),
         authorizers: authorization::start(&config.authorization, background)?,

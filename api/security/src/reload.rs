@@ -51,7 +51,7 @@ type Apply = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
 
 fn follow(path: &Path, mut last: Result<Vec<u8>, String>, mut apply: Apply) -> AbortHandle {
     let path = path.to_owned();
-    let task = tokio::spawn(async move {
+    let task = tokio::spawn(tasks::endless("configuration-reload", async move {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let content = tokio::fs::read(&path).await;
@@ -70,7 +70,7 @@ fn follow(path: &Path, mut last: Result<Vec<u8>, String>, mut apply: Apply) -> A
                 ),
             }
         }
-    });
+    }));
     task.abort_handle()
 }
 

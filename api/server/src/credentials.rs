@@ -51,14 +51,13 @@ impl Credentials {
         let authority = self.trust.borrow().authority.clone();
         self.publish(&identity, authority);
         let loaded = Loaded { identity, ca_key };
-        tokio::spawn(async move {
+        tasks::spawn("credentials", async move {
             let (identity, current) = watch::channel(Arc::new(loaded));
             tokio::join!(
                 self.follow_files(&identity),
                 self.follow_revocations(current, revocations)
             );
         })
-        .abort_handle()
     }
 
     async fn follow_revocations(

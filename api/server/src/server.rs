@@ -63,9 +63,9 @@ pub enum RunError {
     #[error("failed to open the data directory: {0}")]
     Directory(#[from] DiskError),
     #[error("failed to open the data directory: {0}")]
-    Whose(#[from] std::io::Error),
+    Identity(#[from] std::io::Error),
     #[error("{0}")]
-    Place(String),
+    Configuration(String),
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
@@ -90,13 +90,13 @@ impl RunError {
     fn is_corrupt(&self) -> bool {
         match self {
             Self::Directory(error) => error.is_corrupt(),
-            Self::Whose(error) => DiskError::makes_corrupt(error),
+            Self::Identity(error) => DiskError::makes_corrupt(error),
             Self::Start(StartError::Store(error)) => error.is_corrupt(),
             Self::Start(StartError::Raft(error)) => error.is_corrupt(),
             Self::Begin(error) => error.is_corrupt(),
             Self::Start(StartError::Damaged { .. }) | Self::Damaged { .. } => true,
             Self::Listen { .. }
-            | Self::Place(_)
+            | Self::Configuration(_)
             | Self::Tls(_)
             | Self::Thread(_)
             | Self::Fault(_) => false,
@@ -137,7 +137,7 @@ pub async fn run_on(
     let front_proxy = config.security.authentication.front_proxy.as_ref();
     let front_proxy =
         front_proxy.map(|proxy| FrontProxyCa::start(&proxy.ca, &identity.ca_pem, &mut background));
-    let front_proxy = front_proxy.transpose().map_err(RunError::Place)?;
+    let front_proxy = front_proxy.transpose().map_err(RunError::Configuration)?;
     let make_acceptor = move |identity: &tls::Identity| identity.acceptor(front_proxy.as_ref());
     let (acceptor, current_acceptor) = watch::channel(make_acceptor(&identity)?);
     let directory = Arc::new(FileDirectory::open(&config.data_dir)?);
@@ -166,7 +166,8 @@ pub async fn run_on(
     let webhooks = HttpsWebhookClient::new(parts.replica.clone(), Arc::new(parts.hub.clone()));
     parts.api.registry().set_webhook_client(Arc::new(webhooks));
     let nodes = Arc::new(parts.hub.clone());
-    aggregation::start(&config, &parts.api, nodes, &mut background).map_err(RunError::Place)?;
+    aggregation::start(&config, &parts.api, nodes, &mut background)
+        .map_err(RunError::Configuration)?;
     let credentials = Credentials {
         config: config.clone(),
         replica: parts.replica.clone(),
@@ -185,14 +186,17 @@ pub async fn run_on(
     let removed = revocation::removed::run(parts.replica.clone(), parts.connections.clone());
     background.extend([
         credentials.start(identity),
-        tokio::spawn(signers.run()).abort_handle(),
-        tokio::spawn(removed).abort_handle(),
-        tokio::spawn(warn_of_certificate_expiry(parts.replica.clone())).abort_handle(),
+        tasks::spawn("certificate-signer", signers.run()),
+        tasks::spawn("removed-member-revocation", removed),
+        tasks::spawn(
+            "certificate-expiry",
+            warn_of_certificate_expiry(parts.replica.clone()),
+        ),
     ]);
-    tokio::spawn(crate::api_endpoints::run(
-        parts.api.registry().clone(),
-        config.clone(),
-    ));
+    tasks::spawn(
+        "api-endpoints",
+        crate::api_endpoints::run(parts.api.registry().clone(), config.clone()),
+    );
     let (peers, drain) = (network.service(), Drain::default());
     let services = Services {
         replica: parts.replica.clone(),
@@ -206,11 +210,9 @@ pub async fn run_on(
         connections: parts.connections.clone(),
     };
     tracing::info!(name = config.name, listen = %config.listen, "serving");
-    let accepting = tokio::spawn(listener::accept(
-        socket,
-        current_acceptor,
-        services,
-        limits(),
+    let accepting = tokio::spawn(tasks::endless(
+        "listener",
+        listener::accept(socket, current_acceptor, services, limits()),
     ));
     let result = tokio::select! {
         () = stop => {
@@ -264,7 +266,7 @@ impl Parts {
             &config.security,
             config.default_not_ready_toleration_s,
         )
-        .map_err(RunError::Place)?;
+        .map_err(RunError::Configuration)?;
         let cluster = authority::digest(&root_ca_pem);
         let store = eventstore_disk::StoreConfig {
             max_supported_version: config.max_supported_version,
@@ -275,7 +277,9 @@ impl Parts {
         let known = DiskIdentity::read(&*seams.directory)?;
         let replica = ReplicaConfig {
             name: config.name.clone(),
-            raft: config.raft(cluster, known).map_err(RunError::Place)?,
+            raft: config
+                .raft(cluster, known)
+                .map_err(RunError::Configuration)?,
             store,
             queue: config.queue,
             disk_reserve: config.disk_reserve,
@@ -291,7 +295,7 @@ impl Parts {
         if config.archive.is_some() && !registry.may_call_out() {
             let why =
                 "this cluster is a fork, which makes no outbound calls: start it without --archive";
-            return Err(RunError::Place(why.to_owned()));
+            return Err(RunError::Configuration(why.to_owned()));
         }
         let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
         let archiving = archive::initial_status(config.archive.as_deref());
@@ -323,14 +327,14 @@ impl Parts {
         let collector = ServerCollector::of(replica.clone(), archiving.clone(), broken.clone());
         let mut background = Vec::new();
         let encryption = encryption::start(&config.security.encryption, &registry, &mut background);
-        let encryption = encryption.await.map_err(RunError::Place)?;
+        let encryption = encryption.await.map_err(RunError::Configuration)?;
         let security = security::start(
             &config.security,
             &config.data_dir,
             &registry,
             &mut background,
         )
-        .map_err(RunError::Place)?;
+        .map_err(RunError::Configuration)?;
         let accounts = security.service_accounts.clone();
         let mut extensions = Extensions {
             security,
@@ -345,7 +349,8 @@ impl Parts {
             collectors: vec![Box::new(collector)],
         };
         if let Some(endpoint) = &config.security.encryption.kms_endpoint {
-            let client = KmsClient::new(endpoint, KmsClient::TIMEOUT).map_err(RunError::Place)?;
+            let client =
+                KmsClient::new(endpoint, KmsClient::TIMEOUT).map_err(RunError::Configuration)?;
             let health = KmsHealth::start(client, &mut background);
             extensions.readiness.push(health.readiness());
         }
@@ -357,19 +362,25 @@ impl Parts {
         let api = Api::new(registry.clone(), settings, extensions);
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
         background.extend([
-            tokio::spawn(bootstrap::run(registry.clone(), config.clone())).abort_handle(),
-            tokio::spawn(reconcile::run(replica.clone())).abort_handle(),
-            tokio::spawn(log_version::run(replica.clone())).abort_handle(),
-            tokio::spawn(compaction::run(replica.clone(), config.retention)).abort_handle(),
-            tokio::spawn(compaction::prune(replica.clone())).abort_handle(),
-            tokio::spawn(hash_check::run(replica.clone())).abort_handle(),
-            tokio::spawn(disk_check::run(replica.clone())).abort_handle(),
-            tokio::spawn(dispatch_watches(replica.clone())).abort_handle(),
-            tokio::spawn(registry.catalogs().clone().follow()).abort_handle(),
+            tasks::spawn(
+                "bootstrap",
+                bootstrap::run(registry.clone(), config.clone()),
+            ),
+            tasks::spawn("membership", reconcile::run(replica.clone())),
+            tasks::spawn("log-level", log_version::run(replica.clone())),
+            tasks::spawn(
+                "retention",
+                compaction::run(replica.clone(), config.retention),
+            ),
+            tasks::spawn("pruning", compaction::prune(replica.clone())),
+            tasks::spawn("digest-check", hash_check::run(replica.clone())),
+            tasks::spawn("disk-check", disk_check::run(replica.clone())),
+            tasks::spawn("watch-dispatch", dispatch_watches(replica.clone())),
+            tasks::spawn("catalog", registry.catalogs().clone().follow()),
         ]);
         if let Some(url) = config.archive.clone() {
             let keeping = archive::run(replica.clone(), url, archiving.clone());
-            background.push(tokio::spawn(keeping).abort_handle());
+            background.push(tasks::spawn("archive", keeping));
         }
         let leading = tokio::spawn(controller_loop::run(
             hub.clone(),

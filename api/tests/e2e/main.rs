@@ -69,6 +69,7 @@ mod servers_killed;
 mod simulate;
 mod static_pods;
 mod streams;
+mod supervision;
 mod synced;
 mod tour;
 mod typed_input;

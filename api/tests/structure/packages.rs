@@ -18,12 +18,13 @@ const LAYERS: &[(&str, &str)] = &[
     ("kinds", "cel encoding eventstore schema types"),
     ("reconcilers", "encoding eventstore types"),
     ("agent-protocol", ""),
-    ("agent-network", "types"),
+    ("tasks", ""),
+    ("agent-network", "tasks types"),
     ("agent-dns", "agent-network"),
     ("agent-streaming", "agent-protocol"),
     (
         "agent",
-        "agent-dns agent-network agent-protocol agent-streaming encoding types",
+        "agent-dns agent-network agent-protocol agent-streaming encoding tasks types",
     ),
     ("replica", "eventstore eventstore-disk raft seams"),
     ("admission", "cel encoding eventstore kinds schema types"),
@@ -37,15 +38,15 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "security",
-        "admission agent-protocol apiserver cel encoding eventstore kinds raft-grpc reconcilers replica seams types",
+        "admission agent-protocol apiserver cel encoding eventstore kinds raft-grpc reconcilers replica seams tasks types",
     ),
     (
         "nodes",
-        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security types",
+        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security tasks types",
     ),
     (
         "server",
-        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes raft raft-grpc raft-storage reconcilers replica seams security types",
+        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes raft raft-grpc raft-storage reconcilers replica seams security tasks types",
     ),
     (
         "simulations",
@@ -56,7 +57,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("client", "eventstore kinds types web"),
     (
         "reckon",
-        "agent apiserver client eventstore eventstore-disk history nodes replica seams security server simulations types web",
+        "agent apiserver client eventstore eventstore-disk history nodes replica seams security server simulations tasks types web",
     ),
 ];
 

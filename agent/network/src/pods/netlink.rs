@@ -38,7 +38,7 @@ impl Netlink {
         let (connection, handle, _) = rtnetlink::new_connection()?;
         Ok(Self {
             handle,
-            _connection: AbortOnDropHandle::new(tokio::spawn(connection)),
+            _connection: AbortOnDropHandle::new(tokio::spawn(tasks::finite("netlink", connection))),
         })
     }
 

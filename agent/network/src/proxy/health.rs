@@ -51,8 +51,10 @@ impl HealthChecks {
                 sender.send_replace(health);
             } else {
                 let (sender, receiver) = watch::channel(health);
-                let server =
-                    AbortOnDropHandle::new(tokio::spawn(serve(host.family, port, receiver)));
+                let server = AbortOnDropHandle::new(tokio::spawn(tasks::finite(
+                    "health-check-port",
+                    serve(host.family, port, receiver),
+                )));
                 self.servers.insert(port, (sender, server));
             }
         }

@@ -25,7 +25,8 @@ pub(super) async fn run(context: Arc<NodeContext>) {
         tasks.retain(|uid, _| uids.contains(uid));
         for uid in uids {
             let followed = follow(context.clone(), uid.clone());
-            let start = || AbortOnDropHandle::new(tokio::spawn(followed));
+            let start =
+                || AbortOnDropHandle::new(tokio::spawn(tasks::finite("volume-refresh", followed)));
             tasks.entry(uid).or_insert_with(start);
         }
         sleep(CHECK_INTERVAL).await;

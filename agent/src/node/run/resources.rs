@@ -57,7 +57,10 @@ pub(super) async fn start(
     tasks: &mut JoinSet<()>,
 ) {
     let limited = limit_all_pods(context).await;
-    tasks.spawn(keep_cgroups(context.clone(), limited));
+    tasks.spawn(tasks::endless(
+        "cgroups",
+        keep_cgroups(context.clone(), limited),
+    ));
     let pressures = context.facts.resources.pressures.subscribe();
     context.admission.add_check(Box::new(move |pod| {
         match pressure::refusal(&pressures.borrow(), pod) {
@@ -79,8 +82,8 @@ pub(super) async fn start(
         reclaimer,
     );
     manager.set_conditions();
-    tasks.spawn(collector.run());
-    tasks.spawn(manager.run());
+    tasks.spawn(tasks::endless("garbage-collection", collector.run()));
+    tasks.spawn(tasks::endless("eviction", manager.run()));
 }
 
 /// A directory on the images' file system. The runtime may not have created its own yet.

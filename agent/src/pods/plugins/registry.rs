@@ -36,7 +36,8 @@ pub async fn watch_sockets(dir: PathBuf, csi: Arc<Csi>, devices: Arc<Devices>) {
         tasks.retain(|socket, _| found.contains(socket));
         for socket in found {
             let kept = keep_registered(socket.0.clone(), csi.clone(), devices.clone());
-            let start = || AbortOnDropHandle::new(tokio::spawn(kept));
+            let start =
+                || AbortOnDropHandle::new(tokio::spawn(tasks::finite("plugin-registration", kept)));
             tasks.entry(socket).or_insert_with(start);
         }
         sleep(SCAN_INTERVAL).await;

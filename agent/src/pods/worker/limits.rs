@@ -40,7 +40,8 @@ impl Worker {
             && self.dirs.limits_marker().exists()
         {
             let watch = eviction::watch(self.context.clone(), self.handle.clone());
-            self.storage_watch = Some(tokio::spawn(watch).abort_handle());
+            self.storage_watch =
+                Some(tokio::spawn(tasks::finite("storage-limits", watch)).abort_handle());
         }
     }
 }

@@ -50,8 +50,10 @@ impl Worker {
                 self.terminating.clone(),
                 self.findings.clone(),
             );
-            self.probers
-                .insert(container.id.clone(), tokio::spawn(task).abort_handle());
+            self.probers.insert(
+                container.id.clone(),
+                tokio::spawn(tasks::finite("probes", task)).abort_handle(),
+            );
         }
     }
 

@@ -16,10 +16,10 @@ impl Worker {
         }
         let (context, pod) = (self.context.clone(), self.desired.pod.clone());
         let (tokens, handle) = (self.tokens.clone(), self.handle.clone());
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(tasks::finite("token-refresh", async move {
             let changed = || handle.refresh();
             context.tokens.keep(&pod, &tokens, &changed).await;
-        });
+        }));
         self.token_refresh = Some(task.abort_handle());
     }
 }

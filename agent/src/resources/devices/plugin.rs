@@ -189,7 +189,10 @@ impl Registration for Registrar {
             Status::invalid_argument(error)
         })?;
         tracing::info!(resource, "registered a device plugin");
-        let watch = AbortOnDropHandle::new(tokio::spawn(connection.watch()));
+        let watch = AbortOnDropHandle::new(tokio::spawn(tasks::finite(
+            "device-watch",
+            connection.watch(),
+        )));
         let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         watches.retain(|_, watch| !watch.is_finished());
         watches.insert(resource, watch);

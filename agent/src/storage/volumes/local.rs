@@ -97,7 +97,10 @@ impl Orders {
         }
         self.0.retain(|_, task| !task.is_finished());
         let id = order.id.clone();
-        let task = tokio::spawn(run(volumes.clone(), order, outbox.clone()));
+        let task = tokio::spawn(tasks::finite(
+            "local-volume",
+            run(volumes.clone(), order, outbox.clone()),
+        ));
         self.0.insert(id, AbortOnDropHandle::new(task));
     }
 }

@@ -124,15 +124,19 @@ pub fn run(args: Args) -> Result<ExitCode> {
     super::log_to_stderr();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
-        .build();
-    runtime
-        .context("failed to start the async runtime")?
-        .block_on(async {
-            match args.simulated {
-                Some(count) => simulated(args, count).await,
-                None => real(args).await,
-            }
-        })
+        .build()
+        .context("failed to start the async runtime")?;
+    let ended = runtime.block_on(tasks::supervise(async {
+        match args.simulated {
+            Some(count) => simulated(args, count).await,
+            None => real(args).await,
+        }
+    }));
+    if ended.is_err() {
+        // Dropping the runtime would wait for a call that hangs, such as one on a lost NFS mount.
+        runtime.shutdown_timeout(Duration::from_secs(1));
+    }
+    ended?
 }
 
 async fn simulated(args: Args, count: u32) -> Result<ExitCode> {

@@ -184,7 +184,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         .enable_all()
         .build()
         .context("failed to start the async runtime")?;
-    let ended = runtime.block_on(async {
+    let ended = runtime.block_on(tasks::supervise(async {
         let mut stop = Box::pin(client::signal::shutdown_signal()?);
         let (init, renewal) = (args.init, renewal::Renewal::of(&args));
         let config = tokio::select! {
@@ -195,7 +195,10 @@ pub fn run(args: Args) -> Result<ExitCode> {
             first_tokens::start(&config)?;
         }
         pod_access::start(&config).await;
-        tokio::spawn(renewal.run(config.clone()));
+        tokio::spawn(tasks::finite(
+            "certificate-renewal",
+            renewal.run(config.clone()),
+        ));
         // Not here, on the thread that waits for it: whatever it follows would wake this one and then one of the runtime's.
         match tokio::spawn(server::run(config, stop)).await? {
             Err(error) if error.is_removal() => {
@@ -204,9 +207,9 @@ pub fn run(args: Args) -> Result<ExitCode> {
             }
             ended => Ok(ended.map(|()| ExitCode::SUCCESS)?),
         }
-    });
+    }));
     runtime.shutdown_timeout(THREADS_END);
-    ended
+    ended?
 }
 
 /// Opens the keyring of a stopped server.

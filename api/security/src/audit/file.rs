@@ -30,7 +30,9 @@ pub(super) fn start(
     append(config, &[], SystemTime::now())
         .map_err(|error| format!("--audit-log-path {}: {error}", config.path.display()))?;
     let (sender, receiver) = queue::new("log", QUEUED_EVENTS, counters);
-    background.push(tokio::spawn(run(config.clone(), receiver)).abort_handle());
+    background.push(
+        tokio::spawn(tasks::finite("audit-log", run(config.clone(), receiver))).abort_handle(),
+    );
     Ok(sender)
 }
 

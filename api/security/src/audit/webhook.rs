@@ -22,7 +22,13 @@ pub(super) fn start(
     let remote = Remote::from_kubeconfig(&config.kubeconfig)
         .map_err(|why| format!("--audit-webhook-config-file {why}"))?;
     let (sender, receiver) = queue::new("webhook", config.buffer_events, counters);
-    background.push(tokio::spawn(run(remote, config.clone(), receiver)).abort_handle());
+    background.push(
+        tokio::spawn(tasks::finite(
+            "audit-webhook",
+            run(remote, config.clone(), receiver),
+        ))
+        .abort_handle(),
+    );
     Ok(sender)
 }
 

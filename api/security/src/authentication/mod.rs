@@ -30,7 +30,10 @@ pub(super) fn start(
     if !own.refuses_bootstrap_tokens {
         let tokens = BootstrapTokens(registry.clone());
         security.tokens.push(Arc::new(tokens));
-        background.push(tokio::spawn(token_upkeep::run(registry.clone())).abort_handle());
+        background.push(tasks::spawn(
+            "bootstrap-tokens",
+            token_upkeep::run(registry.clone()),
+        ));
     }
     if let Some(path) = &own.file {
         let oidc = Oidc::start(path, accounts.issuers.clone(), background)?;

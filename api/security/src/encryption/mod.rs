@@ -55,7 +55,7 @@ pub async fn start(
     let keeper = Arc::new(Keeper::new(registry, config.clone(), wrappers(config)?));
     keeper.load().await;
     peers::listen(&keeper);
-    background.push(tokio::spawn(run(keeper.clone())).abort_handle());
+    background.push(tasks::spawn("secret-encryption", run(keeper.clone())));
     Ok(Box::new(routes::EncryptionRoutes(keeper)))
 }
 

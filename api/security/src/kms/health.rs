@@ -20,7 +20,7 @@ pub struct KmsHealth(watch::Receiver<Option<String>>);
 impl KmsHealth {
     pub fn start(client: KmsClient, background: &mut Vec<AbortHandle>) -> Self {
         let (sender, receiver) = watch::channel(Some("no status yet".to_owned()));
-        background.push(tokio::spawn(poll(client, sender)).abort_handle());
+        background.push(tasks::spawn("kms-health", poll(client, sender)));
         Self(receiver)
     }
 

@@ -32,8 +32,8 @@ pub(super) fn start(
     let accounts = ServiceAccounts::new(registry.clone(), settings, data_dir);
     let accounts = Arc::new(accounts);
     background.extend([
-        tokio::spawn(keep_key_published(accounts.clone())).abort_handle(),
-        tokio::spawn(token_secrets::run(accounts.clone())).abort_handle(),
+        tasks::spawn("token-key", keep_key_published(accounts.clone())),
+        tasks::spawn("token-secrets", token_secrets::run(accounts.clone())),
     ]);
     security.tokens.insert(0, accounts.clone());
     security.service_accounts = Some(accounts);

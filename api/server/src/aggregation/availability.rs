@@ -41,7 +41,10 @@ pub(super) async fn run(api: Api) {
         });
         for service in services.values().filter(|service| needs_check(service)) {
             tasks.entry(service.name.clone()).or_insert_with(|| {
-                let task = tokio::spawn(follow(api.clone(), service.name.clone()));
+                let task = tokio::spawn(tasks::endless(
+                    "apiservice-availability",
+                    follow(api.clone(), service.name.clone()),
+                ));
                 (service.service.clone(), AbortOnDropHandle::new(task))
             });
         }

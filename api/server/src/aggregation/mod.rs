@@ -35,8 +35,8 @@ pub(crate) fn start(
         credentials: credentials.clone(),
     }));
     let publishing = trust::run(registry.clone(), config.clone(), credentials);
-    background.push(tokio::spawn(publishing).abort_handle());
-    background.push(tokio::spawn(availability::run(api.clone())).abort_handle());
+    background.push(tasks::spawn("front-proxy-trust", publishing));
+    background.push(tasks::spawn("apiservices", availability::run(api.clone())));
     Ok(())
 }
 

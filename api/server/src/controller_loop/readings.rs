@@ -51,7 +51,10 @@ impl Collector {
                 world.clone(),
                 kinds.to_vec(),
             );
-            self.pass = Some(AbortOnDropHandle::new(tokio::spawn(pass)));
+            self.pass = Some(AbortOnDropHandle::new(tokio::spawn(tasks::finite(
+                "autoscaler-readings",
+                pass,
+            ))));
         }
     }
 }

@@ -53,11 +53,20 @@ impl NodeLoop {
         let (events, received) = mpsc::channel(EVENT_QUEUE);
         let manifests = config.node.static_pods.clone();
         let manifests = manifests.map(|pods| Manifests::new(pods, &config.node_name));
-        tasks.spawn(follow_manifests(manifests, events.clone()));
-        tasks.spawn(mirror::keep(dialer, self.statics.writes.subscribe()));
+        tasks.spawn(tasks::finite(
+            "static-pods",
+            follow_manifests(manifests, events.clone()),
+        ));
+        tasks.spawn(tasks::finite(
+            "mirror-pods",
+            mirror::keep(dialer, self.statics.writes.subscribe()),
+        ));
         let periods = config.node.shutdown_periods.clone();
         if !periods.is_empty() {
-            tasks.spawn(shutdown::run(periods, Logind::of_this_machine(), events));
+            tasks.spawn(tasks::endless(
+                "node-shutdown",
+                shutdown::run(periods, Logind::of_this_machine(), events),
+            ));
         }
         received
     }
@@ -176,9 +185,10 @@ async fn follow_manifests(manifests: Option<Manifests>, events: mpsc::Sender<Loc
     let mut sent = None;
     loop {
         let scan = tokio::task::spawn_blocking(move || (manifests.scan(), manifests));
-        let Ok((pods, scanned)) = scan.await else {
-            tracing::error!("failed to scan the static pods' manifests; restart the agent");
-            return;
+        let (pods, scanned) = match scan.await {
+            Ok(scanned) => scanned,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            Err(_) => return,
         };
         manifests = scanned;
         if let Some(pods) = pods.filter(|pods| sent.as_ref() != Some(pods)) {

@@ -40,18 +40,15 @@ pub async fn of_node(args: &Args) -> Result<Node> {
         }
         dialer.set_learned_servers(joined.servers.clone());
         let (dialer, data_dir) = (dialer.clone(), args.data_dir.clone());
-        tokio::spawn(rotation::renew(
-            data_dir.clone(),
-            name.clone(),
-            servers.clone(),
-        ));
+        tasks::spawn(
+            "certificate-renewal",
+            rotation::renew(data_dir.clone(), name.clone(), servers.clone()),
+        );
         let changed = move |learned| dialer.set_learned_servers(learned);
-        tokio::spawn(node::follow_servers(
-            data_dir,
-            servers.clone(),
-            joined,
-            changed,
-        ));
+        tasks::spawn(
+            "server-list",
+            node::follow_servers(data_dir, servers.clone(), joined, changed),
+        );
     }
     if servers.is_empty() {
         bail!("--server is required");
@@ -117,11 +114,9 @@ fn dialer(files: &Files, data_dir: Option<PathBuf>) -> Result<Arc<TonicDialer>> 
     let credentials = rotation::read(files)?;
     let dialer = Arc::new(TonicDialer::new(&credentials));
     let files = files.clone();
-    tokio::spawn(rotation::reload(
-        files,
-        data_dir,
-        dialer.clone(),
-        credentials,
-    ));
+    tasks::spawn(
+        "certificate-reload",
+        rotation::reload(files, data_dir, dialer.clone(), credentials),
+    );
     Ok(dialer)
 }

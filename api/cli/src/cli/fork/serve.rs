@@ -65,7 +65,7 @@ pub async fn run(
             bail!("the fork's server stopped unexpectedly");
         }
         failed = run_nodes(directory, forked, &pki, url, format) => failed.map(drop),
-        () = stop => Ok(()),
+        stopped = tasks::supervise(stop) => stopped.map_err(Into::into),
     };
     drop(stop_server);
     serving.await??;

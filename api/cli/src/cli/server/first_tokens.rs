@@ -34,7 +34,7 @@ pub fn start(config: &Config) -> Result<()> {
     }
     let client = Client::new(&kubeconfig, Some(ALIAS))?;
     let url = format!("https://{}", config.advertise);
-    tokio::spawn(async move {
+    tokio::spawn(tasks::finite("first-join-tokens", async move {
         while client.get("/api/v1/namespaces/default").await.is_err() {
             tokio::time::sleep(POLL).await;
         }
@@ -53,7 +53,7 @@ pub fn start(config: &Config) -> Result<()> {
         tracing::info!(
             "to join an agent, copy {data_dir}/agent-token to it and run: reckon agent --server {url} --token-file agent-token"
         );
-    });
+    }));
     Ok(())
 }
 

@@ -27,10 +27,13 @@ pub async fn start(config: &Config) {
     };
     let address = SocketAddr::new(ip, target.port());
     match TcpListener::bind(address).await {
-        Ok(listener) => drop(tokio::spawn(relay(
-            listener,
-            target,
-            address::ranges::list(&config.cluster_cidr),
+        Ok(listener) => drop(tokio::spawn(tasks::endless(
+            "pod-facing-listener",
+            relay(
+                listener,
+                target,
+                address::ranges::list(&config.cluster_cidr),
+            ),
         ))),
         Err(error) => {
             tracing::warn!(%address, %error, "failed to listen for pods; they cannot reach this server");
