@@ -35,8 +35,12 @@ use prometheus_client::collector::Collector;
 use replica::AUDIT_ID;
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
+use tracing::Instrument;
 use types::access::Decision;
 use types::error::StatusError;
+
+/// A client may choose its audit id.
+const MAX_LOGGED_ID_BYTES: usize = 128;
 
 /// The API of one server. Cheap to clone.
 #[derive(Clone)]
@@ -122,10 +126,32 @@ impl Api {
         request: Request<Body>,
         caller: Caller,
     ) -> BoxFuture<'static, Response<Body>> {
-        Box::pin(self.clone().respond(request, caller))
+        let mut audit_id = text(request.headers(), AUDIT_ID);
+        let unauthenticated = actor(None, request.headers(), &caller);
+        let opened = self
+            .state()
+            .replica()
+            .request_called(&audit_id, unauthenticated);
+        if audit_id.is_empty() {
+            audit_id = opened.audit_id.to_string();
+        }
+        // At the level of errors, so that the request's lines have the id at every --log-level.
+        let logged_id = &audit_id[..audit_id.floor_char_boundary(MAX_LOGGED_ID_BYTES)];
+        let span = tracing::error_span!("request", audit_id = logged_id);
+        Box::pin(
+            self.clone()
+                .respond(request, caller, opened, audit_id)
+                .instrument(span),
+        )
     }
 
-    async fn respond(self, request: Request<Body>, caller: Caller) -> Response<Body> {
+    async fn respond(
+        self,
+        request: Request<Body>,
+        caller: Caller,
+        mut opened: replica::Request,
+        audit_id: String,
+    ) -> Response<Body> {
         let state = &self.0.state;
         let started = Instant::now();
         let (mut parts, body) = request.into_parts();
@@ -145,12 +171,7 @@ impl Api {
         let user = identity.user;
         let annotations = Annotations::default();
         let warnings = Warnings::default();
-        let actor = actor(user.as_ref().ok(), &parts.headers, &caller);
-        let mut audit_id = text(&parts.headers, AUDIT_ID);
-        let opened = state.replica().request_called(&audit_id, actor);
-        if audit_id.is_empty() {
-            audit_id = opened.audit_id.to_string();
-        }
+        opened.actor = actor(user.as_ref().ok(), &parts.headers, &caller);
         let catalog = state.catalogs().current();
         let (flow_control, mut flow_headers) = (&self.0.flow_control, HeaderMap::new());
         let observed = Observed {
@@ -265,6 +286,13 @@ impl Api {
             }
         };
         response.headers_mut().extend(flow_headers);
+        tracing::debug!(
+            verb = info.verb,
+            path = parts.uri.path(),
+            code = response.status().as_u16(),
+            ms = started.elapsed().as_millis() as u64,
+            "answered a request"
+        );
         response
     }
 

@@ -5,6 +5,7 @@
 mod address;
 mod cli;
 mod files;
+mod logging;
 mod owner;
 mod pki;
 mod secret_keys;
@@ -27,9 +28,7 @@ fn main() -> ExitCode {
     match cli::parse().and_then(cli::run) {
         Ok(code) => code,
         Err(error) => {
-            client::output::eprint_line(&client::output::escape_lines(&format!(
-                "error: {error:#}"
-            )));
+            logging::print_fatal(&error);
             ExitCode::FAILURE
         }
     }

@@ -43,6 +43,7 @@ mod kubectl_input;
 mod kubectl_verbs;
 mod lagging;
 mod limits;
+mod log_format;
 mod logs;
 mod machine;
 mod members;

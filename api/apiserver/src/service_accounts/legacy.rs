@@ -13,6 +13,7 @@ use serde_json::json;
 use std::sync::PoisonError;
 use std::time::Duration;
 use tokio::time::Instant;
+use tracing::Instrument;
 use types::error::StatusError;
 use types::json::text;
 use types::write::Operation;
@@ -86,13 +87,14 @@ impl ServiceAccounts {
         if text(&labels[LAST_USED_LABEL]) < today.as_str() {
             secret["metadata"]["labels"][LAST_USED_LABEL] = json!(today);
             let (registry, key) = (self.registry.clone(), legacy.secret.clone());
-            tokio::spawn(async move {
+            let task = async move {
                 let what = "record the use of a token";
                 let written = write(&registry, what, &key, Operation::Update(secret), &[]).await;
                 if let Err(error) = written {
                     tracing::debug!(secret = %key, %error, "failed to record the use of a token");
                 }
-            });
+            };
+            tokio::spawn(task.in_current_span());
         }
         Ok(())
     }

@@ -58,6 +58,8 @@ pub struct Args {
     #[arg(long, value_name = "URL,…", value_delimiter = ',', value_parser = crate::address::server_url, required_unless_present = "remove")]
     server: Vec<String>,
     #[command(flatten)]
+    logging: crate::logging::LogArgs,
+    #[command(flatten)]
     token: TokenArgs,
     /// The cluster's CA certificate (PEM); use with --cert and --key instead of a token
     #[arg(long, value_name = "FILE", requires = "cert")]
@@ -121,7 +123,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
     }
     // Transparent huge pages nearly double the resident memory of an agent with 100 pods.
     let _ = nix::sys::prctl::set_thp_disable(true);
-    super::log_to_stderr();
+    args.logging.start();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

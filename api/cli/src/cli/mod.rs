@@ -30,8 +30,6 @@ use client::commands::{
     revocation, shred, status, token, token_key, version, why,
 };
 
-/// What members log unless told otherwise. openraft tells each message that did not get through.
-const DEFAULT_LOG: &str = "info,openraft=error";
 /// Revisions that a cluster passes over where another may have given them out: far more than one writes between two looks of its archive, or
 /// while one of its servers lags.
 const REVISION_GAP: u64 = 1_000_000;
@@ -175,20 +173,6 @@ fn operator() -> String {
     let user = nix::unistd::User::from_uid(nix::unistd::geteuid());
     let user = user.ok().flatten().map(|user| user.name);
     user.unwrap_or_else(|| "unknown".to_owned())
-}
-
-/// What a member says goes to standard error, which `reckon up` keeps as its log. `RECKON_LOG` says how much (`info`, `raft=debug`).
-fn log_to_stderr() {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("RECKON_LOG")
-        .unwrap_or_else(|_| DEFAULT_LOG.into());
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .with_ansi(false)
-        // Of a line that cannot be written, for nobody reads it any more or the disk is full, it would tell by `eprintln!`: that panics,
-        // and ends whatever wanted to log.
-        .log_internal_errors(false)
-        .init();
 }
 
 #[cfg(test)]

@@ -84,6 +84,8 @@ pub struct Args {
     )]
     join: Vec<String>,
     #[command(flatten)]
+    logging: crate::logging::LogArgs,
+    #[command(flatten)]
     token: TokenArgs,
     /// The member name of this server [default: the name it joined with, or the host name up to the first dot]
     #[arg(long)]
@@ -178,7 +180,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
     // A fifth less memory, and a start need not clear what it will not use. Writes, with 1, 64 and 256 clients, are as fast. Where the
     // kernel has no such pages there is nothing to refuse.
     let _ = nix::sys::prctl::set_thp_disable(true);
-    super::log_to_stderr();
+    args.logging.start();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .thread_stack_size(server::STACK_BYTES)
         .enable_all()
@@ -202,7 +204,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         // Not here, on the thread that waits for it: whatever it follows would wake this one and then one of the runtime's.
         match tokio::spawn(server::run(config, stop)).await? {
             Err(error) if error.is_removal() => {
-                eprint_line(&format!("error: {error}"));
+                crate::logging::print_fatal(&error);
                 Ok(ExitCode::from(REMOVED))
             }
             ended => Ok(ended.map(|()| ExitCode::SUCCESS)?),

@@ -49,6 +49,8 @@ pub struct Args {
     #[arg(long)]
     no_restart: bool,
     #[command(flatten)]
+    logging: crate::logging::LogArgs,
+    #[command(flatten)]
     tunables: super::server::TunableArgs,
 }
 
@@ -66,6 +68,7 @@ pub fn run(mut args: Args) -> Result<ExitCode> {
         tls_sans: args.tls_san,
         external_cloud: args.cloud_provider.is_some(),
         root_dir: args.root_dir,
+        logging: args.logging,
         no_restart: args.no_restart,
         has_secrets_key: args.tunables.security.encryption.is_given(),
         tunables: Tunables(args.tunables.flags()),

@@ -64,6 +64,8 @@ pub struct Request {
     pub external_cloud: bool,
     /// For the first agent.
     pub root_dir: Option<PathBuf>,
+    /// For the servers and the agents.
+    pub logging: crate::logging::LogArgs,
     pub no_restart: bool,
     /// The flags name a key file or a KMS.
     pub has_secrets_key: bool,

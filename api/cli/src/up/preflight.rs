@@ -160,6 +160,7 @@ mod tests {
                 tls_sans: Vec::new(),
                 external_cloud: false,
                 root_dir: None,
+                logging: Default::default(),
                 no_restart: false,
                 has_secrets_key: false,
                 tunables: Tunables(Vec::new()),

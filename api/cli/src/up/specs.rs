@@ -59,7 +59,7 @@ pub fn server(
         .map(|number| format!("{}={}", server_name(number), address(number, recorded)))
         .collect();
     let listen = SocketAddr::new(request.listen, port(number, recorded));
-    let mut arguments = Arguments::new("server");
+    let mut arguments = Arguments::new("server", request);
     arguments.flag("--name", &name);
     arguments.flag("--data-dir", directory.folder(&name)?);
     arguments.flag("--listen", listen.to_string());
@@ -108,7 +108,7 @@ pub fn agent(
     // containerd's, and so root's: not the caller's.
     std::fs::create_dir_all(&data)
         .with_context(|| format!("failed to create the directory {}", data.display()))?;
-    let mut arguments = Arguments::new("agent");
+    let mut arguments = Arguments::new("agent", request);
     arguments.flag("--name", name);
     arguments.flag("--data-dir", data);
     arguments.flag("--images", directory.path("images"));
@@ -136,7 +136,7 @@ pub fn agent(
 /// One process for all of them.
 pub fn simulated_nodes(request: &Request, recorded: &ClusterLayout, pki: &Pki) -> Result<Spec> {
     let pair = pki.simulated_nodes()?;
-    let mut arguments = Arguments::new("agent");
+    let mut arguments = Arguments::new("agent", request);
     arguments.flag("--simulated", request.simulated_nodes.to_string());
     arguments.flag("--name", SIMULATED_PREFIX);
     arguments.flag("--server", server_list(recorded));
@@ -155,8 +155,9 @@ pub fn simulated_nodes(request: &Request, recorded: &ClusterLayout, pki: &Pki) -
 struct Arguments(Vec<OsString>);
 
 impl Arguments {
-    fn new(command: &str) -> Self {
-        Self(vec![command.into()])
+    fn new(command: &str, request: &Request) -> Self {
+        let flags = request.logging.flags().map(OsString::from);
+        Self(std::iter::once(command.into()).chain(flags).collect())
     }
 
     fn flag(&mut self, name: &str, value: impl AsRef<Path>) {

@@ -12,6 +12,7 @@ use replica::Replica;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
+use tracing::Instrument;
 use types::error::StatusError;
 
 /// Between two lines of progress, in revisions.
@@ -25,7 +26,7 @@ pub static TURN: Mutex<()> = Mutex::const_new(());
 pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let replica = call.replica().clone();
     let (sender, receiver) = mpsc::channel::<Value>(LINES_MAX);
-    tokio::spawn(async move {
+    let task = async move {
         let turn = tokio::select! {
             turn = TURN.lock() => turn,
             () = sender.closed() => return,
@@ -36,7 +37,8 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
             // Whoever asked may have gone.
             drop(sender.send(last).await);
         }
-    });
+    };
+    tokio::spawn(task.in_current_span());
     let lines = futures::StreamExt::map(ReceiverStream::new(receiver), |line| {
         Ok(Frame::data(Bytes::from(format!("{line}\n"))))
     });

@@ -10,6 +10,7 @@ use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
+use tracing::Instrument;
 use types::error::StatusError;
 
 /// Each replay takes a core, and memory for a copy of the cluster's objects.
@@ -70,11 +71,12 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
     let worker = replica.seams().runtime.worker("replay");
     let worker = worker.map_err(|error| StatusError::internal(&error.to_string()))?;
     let (sender, receiver) = mpsc::channel(Replay::MAX_QUEUED_LINES);
-    tokio::spawn(async move {
+    let task = async move {
         // The response ends only after the permit is free, so that a client's next replay finds it.
         replay.run(worker, sender.clone()).await;
         drop(permit);
-    });
+    };
+    tokio::spawn(task.in_current_span());
     let lines =
         ReceiverStream::new(receiver).map(|line| Ok(Frame::data(Bytes::from(format!("{line}\n")))));
     Ok(Reply::stream(

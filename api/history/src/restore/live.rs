@@ -33,6 +33,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
+use tracing::Instrument;
 use types::error::StatusError;
 use uuid::Uuid;
 
@@ -165,14 +166,15 @@ impl Restore {
     fn stream(mut self) -> Reply {
         let (sender, receiver) = mpsc::channel(MAX_QUEUED_LINES);
         self.lines = Some(sender.clone());
-        tokio::spawn(async move {
+        let task = async move {
             let last = match self.run().await {
                 Ok(end) => end,
                 Err(error) => json!({"error": error.to_value()}),
             };
             // Whoever asked may have gone.
             drop(sender.send(last).await);
-        });
+        };
+        tokio::spawn(task.in_current_span());
         let lines = futures::stream::unfold(receiver, |mut receiver| async {
             let line = match timeout(KEEPALIVE, receiver.recv()).await {
                 Ok(line) => format!("{}\n", line?),

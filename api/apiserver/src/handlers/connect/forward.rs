@@ -10,6 +10,7 @@ use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
+use tracing::Instrument;
 use types::error::StatusError;
 
 /// Headers that concern only one connection (RFC 9110, 7.6.1).
@@ -98,12 +99,13 @@ pub(crate) async fn send_to(
         remove_hop_by_hop(response.headers_mut());
     } else if upgrading {
         let backend = hyper::upgrade::on(&mut response).await.map_err(failed)?;
-        tokio::spawn(async move {
+        let task = async move {
             if let Ok(client) = client.await {
                 splice(TokioIo::new(client), TokioIo::new(backend)).await;
             }
             drop(permit);
-        });
+        };
+        tokio::spawn(task.in_current_span());
     } else {
         return Err(StatusError::service_unavailable(format!(
             "error trying to reach {name}: it switched protocols without being asked to"

@@ -16,6 +16,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
+use tracing::Instrument;
 use types::error::StatusError;
 
 const BINARY: &str = "binary.k8s.io";
@@ -75,13 +76,14 @@ pub(crate) async fn serve(
     let log = super::open(call, &target).await?;
     let log = log.unwrap_or_else(|| Box::pin(futures::stream::empty()));
     let upgrade = hyper::upgrade::on(&mut request);
-    tokio::spawn(async move {
+    let task = async move {
         if let Ok(client) = upgrade.await
             && let Err(error) = send(TokioIo::new(client), log, protocol == Some(BASE64)).await
         {
             tracing::debug!(%error, "failed to send a log over a WebSocket");
         }
-    });
+    };
+    tokio::spawn(task.in_current_span());
     Ok(Reply::relayed(response))
 }
 

@@ -16,12 +16,13 @@ use server::listener::{self, Limits};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use types::json::items;
 
 use super::directory::Directory;
-use crate::cli::DEFAULT_LOG;
 use crate::cli::progress::Progress;
 use crate::files;
+use crate::logging::LogArgs;
 use crate::pki::Pki;
 use client::kubeconfig::{ADMIN_FILE, ALIAS};
 use client::output::{self, Format, shell_quote, yaml};
@@ -176,12 +177,6 @@ fn log_to_file(directory: &Directory) -> Result<()> {
         .append(true)
         .open(&path)
         .with_context(|| format!("failed to open {}", path.display()))?;
-    let filter = tracing_subscriber::EnvFilter::try_from_env("RECKON_LOG");
-    tracing_subscriber::fmt()
-        .with_env_filter(filter.unwrap_or_else(|_| DEFAULT_LOG.into()))
-        .with_writer(Arc::new(file))
-        .with_ansi(false)
-        .log_internal_errors(false)
-        .init();
+    LogArgs::default().start_with(BoxMakeWriter::new(Arc::new(file)));
     Ok(())
 }
