@@ -5,12 +5,12 @@
 
 mod kubeconfig;
 
-use crate::https::{self, ClientIdentity, Sender};
+use crate::https::{self, ClientIdentity};
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Uri, header};
-use http_body_util::Full;
+use outbound::{Client, proxy};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -63,12 +63,50 @@ struct Credentials {
     authorization: Option<(&'static str, Source)>,
 }
 
+impl Credentials {
+    /// None for plain HTTP.
+    fn connector(&self, url: &Uri) -> Result<Option<TlsConnector>, String> {
+        if url.scheme_str() != Some("https") {
+            return Ok(None);
+        }
+        let ca = self.ca.as_ref().map(Source::read).transpose()?;
+        if ca.as_ref().is_some_and(Vec::is_empty) {
+            return Err("the certificate authority is empty".into());
+        }
+        let identity = match &self.certificate_and_key {
+            None => None,
+            Some((certificate, key)) => Some(ClientIdentity {
+                cert_pem: certificate.read()?,
+                key_pem: key.read()?,
+            }),
+        };
+        https::connector(&ca.unwrap_or_default(), identity.as_ref()).map(Some)
+    }
+
+    fn client(self: &Arc<Self>, url: &Uri) -> Client {
+        let (credentials, url) = (self.clone(), url.clone());
+        Client::new(move || credentials.clone().connect(url.clone()))
+    }
+
+    async fn connect(self: Arc<Self>, url: Uri) -> Result<Box<dyn https::Connection>, String> {
+        let connector = self.connector(&url)?;
+        let stream = proxy::dial(&url).await?;
+        let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+        match connector {
+            Some(tls) => {
+                https::secure(&tls, self.server_name.as_deref().unwrap_or(host), stream).await
+            }
+            None => Ok(stream),
+        }
+    }
+}
+
 pub(crate) struct Remote {
     url: Uri,
-    credentials: Credentials,
+    credentials: Arc<Credentials>,
     slots: Semaphore,
-    /// Each with the time when it was opened.
-    idle: Mutex<Vec<(Sender, Instant)>>,
+    /// With the time when it was created.
+    client: Mutex<Option<(Client, Instant)>>,
 }
 
 impl Remote {
@@ -97,14 +135,14 @@ impl Remote {
         });
         let remote = Self {
             url: parsed.ok_or_else(|| format!("{url:?} is not an http or https URL"))?,
-            credentials,
+            credentials: Arc::new(credentials),
             slots: Semaphore::new(MAX_CALLS),
-            idle: Mutex::default(),
+            client: Mutex::default(),
         };
         if remote.authorization()?.is_some() && !remote.is_https() {
             return Err(format!("{url:?} must be an https URL to take credentials"));
         }
-        remote.connector()?;
+        remote.credentials.connector(&remote.url)?;
         Ok(remote)
     }
 
@@ -131,7 +169,13 @@ impl Remote {
         timeout: Duration,
         max_bytes: usize,
     ) -> Result<Bytes, RemoteError> {
-        let answer = tokio::time::timeout(timeout, self.exchange(&method, body, max_bytes)).await;
+        let exchange = async {
+            let _slot = self.slots.acquire().await;
+            self.client()
+                .send(self.request(&method, body)?, max_bytes)
+                .await
+        };
+        let answer = tokio::time::timeout(timeout, exchange).await;
         let (status, why) = match answer {
             Ok(Ok((status, body))) if status.is_success() => return Ok(body),
             Ok(Ok((status, body))) => (
@@ -147,42 +191,17 @@ impl Remote {
         Err(RemoteError { status, message })
     }
 
-    async fn exchange(
-        &self,
-        method: &Method,
-        body: Bytes,
-        max_bytes: usize,
-    ) -> Result<(http::StatusCode, Bytes), String> {
-        let _slot = self.slots.acquire().await;
-        let request = self.request(method, body)?;
-        let mut answered = None;
-        if let Some((mut sender, opened)) = self.take_idle()
-            && sender.ready().await.is_ok()
-            && let Ok(response) = sender.send_request(request.clone()).await
-        {
-            answered = Some((response, sender, opened));
-        }
-        let (response, sender, opened) = match answered {
-            Some(answered) => answered,
-            None => {
-                let mut sender = self.connect().await?;
-                let response = sender.send_request(request).await;
-                let response = response.map_err(|error| error.to_string())?;
-                (response, sender, Instant::now())
-            }
-        };
-        let answer = https::read_answer(response, max_bytes).await?;
-        self.idle().push((sender, opened));
-        Ok(answer)
+    fn client(&self) -> Client {
+        let mut current = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        current.take_if(|(_, created)| created.elapsed() >= MAX_CONNECTION_AGE);
+        let create = || (self.credentials.client(&self.url), Instant::now());
+        current.get_or_insert_with(create).0.clone()
     }
 
-    fn request(&self, method: &Method, body: Bytes) -> Result<Request<Full<Bytes>>, String> {
-        let authority = self.url.authority().map_or("", |own| own.as_str());
-        let query = self.url.query().map(|query| format!("?{query}"));
+    fn request(&self, method: &Method, body: Bytes) -> Result<Request<Bytes>, String> {
         let mut request = Request::builder()
             .method(method)
-            .uri(format!("{}{}", self.url.path(), query.unwrap_or_default()))
-            .header(header::HOST, authority)
+            .uri(&self.url)
             .header(header::USER_AGENT, "reckon")
             .header(header::ACCEPT, "application/json, */*");
         if method == Method::POST {
@@ -191,7 +210,7 @@ impl Remote {
         if let Some(value) = self.authorization()? {
             request = request.header(header::AUTHORIZATION, value);
         }
-        let request = request.body(Full::new(body));
+        let request = request.body(body);
         request.map_err(|error| error.to_string())
     }
 
@@ -206,18 +225,6 @@ impl Remote {
         Ok(Some(value))
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<(Sender, Instant)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn take_idle(&self) -> Option<(Sender, Instant)> {
-        let mut idle = self.idle();
-        idle.retain(|(sender, opened)| {
-            !sender.is_closed() && opened.elapsed() < MAX_CONNECTION_AGE
-        });
-        idle.pop()
-    }
-
     fn is_https(&self) -> bool {
         self.url.scheme_str() == Some("https")
     }
@@ -226,35 +233,5 @@ impl Remote {
         let host = self.url.host().unwrap_or_default().trim_matches(['[', ']']);
         let default_port = if self.is_https() { 443 } else { 80 };
         (host, self.url.port_u16().unwrap_or(default_port))
-    }
-
-    /// None for plain HTTP.
-    fn connector(&self) -> Result<Option<TlsConnector>, String> {
-        if !self.is_https() {
-            return Ok(None);
-        }
-        let ca = self.credentials.ca.as_ref().map(Source::read).transpose()?;
-        if ca.as_ref().is_some_and(Vec::is_empty) {
-            return Err("the certificate authority is empty".into());
-        }
-        let identity = match &self.credentials.certificate_and_key {
-            None => None,
-            Some((certificate, key)) => Some(ClientIdentity {
-                cert_pem: certificate.read()?,
-                key_pem: key.read()?,
-            }),
-        };
-        https::connector(&ca.unwrap_or_default(), identity.as_ref()).map(Some)
-    }
-
-    async fn connect(&self) -> Result<Sender, String> {
-        let (host, port) = self.address();
-        let connector = self.connector()?;
-        let mut stream = https::dial(host, port).await?;
-        if let Some(connector) = connector {
-            let name = self.credentials.server_name.as_deref().unwrap_or(host);
-            stream = https::secure(&connector, name, stream).await?;
-        }
-        https::handshake(stream).await
     }
 }

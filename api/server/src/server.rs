@@ -132,6 +132,7 @@ pub async fn run_on(
     config: Config,
     stop: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
+    outbound::proxy::set_cluster_ranges(&[&config.service_cidr, &config.cluster_cidr]);
     let identity = tls::Identity::read(&config.identity_files())?;
     let mut background = Vec::new();
     let front_proxy = config.security.authentication.front_proxy.as_ref();

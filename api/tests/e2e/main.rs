@@ -33,6 +33,7 @@ mod five_hosts;
 mod fork;
 mod from_backup;
 mod hosts;
+mod https_proxy;
 mod image;
 mod ingress;
 mod install;

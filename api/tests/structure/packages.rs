@@ -28,17 +28,18 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("replica", "eventstore eventstore-disk raft seams"),
     ("admission", "cel encoding eventstore kinds schema types"),
+    ("outbound", ""),
     (
         "apiserver",
-        "admission agent-protocol cel encoding eventstore eventstore-disk kinds replica schema seams types",
+        "admission agent-protocol cel encoding eventstore eventstore-disk kinds outbound replica schema seams types",
     ),
     (
         "history",
-        "admission apiserver encoding eventstore eventstore-disk kinds raft raft-storage reconcilers replica schema seams types",
+        "admission apiserver encoding eventstore eventstore-disk kinds outbound raft raft-storage reconcilers replica schema seams types",
     ),
     (
         "security",
-        "admission agent-protocol apiserver cel encoding eventstore kinds raft-grpc reconcilers replica seams tasks types",
+        "admission agent-protocol apiserver cel encoding eventstore kinds outbound raft-grpc reconcilers replica seams tasks types",
     ),
     (
         "nodes",
@@ -46,7 +47,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "server",
-        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes raft raft-grpc raft-storage reconcilers replica seams security tasks types",
+        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes outbound raft raft-grpc raft-storage reconcilers replica seams security tasks types",
     ),
     (
         "simulations",
@@ -54,7 +55,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("benchmarks", ""),
     ("web", ""),
-    ("client", "eventstore kinds types web"),
+    ("client", "eventstore kinds outbound types web"),
     (
         "reckon",
         "agent apiserver client eventstore eventstore-disk history nodes replica seams security server simulations tasks types web",

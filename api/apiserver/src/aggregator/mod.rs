@@ -13,14 +13,10 @@ use async_trait::async_trait;
 use eventstore::View;
 use kinds::catalog::Catalog;
 use kinds::discovery::extension::{self, Extension};
+pub use outbound::Connection;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use tokio::io::{AsyncRead, AsyncWrite};
-
-pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 #[async_trait]
 pub trait ServiceConnector: Send + Sync {

@@ -3,7 +3,6 @@
 //! It also uses the kubeconfig's other contexts that have the same CA and user as the chosen one, because those lead to the same cluster.
 //! A read fails over when a server is down or has no leader. A write that a server may have accepted is never sent to another.
 
-mod connector;
 mod error;
 mod identity;
 mod lines;

@@ -13,9 +13,9 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
 use kube::Config;
+use outbound::proxy::{self, Connector};
 use serde_json::Value;
 
-use super::connector::{self, Connector};
 use super::error::RequestError;
 use super::identity::Identity;
 
@@ -23,6 +23,7 @@ use super::identity::Identity;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The limit for a buffered response. The largest object is 3 MiB, and a long history is many times that.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
 pub struct Server {
@@ -39,7 +40,13 @@ impl Server {
         if config.cluster_url.scheme_str() != Some("https") {
             bail!("the server URL {url} in the kubeconfig must use https");
         }
-        let tcp = connector::to(&config.cluster_url, config.proxy_url.as_ref())?;
+        let proxy_url = config.proxy_url.as_ref().map(ToString::to_string);
+        let tcp = proxy::connector(
+            &config.cluster_url,
+            proxy_url.as_deref(),
+            Some(CONNECT_TIMEOUT),
+        )
+        .context("proxy-url in the kubeconfig must start with http:// or socks5://")?;
         let builder = HttpsConnectorBuilder::new()
             .with_tls_config(identity.tls.clone())
             .https_only();

@@ -1,8 +1,11 @@
-//! Settings of the Google and Azure object stores, from the environment.
+//! Settings of the object stores, from the environment.
 //!
 //! object_store also accepts its keys without a prefix, so an unrelated `BASE_URL` or `ENDPOINT` would send a backup, and
 //! the credentials, elsewhere. Only the store's own variables are passed on, as object_store does itself for S3.
 
+use object_store::ClientConfigKey;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use outbound::proxy;
 use std::ffi::OsString;
 
 /// The settings for a `gs` or `az` URL, as `object_store::parse_url_opts` takes them.
@@ -23,10 +26,50 @@ pub(super) fn settings(
         .collect()
 }
 
+/// object_store follows the proxy variables by itself, but would also send an S3 server inside the cluster through the proxy.
+pub(super) fn with_proxy_exceptions(
+    s3: AmazonS3Builder,
+    variable: fn(&str) -> Option<String>,
+) -> AmazonS3Builder {
+    let exceptions = proxy::exceptions();
+    let endpoint = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint]
+        .iter()
+        .find_map(|key| s3.get_config_value(key)?.parse().ok());
+    let is_direct = endpoint.is_some_and(|url| proxy::is_excepted(&url, &exceptions));
+    let chosen = s3.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::ProxyUrl));
+    match ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"]
+        .into_iter()
+        .find_map(variable)
+    {
+        Some(url) if is_direct && chosen.is_none() => {
+            s3.with_proxy_url(url).with_proxy_excludes(exceptions)
+        }
+        _ => s3,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::os::unix::ffi::OsStringExt;
+
+    #[test]
+    fn an_s3_server_in_the_cluster_is_not_proxied() {
+        for (endpoint, expected) in [
+            ("http://minio.backup.svc:9000", true),
+            ("https://s3.example.com", false),
+        ] {
+            let s3 = AmazonS3Builder::new().with_endpoint(endpoint);
+            let s3 = with_proxy_exceptions(s3, |_| Some("http://proxy.test".to_owned()));
+            let excluded =
+                s3.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::ProxyExcludes));
+            assert_eq!(
+                excluded.is_some_and(|list| list.contains(".svc")),
+                expected,
+                "{endpoint}"
+            );
+        }
+    }
 
     #[test]
     fn a_store_gets_only_its_own_variables() {

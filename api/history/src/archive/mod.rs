@@ -125,11 +125,14 @@ impl Archive {
                     retry_timeout: RETRY,
                     ..RetryConfig::default()
                 };
-                let store = AmazonS3Builder::from_env()
-                    .with_url(url)
-                    .with_retry(retry)
-                    .build()
-                    .map_err(failed)?;
+                let store = cloud::with_proxy_exceptions(
+                    AmazonS3Builder::from_env(),
+                    outbound::proxy::variable,
+                )
+                .with_url(url)
+                .with_retry(retry)
+                .build()
+                .map_err(failed)?;
                 // This encodes the URL's path a second time. Existing archives lie under such prefixes.
                 (Arc::new(store), Path::from(parsed.path()))
             }

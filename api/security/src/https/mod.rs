@@ -1,18 +1,12 @@
-//! The steps of an outbound HTTPS call, shared by webhooks, aggregated APIs and the services that flags name. Redirects are not followed.
+//! Routes and TLS for outbound calls, shared by webhooks, aggregated APIs and the services that flags name.
 
 mod route;
 mod unverified;
 mod verifier;
 
-pub use apiserver::aggregator::Connection;
+pub use outbound::Connection;
 pub use route::{Route, Via};
 
-use bytes::Bytes;
-use http::{Response, StatusCode};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls_pki_types::pem::PemObject;
@@ -23,8 +17,6 @@ use tokio_rustls::TlsConnector;
 
 /// As much of a refusal's body as an error quotes.
 const MAX_QUOTED_BYTES: usize = 512;
-
-pub type Sender = http1::SendRequest<Full<Bytes>>;
 
 /// A client certificate and its key.
 #[derive(Clone)]
@@ -80,7 +72,8 @@ pub fn certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
     Vec::from_iter(CertificateDer::pem_slice_iter(pem).map_while(Result::ok))
 }
 
-pub(crate) async fn dial(host: &str, port: u16) -> Result<Box<dyn Connection>, String> {
+/// Connects without a proxy.
+async fn dial(host: &str, port: u16) -> Result<Box<dyn Connection>, String> {
     let failed = |error| format!("failed to connect to {host}:{port}: {error}");
     let stream = TcpStream::connect((host, port)).await.map_err(failed)?;
     stream.set_nodelay(true).map_err(failed)?;
@@ -97,29 +90,6 @@ pub async fn secure(
     let stream = connector.connect(name, stream).await;
     let stream = stream.map_err(|error| format!("the TLS handshake failed: {error}"))?;
     Ok(Box::new(stream))
-}
-
-/// Starts HTTP/1.1. The connection closes when the sender and the last response are dropped.
-pub async fn handshake(stream: Box<dyn Connection>) -> Result<Sender, String> {
-    let handshake = http1::handshake(TokioIo::new(stream)).await;
-    let (sender, connection) = handshake.map_err(|error| error.to_string())?;
-    tokio::spawn(connection);
-    Ok(sender)
-}
-
-pub async fn read_answer(
-    response: Response<Incoming>,
-    max_bytes: usize,
-) -> Result<(StatusCode, Bytes), String> {
-    let status = response.status();
-    let body = Limited::new(response.into_body(), max_bytes)
-        .collect()
-        .await;
-    let body = body.map_err(|error| match error.is::<LengthLimitError>() {
-        true => format!("the answer is larger than {max_bytes} bytes"),
-        false => format!("failed to read the answer: {error}"),
-    })?;
-    Ok((status, body.to_bytes()))
 }
 
 /// The start of a refusal's body, for an error message.

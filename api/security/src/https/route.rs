@@ -20,7 +20,10 @@ pub struct Route {
     pub via: Via,
 }
 
+#[derive(Clone, PartialEq)]
 pub enum Via {
+    /// The only way that may lead through `HTTPS_PROXY`.
+    Url(Uri),
     Tcp(String, u16),
     Tunnel(TunnelRequest),
 }
@@ -32,6 +35,7 @@ impl Via {
                 let tunnel = nodes.tunnel(request).await;
                 Ok(Box::new(tunnel.map_err(|error| error.message)?.io))
             }
+            Self::Url(url) => outbound::proxy::dial(&url).await,
             Self::Tcp(host, port) => dial(&host, port).await,
         }
     }
@@ -67,7 +71,7 @@ impl Route {
             .filter(|_| url.scheme_str() == Some("https"))?;
         let host = authority.host().trim_matches(['[', ']']).to_owned();
         Some(Self {
-            via: Via::Tcp(host.clone(), authority.port_u16().unwrap_or(443)),
+            via: Via::Url(format!("https://{authority}").parse().ok()?),
             host,
             authority: authority.to_string(),
             path: url.path().to_owned(),

@@ -1,18 +1,14 @@
 //! Calls webhooks over HTTPS, and keeps the connections for the next calls.
 
-mod pool;
-
 use apiserver::node_streams::NodeStreams;
 use apiserver::registry::WebhookClient;
 use async_trait::async_trait;
 use bytes::Bytes;
-use http::{Request, Response, header};
-use http_body_util::Full;
-use hyper::body::Incoming;
+use http::{Request, header};
 use kinds::kind::{ClientConfig, WebhookAddress};
-use pool::{Peer, Pool};
+use outbound::Client;
 use replica::Replica;
-use security::https::{self, Route, Sender, Via};
+use security::https::{self, Route, Via};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -20,13 +16,35 @@ use tokio::sync::Semaphore;
 
 /// Calls in flight to one webhook. Further ones wait, so that a slow webhook cannot take all of a node's tunnels.
 const MAX_CALLS: usize = 32;
+/// Connections kept for all webhooks together. A connection to a pod holds one of its node's 256 tunnels.
+const MAX_KEPT: usize = 2 * MAX_CALLS;
 
 pub(crate) struct HttpsWebhookClient {
     replica: Replica,
     nodes: Arc<dyn NodeStreams>,
     /// For each webhook that has calls in flight.
     slots: Mutex<BTreeMap<WebhookAddress, Weak<Semaphore>>>,
-    pool: Arc<Pool>,
+    /// The most recently used first.
+    clients: Mutex<Vec<(Peer, Client)>>,
+}
+
+/// A connection is reused only where a new one would reach the same peer and check it in the same way.
+#[derive(Clone, PartialEq)]
+struct Peer {
+    via: Via,
+    /// The name that its certificate is checked for.
+    host: String,
+    ca_bundle: Vec<u8>,
+}
+
+impl Peer {
+    async fn connect(
+        self,
+        nodes: Arc<dyn NodeStreams>,
+    ) -> Result<Box<dyn https::Connection>, String> {
+        let connector = https::connector(&self.ca_bundle, None)?;
+        https::secure(&connector, &self.host, self.via.connect(&*nodes).await?).await
+    }
 }
 
 impl HttpsWebhookClient {
@@ -35,7 +53,7 @@ impl HttpsWebhookClient {
             replica,
             nodes,
             slots: Mutex::default(),
-            pool: Pool::start(),
+            clients: Mutex::default(),
         }
     }
 
@@ -47,6 +65,25 @@ impl HttpsWebhookClient {
             all.insert(address.clone(), Arc::downgrade(&slots));
             slots
         })
+    }
+
+    /// Drops the least recently used clients beyond [`MAX_KEPT`]. Their calls in flight go on.
+    fn client_of(&self, peer: Peer) -> Client {
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let client = match clients.iter().position(|(known, _)| *known == peer) {
+            Some(index) => clients.remove(index).1,
+            None => {
+                let (peer, nodes) = (peer.clone(), self.nodes.clone());
+                Client::new(move || peer.clone().connect(nodes.clone()))
+            }
+        };
+        clients.insert(0, (peer, client.clone()));
+        let mut kept = 0;
+        clients.retain(|(_, client)| {
+            kept += client.open_connections().max(1);
+            kept <= MAX_KEPT
+        });
+        client
     }
 
     /// `query` is empty or starts with `?`.
@@ -64,22 +101,20 @@ impl HttpsWebhookClient {
             path,
             via,
         } = Route::find(&self.replica, &config.address)?;
-        let path = path + query;
+        let url = format!("https://{authority}{path}{query}");
         let peer = Peer {
-            endpoint: endpoint(&via),
+            via,
             host,
             ca_bundle: config.ca_bundle.clone(),
         };
         let posting = async {
-            let request = Request::post(&path)
+            let request = Request::post(&url)
                 .header(header::HOST, &authority)
                 .header(header::CONTENT_TYPE, "application/json")
                 .header(header::ACCEPT, "application/json")
-                .body(Full::new(body));
+                .body(body);
             let request = request.map_err(|error| error.to_string())?;
-            let (sender, response) = self.send(&peer, via, request).await?;
-            let (status, body) = https::read_answer(response, max_answer_bytes).await?;
-            self.pool.put(peer, sender);
+            let (status, body) = self.client_of(peer).send(request, max_answer_bytes).await?;
             match status.is_success() {
                 true => Ok(body),
                 false => Err(format!(
@@ -89,35 +124,7 @@ impl HttpsWebhookClient {
             }
         };
         let answer = posting.await;
-        answer.map_err(|why| format!("Post \"https://{authority}{path}\": {why}"))
-    }
-
-    async fn send(
-        &self,
-        peer: &Peer,
-        via: Via,
-        request: Request<Full<Bytes>>,
-    ) -> Result<(Sender, Response<Incoming>), String> {
-        // The webhook may have closed an idle connection just now, so a failure there is followed by one try on a new one.
-        if let Some(mut sender) = self.pool.take(peer)
-            && sender.ready().await.is_ok()
-            && let Ok(response) = sender.send_request(request.clone()).await
-        {
-            return Ok((sender, response));
-        }
-        let connector = https::connector(&peer.ca_bundle, None)?;
-        let stream = via.connect(&*self.nodes).await?;
-        let mut sender =
-            https::handshake(https::secure(&connector, &peer.host, stream).await?).await?;
-        let response = sender.send_request(request).await;
-        Ok((sender, response.map_err(|error| error.to_string())?))
-    }
-}
-
-fn endpoint(via: &Via) -> String {
-    match via {
-        Via::Tcp(host, port) => format!("{host}:{port}"),
-        Via::Tunnel(request) => format!("{} {:?}", request.uid, request.target),
+        answer.map_err(|why| format!("Post \"{url}\": {why}"))
     }
 }
 
