@@ -1,7 +1,7 @@
 //! Controllers and admission: refused writes, decisions that a webhook delayed, and defaults that only a ReplicaSet has.
 
 use crate::testbed::{Bed, deployment, node, pod};
-use admission::plugins::{self as admission, Chain};
+use admission::plugins::Chain;
 use admission::{Attributes, Effects, Overlay, Plugin};
 use eventstore::Key;
 use kinds::kind::Checked;
