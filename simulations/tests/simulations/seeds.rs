@@ -1,8 +1,6 @@
 //! Seeds hold, each ten virtual minutes with hundreds of writes and several lost leaders. Over a hundred of them every kind of fault
 //! occurs. `RECKON_SEEDS=from..to` runs other seeds in place of the hundred.
 
-#![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
-
 use simulations::{FaultCounts, Options, Report, run};
 use std::io::{Write, stderr};
 use std::sync::Mutex;
