@@ -1,7 +1,7 @@
 //! Simulated nodes: the agent crate's own simulated node and session code, connected to the servers through the fake network.
 
-use crate::cluster::Fronts;
-use crate::fakes::{EPOCH_MS, Fate, SimNet};
+use crate::cluster::Frontends;
+use crate::fakes::{Delivery, EPOCH_MS, SimNet};
 use agent::proto::{AgentMessage, ServerMessage};
 use agent::{
     Connection, DialError, Dialer, SimulatedConfig, Timestamp, WallClock, run_simulated_node,
@@ -16,11 +16,11 @@ use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
 const PREFIX: &str = "node";
-const QUEUE: usize = 256;
-/// A lost segment comes again after about this (RFC 6298: at least 200 ms in practice).
-const RESENT_AFTER: Duration = Duration::from_millis(220);
+const QUEUE_CAPACITY: usize = 256;
+/// The delay before TCP retransmits a lost segment (RFC 6298; at least 200 ms in practice).
+const RETRANSMIT_DELAY: Duration = Duration::from_millis(220);
 
-/// What each node has.
+/// The capacity of each node.
 pub const NODE_CPU: &str = "4";
 pub const NODE_PODS: u32 = 20;
 
@@ -29,13 +29,13 @@ pub fn name(index: u32) -> String {
     format!("{PREFIX}-{index}")
 }
 
-/// Starts a node; dropping the handle's task kills it.
+/// Starts a node. Aborting the returned task kills it.
 pub fn start(
     index: u32,
     seed: u64,
     servers: Vec<String>,
     net: SimNet,
-    fronts: Fronts,
+    frontends: Frontends,
     started: Instant,
 ) -> tokio::task::JoinHandle<()> {
     let config = SimulatedConfig {
@@ -52,7 +52,7 @@ pub fn start(
     let dialer = Arc::new(SimDialer {
         name: name(index),
         net,
-        fronts,
+        frontends,
     });
     let wall_clock: WallClock = Arc::new(move || {
         let ms = EPOCH_MS + started.elapsed().as_millis() as i64;
@@ -64,7 +64,7 @@ pub fn start(
 struct SimDialer {
     name: String,
     net: SimNet,
-    fronts: Fronts,
+    frontends: Frontends,
 }
 
 #[async_trait]
@@ -74,34 +74,34 @@ impl Dialer for SimDialer {
             server: server.to_owned(),
             reason: reason.to_owned(),
         };
-        match self.net.fate(&self.name, server) {
-            Fate::Arrives(after) => sleep(after).await,
-            Fate::Lost | Fate::Cut => {
+        match self.net.delivery(&self.name, server) {
+            Delivery::Arrives(after) => sleep(after).await,
+            Delivery::Lost | Delivery::Partitioned => {
                 sleep(Duration::from_secs(1)).await;
                 return Err(unreachable("no answer"));
             }
         }
-        let Some(hub) = self.fronts.hub(server) else {
+        let Some(hub) = self.frontends.hub(server) else {
             return Err(unreachable("connection refused"));
         };
-        let (up, up_out) = mpsc::channel::<AgentMessage>(QUEUE);
-        let (up_in, inbound) = mpsc::channel::<AgentMessage>(QUEUE);
+        let (up, up_out) = mpsc::channel::<AgentMessage>(QUEUE_CAPACITY);
+        let (up_in, inbound) = mpsc::channel::<AgentMessage>(QUEUE_CAPACITY);
         let (outbound, down_out) = nodes::outbound();
-        let (down_in, down) = mpsc::channel::<ServerMessage>(QUEUE);
+        let (down_in, down) = mpsc::channel::<ServerMessage>(QUEUE_CAPACITY);
         let wire = |from: &str, to: &str| Wire {
             net: self.net.clone(),
             from: from.to_owned(),
             to: to.to_owned(),
             agent: self.name.clone(),
-            broken: self.net.broken(&self.name),
+            connection_epoch: self.net.connection_epoch(&self.name),
         };
-        tokio::spawn(wire(&self.name, server).carry(up_out, up_in));
-        tokio::spawn(wire(server, &self.name).carry(down_out, down_in));
+        tokio::spawn(wire(&self.name, server).forward(up_out, up_in));
+        tokio::spawn(wire(server, &self.name).forward(down_out, down_in));
         let identity = AgentIdentity {
             common_name: format!("system:node:{}", self.name),
             organizations: vec!["system:nodes".to_owned()],
         };
-        self.fronts.spawn(server, async move {
+        self.frontends.spawn(server, async move {
             hub.serve(identity, ReceiverStream::new(inbound), outbound)
                 .await;
         });
@@ -112,26 +112,27 @@ impl Dialer for SimDialer {
     }
 }
 
-/// One direction of a connection: in order, late when a segment is lost, gone when the two are cut apart or a fault breaks it.
+/// One direction of a TCP connection. Messages arrive in order, a lost segment delays them, and a partition or an injected break closes the
+/// connection.
 struct Wire {
     net: SimNet,
     from: String,
     to: String,
     agent: String,
-    /// [`SimNet::broken`] when it was made.
-    broken: u64,
+    /// The value of [`SimNet::connection_epoch`] when the connection was opened.
+    connection_epoch: u64,
 }
 
 impl Wire {
-    async fn carry<T>(self, mut out: mpsc::Receiver<T>, into: mpsc::Sender<T>) {
+    async fn forward<T>(self, mut out: mpsc::Receiver<T>, into: mpsc::Sender<T>) {
         while let Some(message) = out.recv().await {
-            match self.net.fate(&self.from, &self.to) {
-                Fate::Arrives(after) => sleep(after).await,
-                Fate::Lost => sleep(RESENT_AFTER).await,
-                Fate::Cut => return,
+            match self.net.delivery(&self.from, &self.to) {
+                Delivery::Arrives(after) => sleep(after).await,
+                Delivery::Lost => sleep(RETRANSMIT_DELAY).await,
+                Delivery::Partitioned => return,
             }
-            let whole = self.net.broken(&self.agent) == self.broken;
-            if !whole || into.send(message).await.is_err() {
+            let is_open = self.net.connection_epoch(&self.agent) == self.connection_epoch;
+            if !is_open || into.send(message).await.is_err() {
                 return;
             }
         }

@@ -8,27 +8,28 @@ use std::fmt::Write;
 /// Whether a seed determines the run. Seeding tokio's own choices needs `--cfg tokio_unstable`, which `cargo install` does not set.
 pub const REPRODUCIBLE: bool = cfg!(tokio_unstable);
 
-/// What the command line says.
+/// The flags of `reckon simulate`.
 #[derive(Clone, Debug)]
 pub struct SimulateArguments {
     pub seeds: std::ops::RangeInclusive<u64>,
     pub steps: u64,
+    /// The bug to inject.
     pub planted: Option<InjectedBug>,
 }
 
-/// Runs the seeds one after another. `say` gets a line for each as it ends. The error is what broke, and how to see it again.
-pub fn simulate(arguments: &SimulateArguments, mut say: impl FnMut(&str)) -> Result<(), String> {
+/// Runs the seeds in order and calls `print` with one line for each. The error names the violation and the command that reproduces it.
+pub fn simulate(arguments: &SimulateArguments, mut print: impl FnMut(&str)) -> Result<(), String> {
     let mut total = FaultCounts::default();
     let (mut seeds, mut virtual_s, mut writes) = (0, 0, 0);
     for seed in arguments.seeds.clone() {
         let options = Options {
             steps: arguments.steps,
-            planted: arguments.planted,
+            bug: arguments.planted,
             ..Options::new(seed)
         };
         match run(&options) {
             Ok(report) => {
-                say(&line(&report));
+                print(&format_report(&report));
                 total.add(&report.faults);
                 seeds += 1;
                 virtual_s += report.virtual_s;
@@ -40,22 +41,22 @@ pub fn simulate(arguments: &SimulateArguments, mut say: impl FnMut(&str)) -> Res
                 ));
             }
             Err(failure) => {
-                say(&format!(
+                print(&format!(
                     "{failure}; searching for a shorter run that reproduces it"
                 ));
-                return Err(explain(&options, failure));
+                return Err(shrink_failure(&options, failure));
             }
         }
     }
-    say(&format!(
+    print(&format!(
         "{seeds} seeds passed: {:.1} virtual hours, {writes} writes; faults: {}",
         virtual_s as f64 / 3_600.0,
-        listed(&total)
+        format_counts(&total)
     ));
     Ok(())
 }
 
-fn line(report: &Report) -> String {
+fn format_report(report: &Report) -> String {
     format!(
         "seed {}: {} virtual seconds, {} writes ({} rejected, {} unknown), {} leaders, revision {}, digest {}; {}",
         report.seed,
@@ -66,11 +67,11 @@ fn line(report: &Report) -> String {
         report.terms,
         report.revision,
         report.digest,
-        listed(&report.faults)
+        format_counts(&report.faults)
     )
 }
 
-fn listed(faults: &FaultCounts) -> String {
+fn format_counts(faults: &FaultCounts) -> String {
     faults
         .rows()
         .iter()
@@ -82,8 +83,8 @@ fn listed(faults: &FaultCounts) -> String {
         })
 }
 
-/// Looks for a shorter run that shows the failure, by halving: the same seed goes the same way up to its end.
-fn explain(options: &Options, failure: Failure) -> String {
+/// Bisects for a shorter run that still fails. This works because a shorter run of a seed is a prefix of the longer one.
+fn shrink_failure(options: &Options, failure: Failure) -> String {
     let mut shortest = failure;
     let (mut low, mut high) = (0, shortest.step);
     while low + 1 < high {
@@ -99,10 +100,10 @@ fn explain(options: &Options, failure: Failure) -> String {
             Ok(_) => low = steps,
         }
     }
-    let planted = options.planted;
-    let planted = planted.map_or_else(String::new, |planted| format!(" --planted {planted:?}"));
+    let bug = options.bug;
+    let bug = bug.map_or_else(String::new, |bug| format!(" --planted {bug:?}"));
     format!(
-        "{shortest}\nto reproduce: reckon simulate --seed {} --steps {high}{planted}",
+        "{shortest}\nto reproduce: reckon simulate --seed {} --steps {high}{bug}",
         shortest.seed
     )
 }
@@ -111,23 +112,26 @@ fn explain(options: &Options, failure: Failure) -> String {
 mod tests {
     use super::*;
 
-    fn simulated(steps: u64, planted: Option<InjectedBug>) -> (Result<(), String>, Vec<String>) {
+    fn run_two_seeds(
+        steps: u64,
+        planted: Option<InjectedBug>,
+    ) -> (Result<(), String>, Vec<String>) {
         let arguments = SimulateArguments {
             seeds: 1..=2,
             steps,
             planted,
         };
-        let mut said = Vec::new();
-        let result = simulate(&arguments, |line| said.push(line.to_owned()));
-        (result, said)
+        let mut printed = Vec::new();
+        let result = simulate(&arguments, |line| printed.push(line.to_owned()));
+        (result, printed)
     }
 
     #[test]
-    fn says_what_each_seed_was_and_all_together() {
-        let (result, said) = simulated(20, None);
+    fn prints_a_line_per_seed_and_a_summary() {
+        let (result, printed) = run_two_seeds(20, None);
         result.unwrap();
-        let [first, second, all] = &said[..] else {
-            panic!("{said:#?}")
+        let [first, second, all] = &printed[..] else {
+            panic!("{printed:#?}")
         };
         for (line, seed) in [(first, 1), (second, 2)] {
             assert!(line.starts_with(&format!("seed {seed}: ")), "{line}");
@@ -146,15 +150,15 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_that_fails_is_the_last_and_says_how_to_see_it_again() {
-        let (result, said) = simulated(40, Some(InjectedBug::SkippedRevision));
-        let why = result.unwrap_err();
-        let again = "to reproduce: reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
+    fn stops_at_the_first_failing_seed_and_prints_how_to_reproduce_it() {
+        let (result, printed) = run_two_seeds(40, Some(InjectedBug::SkippedRevision));
+        let error = result.unwrap_err();
+        let command = "to reproduce: reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
         assert!(
-            why.starts_with("seed 1, step 1: monotonic revisions and time: "),
-            "{why}"
+            error.starts_with("seed 1, step 1: monotonic revisions and time: "),
+            "{error}"
         );
-        assert!(why.ends_with(again), "{why}");
-        assert_eq!(said.len(), 1, "{said:#?}");
+        assert!(error.ends_with(command), "{error}");
+        assert_eq!(printed.len(), 1, "{printed:#?}");
     }
 }

@@ -2,11 +2,11 @@
 //!
 //! A crash closes the server's disk and network handles for good and drops its tasks. Its disk keeps a random prefix of the unsynced writes.
 
-use crate::fakes::{DiskFaults, SimClock, SimDisks, SimNet, SimPlug, SimRng, SimRuntime};
+use crate::fakes::{DiskFaults, NetHandle, SimClock, SimDisks, SimNet, SimRng, SimRuntime};
 use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
-use crate::invariants::durable::Told;
-use crate::invariants::freed::Lives;
+use crate::invariants::durable::FollowerAck;
+use crate::invariants::leaks::Incarnations;
 use apiserver::Api;
 use apiserver::secrets::KeyFile;
 use http::Method;
@@ -29,27 +29,27 @@ use tokio::time::{Instant, sleep};
 
 /// The key file of every server.
 const SECRETS_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
-/// Small, so that servers that were away for a while are rebuilt from snapshots.
+/// Small, so that a server that was down for a while must catch up from a snapshot.
 const SNAPSHOTS: Snapshots = Snapshots {
     log_bytes: 128 << 10,
     keep_entries: 50,
     keep_bytes: 64 << 10,
 };
 
-/// So few that what is sent again after a failure is looked for on the disk.
+/// Small, so that the outcome of a retried proposal must be looked up on disk.
 const MAX_OUTCOMES: usize = 8;
 
-/// The servers' front doors by name: what agents dial and clients call, as long as the server lives.
+/// The API and the agent hub of each running server, by server name.
 #[derive(Clone, Default)]
-pub struct Fronts {
-    open: Arc<Mutex<BTreeMap<String, Front>>>,
-    /// Who is a member, dead or alive: what a load balancer would be told.
+pub struct Frontends {
+    open: Arc<Mutex<BTreeMap<String, Frontend>>>,
+    /// The names of all members, running or not, like the backend list of a load balancer.
     members: Arc<Mutex<Vec<String>>>,
-    /// A planted bug: a read that must see what was acknowledged may be as old as one that need not.
-    stale: bool,
+    /// Injects [`InjectedBug::StaleRead`].
+    stale_reads: bool,
 }
 
-struct Front {
+struct Frontend {
     hub: Hub,
     api: Api,
     sessions: Vec<JoinHandle<()>>,
@@ -57,21 +57,21 @@ struct Front {
     dead: watch::Sender<bool>,
 }
 
-impl Fronts {
+impl Frontends {
     pub fn hub(&self, server: &str) -> Option<Hub> {
-        self.lock().get(server).map(|front| front.hub.clone())
+        self.lock().get(server).map(|frontend| frontend.hub.clone())
     }
 
-    /// The request that a server makes of a client's.
+    /// The path that the server receives. With [`InjectedBug::StaleRead`], a linearizable GET becomes one that allows stale data.
     pub fn path<'a>(&self, method: &Method, path: &'a str) -> Cow<'a, str> {
-        if self.stale && method == Method::GET && !path.contains('?') {
+        if self.stale_reads && method == Method::GET && !path.contains('?') {
             format!("{path}?resourceVersion=0").into()
         } else {
             path.into()
         }
     }
 
-    /// The names of all members, dead or alive.
+    /// The names of all members, running or not.
     pub fn members(&self) -> Vec<String> {
         let members = self.members.lock();
         members.unwrap_or_else(PoisonError::into_inner).clone()
@@ -82,92 +82,93 @@ impl Fronts {
         *members.unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// The API, and what tells that the server died.
+    /// A running server's API, and a receiver that becomes true when the server crashes.
     pub fn api(&self, server: &str) -> Option<(Api, watch::Receiver<bool>)> {
         self.lock()
             .get(server)
-            .map(|front| (front.api.clone(), front.dead.subscribe()))
+            .map(|frontend| (frontend.api.clone(), frontend.dead.subscribe()))
     }
 
-    /// Runs a session of a server's, until it ends or the server dies.
+    /// Runs an agent session until it ends or the server crashes.
     pub fn spawn(&self, server: &str, session: impl Future<Output = ()> + Send + 'static) {
-        if let Some(front) = self.lock().get_mut(server) {
-            front.sessions.retain(|session| !session.is_finished());
-            front.sessions.push(tokio::spawn(session));
+        if let Some(frontend) = self.lock().get_mut(server) {
+            frontend.sessions.retain(|session| !session.is_finished());
+            frontend.sessions.push(tokio::spawn(session));
         }
     }
 
     fn open(&self, server: &str, parts: &Parts) {
-        let front = Front {
+        let frontend = Frontend {
             hub: parts.hub.clone(),
             api: parts.api.clone(),
             sessions: Vec::new(),
             dead: watch::Sender::new(false),
         };
-        self.lock().insert(server.to_owned(), front);
+        self.lock().insert(server.to_owned(), frontend);
     }
 
-    fn shut(&self, server: &str) {
-        if let Some(front) = self.lock().remove(server) {
-            front.sessions.iter().for_each(JoinHandle::abort);
-            front.dead.send_replace(true);
+    fn close(&self, server: &str) {
+        if let Some(frontend) = self.lock().remove(server) {
+            frontend.sessions.iter().for_each(JoinHandle::abort);
+            frontend.dead.send_replace(true);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Front>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Frontend>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// One server, through all its lives.
+/// One server, across restarts.
 pub struct SimServer {
     pub name: String,
     pub clock: SimClock,
     pub disks: SimDisks,
     pub runtime: SimRuntime,
     rng: SimRng,
-    /// The highest level of the log that its program knows.
+    /// The highest log format version that its binary supports.
     max_supported_version: u32,
-    /// What it was told when it joined; None for a first member.
+    /// The response to its join request; `None` for an initial member.
     joined: Option<Joined>,
-    /// What is done to its apply in a scene of its own; none but there.
+    /// Alters entries before this server applies them. Only scenarios set it.
     #[cfg(test)]
     pub tamper: Option<Tamper>,
-    /// It was removed, and is never started again.
-    gone: bool,
-    /// The present life; None while it is dead.
+    /// A removed server is never restarted.
+    removed: bool,
+    /// The running incarnation; `None` while the server is down.
     pub parts: Option<Parts>,
 }
 
+/// The servers of a run and the network between them. A server's index is stable, because removed servers stay in `servers`.
 pub struct SimCluster {
     seed: u64,
     started: Instant,
     pub servers: Vec<SimServer>,
     pub net: SimNet,
-    pub fronts: Fronts,
-    lives: Lives,
-    /// For how long servers that are started from now on keep history.
+    pub frontends: Frontends,
+    incarnations: Incarnations,
+    /// The history retention of servers started from now on.
     pub retention: HistoryRetention,
-    /// And how long a silence of their leader they bear.
+    /// The election timeout of servers started from now on.
     pub election_timeout_ms: u64,
-    /// Of lives that have ended.
+    /// This count and the next cover only the incarnations that have ended.
     snapshots_installed: u64,
     pruned: u64,
-    /// What a crash took from a server though the leader had been told that it has it.
-    pub forgot: Option<Violation>,
-    planted: Option<InjectedBug>,
-    first_members: Vec<Member>,
+    /// Set when a crash loses a term or an entry that the server had acknowledged to the leader.
+    pub durability_violation: Option<Violation>,
+    bug: Option<InjectedBug>,
+    initial_members: Vec<Member>,
     node_grace_s: u64,
 }
 
 impl SimCluster {
-    /// Servers that are not started yet.
+    /// Creates `count` servers without starting them.
     pub fn new(
         seed: u64,
         count: usize,
-        planted: Option<InjectedBug>,
+        bug: Option<InjectedBug>,
         node_grace_s: u64,
-        lives: Lives,
+        incarnations: Incarnations,
     ) -> Self {
         let started = Instant::now();
         let names: Vec<_> = (1..=count)
@@ -185,38 +186,40 @@ impl SimCluster {
             started,
             servers: Vec::new(),
             net: SimNet::new(SimRng::new(seed, 2)),
-            fronts: Fronts {
-                stale: planted == Some(InjectedBug::StaleRead),
-                ..Fronts::default()
+            frontends: Frontends {
+                stale_reads: bug == Some(InjectedBug::StaleRead),
+                ..Frontends::default()
             },
-            lives,
+            incarnations,
             retention: HistoryRetention::default(),
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             snapshots_installed: 0,
             pruned: 0,
-            forgot: None,
-            planted,
-            first_members: members,
+            durability_violation: None,
+            bug,
+            initial_members: members,
             node_grace_s,
         };
         for name in names {
-            cluster.place(name, None);
+            cluster.add_server(name, None);
         }
-        if planted == Some(InjectedBug::EarlyLevel) {
-            cluster.net.answer_level(eventstore::MAX_SUPPORTED_VERSION);
+        if bug == Some(InjectedBug::EarlyLevel) {
+            cluster
+                .net
+                .fake_supported_version(eventstore::MAX_SUPPORTED_VERSION);
         }
         cluster
     }
 
-    /// A server on an empty disk, not started yet.
-    fn place(&mut self, name: String, joined: Option<Joined>) -> usize {
+    /// Adds a stopped server with an empty disk, and returns its index.
+    fn add_server(&mut self, name: String, joined: Option<Joined>) -> usize {
         let index = self.servers.len();
         let disks = SimDisks::new(SimRng::new(self.seed, 100 + index as u64));
         let server = SimServer {
             name,
             clock: SimClock::new(self.started),
-            runtime: match self.planted {
-                Some(InjectedBug::ToldEarly) => SimRuntime::telling_early(disks.clone()),
+            runtime: match self.bug {
+                Some(InjectedBug::ToldEarly) => SimRuntime::with_early_ack(disks.clone()),
                 Some(_) | None => SimRuntime::default(),
             },
             disks,
@@ -225,71 +228,71 @@ impl SimCluster {
             joined,
             #[cfg(test)]
             tamper: None,
-            gone: false,
+            removed: false,
             parts: None,
         };
-        server.disks.set_faults(self.planted_disk());
+        server.disks.set_faults(self.bug_disk_faults());
         self.servers.push(server);
-        self.tell();
+        self.publish_members();
         index
     }
 
-    /// The servers that there are begin with the release before this one.
-    pub fn begin_old(&mut self) {
+    /// Makes all existing servers run the previous release from their next start.
+    pub fn use_previous_release(&mut self) {
         for server in &mut self.servers {
             server.max_supported_version = eventstore::MAX_SUPPORTED_VERSION - 1;
         }
     }
 
-    /// The members whose program is of the release before.
-    pub fn old(&self) -> Vec<usize> {
+    /// The indexes of the members that run the previous release.
+    pub fn outdated_members(&self) -> Vec<usize> {
         let old = self.members();
         let old = old
             .filter(|(_, server)| server.max_supported_version < eventstore::MAX_SUPPORTED_VERSION);
         old.map(|(index, _)| index).collect()
     }
 
-    /// The highest level that a member's program knows; None: there is no such member.
-    pub fn knows(&self, name: &str) -> Option<u32> {
+    /// The highest log format version that a member supports; `None` if there is no such member.
+    pub fn supported_version(&self, name: &str) -> Option<u32> {
         let mut members = self.members();
         let member = members.find(|(_, server)| server.name == name);
         member.map(|(_, server)| server.max_supported_version)
     }
 
-    /// The next life of a server has this release.
+    /// Makes a server run the current release from its next start.
     pub fn upgrade(&mut self, index: usize) {
         self.servers[index].max_supported_version = eventstore::MAX_SUPPORTED_VERSION;
     }
 
-    /// A new server that was let in, not started yet. It may have the name of one that is gone.
-    pub fn engage(&mut self, name: String, joined: Joined) -> usize {
-        self.place(name, Some(joined))
+    /// Adds a server whose join request was accepted, without starting it. It may reuse the name of a removed server.
+    pub fn add_joined(&mut self, name: String, joined: Joined) -> usize {
+        self.add_server(name, Some(joined))
     }
 
-    /// A server that was removed ends for good.
-    pub fn dismiss(&mut self, index: usize) {
+    /// Permanently stops a server that was removed from the cluster.
+    pub fn decommission(&mut self, index: usize) {
         self.crash(index);
-        self.servers[index].gone = true;
-        self.tell();
+        self.servers[index].removed = true;
+        self.publish_members();
     }
 
-    fn tell(&self) {
+    fn publish_members(&self) {
         let members = self.members();
         let names = members.map(|(_, server)| server.name.clone());
-        self.fronts.set_members(names.collect());
+        self.frontends.set_members(names.collect());
     }
 
-    /// The servers that have not been removed, dead or alive.
+    /// The servers that have not been removed, running or not.
     pub fn members(&self) -> impl Iterator<Item = (usize, &SimServer)> {
         let servers = self.servers.iter().enumerate();
-        servers.filter(|(_, server)| !server.gone)
+        servers.filter(|(_, server)| !server.removed)
     }
 
-    /// What a planted bug does to every disk.
-    pub fn planted_disk(&self) -> DiskFaults {
+    /// The disk faults that the injected bug causes on every server.
+    pub fn bug_disk_faults(&self) -> DiskFaults {
         DiskFaults {
-            skips_sync: self.planted == Some(InjectedBug::SkippedSync),
-            skips_events: self.planted == Some(InjectedBug::SkippedRevision),
+            skips_sync: self.bug == Some(InjectedBug::SkippedSync),
+            skips_events: self.bug == Some(InjectedBug::SkippedRevision),
             ..DiskFaults::default()
         }
     }
@@ -308,30 +311,28 @@ impl SimCluster {
             .filter_map(|(index, server)| Some((index, server, server.parts.as_ref()?)))
     }
 
-    /// The server that leads in the highest term, as far as the living know.
+    /// The running server that considers itself leader in the highest term.
     pub fn leader(&self) -> Option<usize> {
-        let leads = self.alive().filter_map(|(index, _, parts)| {
+        let leaders = self.alive().filter_map(|(index, _, parts)| {
             let status = parts.replica.status();
             (status.leader.as_deref() == Some(parts.replica.name())).then_some((status.term, index))
         });
-        leads.max().map(|(_, index)| index)
+        leaders.max().map(|(_, index)| index)
     }
 
     pub async fn start(&mut self, index: usize) -> Result<(), RunError> {
         let server = &self.servers[index];
-        let plug: Arc<SimPlug> = self.net.plug(&server.name);
-        self.lives.begin(&server.name, &plug);
+        let network: Arc<NetHandle> = self.net.attach(&server.name);
+        self.incarnations.begin(&server.name, &network);
         let seams = Seams {
             directory: server.disks.directory(),
-            network: plug,
+            network,
             clock: Arc::new(server.clock.clone()),
             runtime: Arc::new(server.runtime.clone()),
             entropy: Arc::new(server.rng.clone()),
             task_group: TaskGroup::new(),
         };
-        let tamper: Option<Tamper> = self
-            .planted
-            .and_then(|planted| planted.tamper(server.clock.clone()));
+        let tamper: Option<Tamper> = self.bug.and_then(|bug| bug.tamper(server.clock.clone()));
         #[cfg(test)]
         let tamper = tamper.or_else(|| server.tamper.clone());
         let parts = Parts::start(
@@ -341,30 +342,31 @@ impl SimCluster {
             tamper,
         )
         .await?;
-        self.fronts.open(&server.name, &parts);
+        self.frontends.open(&server.name, &parts);
         self.servers[index].parts = Some(parts);
         Ok(())
     }
 
-    /// A start may fail on a failing disk: it is tried again, as a supervisor does.
-    pub async fn start_at_last(&mut self, index: usize) {
-        let mut why = String::new();
+    /// Starts a server and retries like a process supervisor, because disk faults can fail a start. Panics if every attempt fails.
+    pub async fn start_with_retries(&mut self, index: usize) {
+        let mut last_error = String::new();
         for _ in 0..20 {
             match self.start(index).await {
                 Ok(()) => return,
                 Err(error) => {
                     tracing::debug!(%error, "failed to start a server");
-                    why = error.to_string();
+                    last_error = error.to_string();
                     self.servers[index].disks.crash();
                     sleep(Duration::from_millis(500)).await;
                 }
             }
         }
-        panic!("failed to restart server {index}: {why}");
+        panic!("failed to restart server {index}: {last_error}");
     }
 
+    /// Kills a server as a power failure would, and checks that its disk kept everything that it had acknowledged.
     pub fn crash(&mut self, index: usize) {
-        let told = self.told(index);
+        let last_ack = self.last_ack(index);
         let server = &mut self.servers[index];
         let Some(parts) = server.parts.take() else {
             return;
@@ -372,31 +374,31 @@ impl SimCluster {
         let flushed = parts.replica.store().flushed().index;
         self.snapshots_installed += parts.replica.snapshots_installed();
         self.pruned += parts.replica.pruned_events();
-        self.net.unplug(&server.name);
+        self.net.detach(&server.name);
         server.disks.crash();
-        self.fronts.shut(&server.name);
-        self.lives.end(&server.name);
+        self.frontends.close(&server.name);
+        self.incarnations.end(&server.name);
         parts.abort();
-        if let Some(told) = told {
-            server.disks.hush(true);
-            let kept = told.check(&server.name, flushed, server.disks.directory());
-            server.disks.hush(false);
-            self.forgot = self.forgot.take().or(kept.err());
+        if let Some(last_ack) = last_ack {
+            server.disks.suppress_read_faults(true);
+            let durable = last_ack.check(&server.name, flushed, server.disks.directory());
+            server.disks.suppress_read_faults(false);
+            self.durability_violation = self.durability_violation.take().or(durable.err());
         }
     }
 
-    /// What whoever leads was told by a server that follows.
-    fn told(&self, index: usize) -> Option<Told> {
+    /// The last acknowledgement that the current leader received from this follower.
+    fn last_ack(&self, index: usize) -> Option<FollowerAck> {
         let follower = self.servers[index].parts.as_ref()?.replica.node();
         let leader = self.leader().filter(|leader| *leader != index)?;
         let leader = self.servers[leader].parts.as_ref()?.replica.node();
-        Told::to(leader, follower.id())
+        FollowerAck::received_by(leader, follower.id())
     }
 
-    /// What is read now is read by a check.
-    pub fn hush(&self, hushed: bool) {
+    /// Suppresses read faults on all disks while the invariant checks read them.
+    pub fn suppress_read_faults(&self, suppressed: bool) {
         let disks = self.servers.iter().map(|server| &server.disks);
-        disks.for_each(|disks| disks.hush(hushed));
+        disks.for_each(|disks| disks.suppress_read_faults(suppressed));
     }
 
     /// How often a server was rebuilt from a snapshot.
@@ -406,7 +408,7 @@ impl SimCluster {
         self.snapshots_installed + alive.sum::<u64>()
     }
 
-    /// How many events servers have pruned what they replaced of.
+    /// The number of events whose superseded object versions were pruned, summed over all servers.
     pub fn pruned(&self) -> u64 {
         let alive = self.alive();
         self.pruned
@@ -426,7 +428,7 @@ impl SimCluster {
             advertise: format!("{name}:6443"),
             initial_cluster: match joined {
                 Some(_) => Vec::new(),
-                None => self.first_members.clone(),
+                None => self.initial_members.clone(),
             },
             joined: joined.clone(),
             ca_key: None,
@@ -461,11 +463,13 @@ mod tests {
     use bytes::Bytes;
     use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 
-    /// Kept by the node, and holds it: what `server::peers` did once.
-    struct Ring(#[expect(dead_code, reason = "it is there to be held")] replica::Replica);
+    /// A reference cycle: the Raft node owns this handler, which owns the replica.
+    struct Cycle(
+        #[expect(dead_code, reason = "the field only keeps the replica alive")] replica::Replica,
+    );
 
     #[async_trait]
-    impl Handler for Ring {
+    impl Handler for Cycle {
         async fn call(&self, _: &PeerIdentity, _: &str, _: Bytes) -> Result<Bytes, Refusal> {
             Ok(Bytes::new())
         }
@@ -475,37 +479,45 @@ mod tests {
         }
     }
 
-    /// Starts a server, which crashes or not, and says what is held (a minute after the crash, after the run).
-    fn held(crashes: bool, ring: bool) -> (bool, bool) {
-        let lives = Lives::default();
+    /// Starts a server and optionally crashes it. Returns whether a leak is reported (a minute later, after the run).
+    fn reports_leak(crashes: bool, has_cycle: bool) -> (bool, bool) {
+        let incarnations = Incarnations::default();
         let runtime = runtime(1);
-        let as_it_goes = runtime.block_on(async {
-            let mut cluster = SimCluster::new(1, 1, None, 8, lives.clone());
+        let during_run = runtime.block_on(async {
+            let mut cluster = SimCluster::new(1, 1, None, 8, incarnations.clone());
             cluster.start(0).await.unwrap();
             sleep(Duration::from_secs(5)).await;
             let replica = cluster.servers[0].parts.as_ref().unwrap().replica.clone();
             assert!(replica.status().leader.is_some());
-            if ring {
+            if has_cycle {
                 replica
                     .node()
-                    .handle("ring", Arc::new(Ring(replica.clone())));
+                    .handle("ring", Arc::new(Cycle(replica.clone())));
             }
             drop(replica);
             if crashes {
                 cluster.crash(0);
             }
             sleep(Duration::from_secs(61)).await;
-            lives.let_go().is_err()
+            incarnations.check_crashed_freed().is_err()
         });
         runtime.shutdown_background();
-        (as_it_goes, lives.all_let_go().is_err())
+        (during_run, incarnations.check_all_freed().is_err())
     }
 
     #[test]
-    fn a_server_that_has_ended_is_let_go() {
+    fn stopped_server_is_freed() {
         for crashes in [false, true] {
-            assert_eq!(held(crashes, false), (false, false), "crashes: {crashes}");
-            assert_eq!(held(crashes, true), (crashes, true), "crashes: {crashes}");
+            assert_eq!(
+                reports_leak(crashes, false),
+                (false, false),
+                "crashes: {crashes}"
+            );
+            assert_eq!(
+                reports_leak(crashes, true),
+                (crashes, true),
+                "crashes: {crashes}"
+            );
         }
     }
 }

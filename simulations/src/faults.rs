@@ -1,77 +1,79 @@
 //! Injects faults drawn from the seed, and counts them.
 
 pub mod counts;
-mod spells;
+mod slowdowns;
 
 use crate::cluster::SimCluster;
-use crate::fakes::{DiskFaults, EMPTY, SimRng, Weather};
+use crate::fakes::{DEFAULT_SPACE, DiskFaults, NetFaults, SimRng};
 use counts::FaultCounts;
 use seams::Room;
-use spells::Spells;
+use slowdowns::Slowdowns;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// A leader is lost in each such span at least. Counted from the start, so that a shorter run of the same seed is the beginning of the
-/// longer one.
-const LEADER_LOST_EVERY: Duration = Duration::from_secs(150);
-/// Between two faults.
-const QUIET_MS: (u64, u64) = (4_000, 25_000);
-/// Steps in which an agent's connection breaks, in a million.
-const BREAKS: u64 = 50_000;
-/// Steps in which a server's disk becomes slow, or quick again, in a million; and how long each write takes on a slow one.
-const SLOWS: u64 = 40_000;
-const A_WRITE_TAKES_MS: (u64, u64) = (1, 20);
-/// Crashes before which a quick disk becomes slow, in a million.
-const SLOWS_AND_DIES: u64 = 500_000;
-/// So long it is waited for a write that a crash can strike.
-const STRIKES_WITHIN: Duration = Duration::from_millis(500);
-const LOOK_EVERY: Duration = Duration::from_millis(1);
-/// Crashes of just any server in whose place it is told to stop, in a million; and how long it is given, as by `server::server::run`.
-const STOPS: u64 = 300_000;
+/// The leader is lost at least once per interval. Intervals count from the start, so that a shorter run of a seed is a prefix of a longer
+/// one.
+const LEADER_LOSS_INTERVAL: Duration = Duration::from_secs(150);
+/// The range of the pause between two faults.
+const PAUSE_MS: (u64, u64) = (4_000, 25_000);
+/// The chance per step that an agent's connection breaks, in parts per million.
+const CONNECTION_BREAK_PPM: u64 = 50_000;
+/// The chance per step that a server's disk becomes slow, or fast again.
+const SLOW_DISK_PPM: u64 = 40_000;
+/// The range of a slow disk's write latency.
+const WRITE_LATENCY_MS: (u64, u64) = (1, 20);
+/// The chance that a fast disk becomes slow just before a crash.
+const SLOW_BEFORE_CRASH_PPM: u64 = 500_000;
+/// How long a crash waits for a log write to interrupt.
+const LOG_WRITE_WAIT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The chance that a randomly chosen server shuts down cleanly instead of crashing.
+const CLEAN_STOP_PPM: u64 = 300_000;
+/// The time allowed for a clean shutdown, as in `server::server::run`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Restarts of a server of the release before that bring it the next, in a million.
-const UPGRADES: u64 = 400_000;
-/// A hundredth is left: less than the reserve.
-const FILLED: Room = Room {
-    total: EMPTY.total,
-    free: EMPTY.total / 100,
+/// The chance that a server of the previous release is upgraded when it restarts.
+const UPGRADE_PPM: u64 = 400_000;
+/// One percent is free, which is below the disk reserve.
+const NEARLY_FULL: Room = Room {
+    total: DEFAULT_SPACE.total,
+    free: DEFAULT_SPACE.total / 100,
 };
 
 /// Draws faults and carries them out, one step of a run at a time.
 pub struct Faults {
     rng: SimRng,
-    /// For slow disks and clean stops: with a stream of their own they leave the others as each seed has drawn them before.
-    later: SimRng,
-    spells: Spells,
+    /// Draws slow disks and clean shutdowns. A separate stream keeps these draws from changing a seed's other faults.
+    secondary_rng: SimRng,
+    slowdowns: Slowdowns,
     /// How many agents there are.
     nodes: u32,
     pub counts: FaultCounts,
     started: Instant,
     next: Instant,
     heal_at: Option<Instant>,
-    /// Others make room again on this server's disk, which they may have filled to the last byte.
-    room_at: Option<(usize, Instant)>,
+    /// The server whose disk is nearly or completely full, and when its space is freed.
+    free_space_at: Option<(usize, Instant)>,
     restart_at: Vec<(usize, Instant)>,
 }
 
 impl Faults {
-    pub fn new([rng, later, spells]: [SimRng; 3], nodes: u32) -> Self {
+    pub fn new([rng, secondary_rng, slowdowns]: [SimRng; 3], nodes: u32) -> Self {
         let started = Instant::now();
         Self {
             rng,
-            later,
-            spells: Spells::new(spells),
+            secondary_rng,
+            slowdowns: Slowdowns::new(slowdowns),
             nodes,
             counts: FaultCounts::default(),
             started,
             next: started + Duration::from_secs(15),
             heal_at: None,
-            room_at: None,
+            free_space_at: None,
             restart_at: Vec::new(),
         }
     }
 
-    /// What is due now.
+    /// Ends the faults that have expired, and injects those that are due.
     pub async fn step(&mut self, cluster: &mut SimCluster) {
         let now = Instant::now();
         if self.heal_at.is_some_and(|at| at <= now) {
@@ -79,65 +81,65 @@ impl Faults {
             cluster.net.heal();
             self.heal_at = None;
         }
-        if let Some((index, _)) = self.room_at.take_if(|(_, at)| *at <= now) {
-            make_room(cluster, index);
+        if let Some((index, _)) = self.free_space_at.take_if(|(_, at)| *at <= now) {
+            free_space(cluster, index);
         }
         for index in self.due_restarts(now) {
             self.restart(cluster, index).await;
         }
-        self.bury(cluster);
-        if self.rng.happens(BREAKS) {
+        self.reap_failed(cluster);
+        if self.rng.happens(CONNECTION_BREAK_PPM) {
             self.break_connection(cluster);
         }
-        if self.later.happens(SLOWS) {
-            self.slow(cluster);
+        if self.secondary_rng.happens(SLOW_DISK_PPM) {
+            self.toggle_slow_disk(cluster);
         }
-        self.spells.step(cluster, &mut self.counts);
+        self.slowdowns.step(cluster, &mut self.counts);
         if now < self.next {
             return;
         }
-        self.next = now + Duration::from_millis(self.rng.between(QUIET_MS.0, QUIET_MS.1));
-        let owed = (now - self.started).as_secs() / LEADER_LOST_EVERY.as_secs();
-        if self.counts.leader_losses < owed || self.rng.happens(300_000) {
+        self.next = now + Duration::from_millis(self.rng.between(PAUSE_MS.0, PAUSE_MS.1));
+        let required_losses = (now - self.started).as_secs() / LEADER_LOSS_INTERVAL.as_secs();
+        if self.counts.leader_losses < required_losses || self.rng.happens(300_000) {
             self.lose_leader(cluster).await;
             return;
         }
         match self.rng.below(5) {
             0 => {
-                let index = self.any(cluster);
-                if self.later.happens(STOPS) {
+                let index = self.random_member(cluster);
+                if self.secondary_rng.happens(CLEAN_STOP_PPM) {
                     self.stop(cluster, index).await;
                 } else {
                     self.kill(cluster, index).await;
                 }
             }
-            1 => self.partition(cluster, self.any(cluster)),
-            2 => self.weather(cluster),
-            3 => self.clock(cluster),
-            _ if self.rng.happens(500_000) => self.fill(cluster),
-            _ => self.disk(cluster),
+            1 => self.partition(cluster, self.random_member(cluster)),
+            2 => self.inject_network_faults(cluster),
+            3 => self.jump_clock(cluster),
+            _ if self.rng.happens(500_000) => self.fill_disk(cluster),
+            _ => self.inject_disk_faults(cluster),
         }
     }
 
-    /// Everything is whole again: no cuts, fair weather, clocks right, all servers up.
+    /// Ends all network, clock and disk faults, upgrades the remaining servers and restarts those that are down.
     pub async fn heal(&mut self, cluster: &mut SimCluster) {
         cluster.net.heal();
-        cluster.net.set_weather(Weather::default());
+        cluster.net.set_faults(NetFaults::default());
         self.heal_at = None;
         for index in 0..cluster.servers.len() {
-            cluster.servers[index].clock.set_off(0);
-            let faults = cluster.planted_disk();
+            cluster.servers[index].clock.set_offset(0);
+            let faults = cluster.bug_disk_faults();
             cluster.servers[index].disks.set_faults(faults);
-            cluster.servers[index].disks.set_room(EMPTY);
+            cluster.servers[index].disks.set_space(DEFAULT_SPACE);
         }
-        self.spells.end(cluster);
-        self.room_at = None;
-        for index in cluster.old() {
+        self.slowdowns.end(cluster);
+        self.free_space_at = None;
+        for index in cluster.outdated_members() {
             self.crash(cluster, index);
             cluster.upgrade(index);
             self.counts.upgrades += 1;
         }
-        self.bury(cluster);
+        self.reap_failed(cluster);
         self.restart_at.clear();
         let dead = cluster.members();
         let dead = dead.filter(|(_, server)| server.parts.is_none());
@@ -147,13 +149,13 @@ impl Faults {
         }
     }
 
-    /// One of the servers that have not been removed.
-    fn any(&self, cluster: &SimCluster) -> usize {
+    /// The index of a random server that has not been removed.
+    fn random_member(&self, cluster: &SimCluster) -> usize {
         let members: Vec<_> = cluster.members().map(|(index, _)| index).collect();
         members[self.rng.below(members.len() as u64) as usize]
     }
 
-    /// Takes the network's and the disks' counts in.
+    /// All fault counts, including those that the network and the disks keep.
     pub fn totals(&self, cluster: &SimCluster) -> FaultCounts {
         let net = cluster.net.counts();
         let disks: Vec<_> = cluster
@@ -164,14 +166,14 @@ impl Faults {
         FaultCounts {
             messages_lost: net.lost,
             messages_delayed: net.delayed,
-            messages_repeated: net.repeated,
+            messages_duplicated: net.duplicated,
             messages_cut: net.cut,
             syncs_failed: disks.iter().map(|disk| disk.failed_syncs).sum(),
             writes_failed: disks.iter().map(|disk| disk.failed_writes).sum(),
             reads_corrupt: disks.iter().map(|disk| disk.corrupt_reads).sum(),
             files_failed: disks.iter().map(|disk| disk.failed_files).sum(),
-            pieces_wrong: disks.iter().map(|disk| disk.wrong_pieces).sum(),
-            writes_without_room: disks.iter().map(|disk| disk.full_writes).sum(),
+            chunks_corrupt: disks.iter().map(|disk| disk.corrupt_chunks).sum(),
+            writes_to_full_disk: disks.iter().map(|disk| disk.full_writes).sum(),
             batches_lost: disks.iter().map(|disk| disk.lost_batches).sum(),
             snapshots_installed: cluster.snapshots_installed(),
             pruned: cluster.pruned(),
@@ -190,7 +192,7 @@ impl Faults {
         }
     }
 
-    /// It ends as a process does that is told to: it hands leadership over and flushes, as far as it comes.
+    /// Shuts a server down as SIGTERM does: it transfers leadership and flushes, as far as the timeout allows.
     async fn stop(&mut self, cluster: &mut SimCluster, index: usize) {
         if let Some(parts) = &cluster.servers[index].parts {
             let stopped = timeout(STOP_TIMEOUT, parts.replica.stop()).await;
@@ -200,27 +202,27 @@ impl Faults {
         self.crash(cluster, index);
     }
 
-    /// It dies. Where its disk is slow, or becomes so just then, it does that within a write of its log, if one comes soon: steps are whole
-    /// seconds, and hardly a write would be under way by itself.
+    /// Crashes a server. If its disk is slow, or is made slow here, the crash waits briefly for a log write to interrupt. Steps are whole
+    /// seconds, so a crash would rarely hit a write by chance.
     async fn kill(&mut self, cluster: &mut SimCluster, index: usize) {
         let runtime = cluster.servers[index].runtime.clone();
-        let before = runtime.disk_takes();
-        let mut takes = before;
-        if takes.is_zero() && self.later.happens(SLOWS_AND_DIES) {
-            takes = self.a_write_takes();
+        let before = runtime.disk_latency();
+        let mut latency = before;
+        if latency.is_zero() && self.secondary_rng.happens(SLOW_BEFORE_CRASH_PPM) {
+            latency = self.draw_write_latency();
         }
-        if !takes.is_zero() && cluster.servers[index].parts.is_some() {
-            runtime.set_disk_takes(takes);
-            let until = Instant::now() + STRIKES_WITHIN;
-            while !runtime.writes_log() && Instant::now() < until {
-                sleep(LOOK_EVERY).await;
+        if !latency.is_zero() && cluster.servers[index].parts.is_some() {
+            runtime.set_disk_latency(latency);
+            let until = Instant::now() + LOG_WRITE_WAIT;
+            while !runtime.is_writing_log() && Instant::now() < until {
+                sleep(POLL_INTERVAL).await;
             }
-            let takes_ms = takes.as_millis() as u64;
-            sleep(Duration::from_millis(self.later.below(takes_ms))).await;
-            self.counts.writes_struck += u64::from(runtime.writes_log());
+            let latency_ms = latency.as_millis() as u64;
+            sleep(Duration::from_millis(self.secondary_rng.below(latency_ms))).await;
+            self.counts.crashes_during_log_write += u64::from(runtime.is_writing_log());
         }
         self.crash(cluster, index);
-        runtime.set_disk_takes(before);
+        runtime.set_disk_latency(before);
     }
 
     fn crash(&mut self, cluster: &mut SimCluster, index: usize) {
@@ -237,8 +239,8 @@ impl Faults {
         self.restart_at.push((index, Instant::now() + after));
     }
 
-    /// A server that stopped by itself (its disk failed, or its leader's loop ended) is dead: whoever watches over it starts it again.
-    fn bury(&mut self, cluster: &mut SimCluster) {
+    /// Treats a server whose Raft node failed or whose controller loop ended as crashed, so that it is restarted as a supervisor would do.
+    fn reap_failed(&mut self, cluster: &mut SimCluster) {
         let dead: Vec<_> = cluster
             .alive()
             .filter(|(_, _, parts)| {
@@ -264,16 +266,16 @@ impl Faults {
 
     async fn restart(&mut self, cluster: &mut SimCluster, index: usize) {
         if cluster.members().any(|(member, _)| member == index) {
-            if cluster.old().contains(&index) && self.rng.happens(UPGRADES) {
+            if cluster.outdated_members().contains(&index) && self.rng.happens(UPGRADE_PPM) {
                 tracing::info!(server = cluster.servers[index].name, "upgraded");
                 cluster.upgrade(index);
                 self.counts.upgrades += 1;
             }
-            // On a full disk it can't even start: whoever starts it has made room.
-            if let Some((index, _)) = self.room_at.take_if(|(full, _)| *full == index) {
-                make_room(cluster, index);
+            // A server cannot start on a full disk, so the operator frees space first.
+            if let Some((index, _)) = self.free_space_at.take_if(|(full, _)| *full == index) {
+                free_space(cluster, index);
             }
-            cluster.start_at_last(index).await;
+            cluster.start_with_retries(index).await;
             tracing::info!(server = cluster.servers[index].name, "restarted");
             self.counts.restarts += 1;
         }
@@ -283,24 +285,24 @@ impl Faults {
         if cluster.leader() == Some(index) {
             self.counts.leader_losses += 1;
         }
-        let alone = [cluster.servers[index].name.clone()];
+        let isolated = [cluster.servers[index].name.clone()];
         let mut others: Vec<_> = cluster
             .names()
             .into_iter()
-            .filter(|name| *name != alone[0])
+            .filter(|name| *name != isolated[0])
             .collect();
-        // Half of the time its agents are on its side.
+        // Half of the time, the server is also partitioned from the first three agents.
         if self.rng.happens(500_000) {
             others.extend((1..=3).map(crate::agents::name));
         }
-        tracing::info!(?alone, ?others, "partition");
-        cluster.net.cut(&alone, &others);
+        tracing::info!(?isolated, ?others, "partition");
+        cluster.net.cut(&isolated, &others);
         self.counts.partitions += 1;
         self.heal_at =
             Some(Instant::now() + Duration::from_millis(self.rng.between(1_000, 20_000)));
     }
 
-    /// An agent's connection goes, and nothing else: it dials again.
+    /// Breaks a random agent's connection without a partition, so it can reconnect at once.
     fn break_connection(&mut self, cluster: &mut SimCluster) {
         let agent = crate::agents::name(1 + self.rng.below(u64::from(self.nodes)) as u32);
         tracing::debug!(agent, "breaking an agent's connection");
@@ -308,117 +310,124 @@ impl Faults {
         self.counts.connections_broken += 1;
     }
 
-    fn weather(&mut self, cluster: &mut SimCluster) {
-        let weather = match self.rng.below(4) {
-            0 => Weather::default(),
-            // What a sender that tries again too early makes of any network.
-            1 => Weather {
-                repeat: 200_000,
-                ..Weather::default()
+    fn inject_network_faults(&mut self, cluster: &mut SimCluster) {
+        let faults = match self.rng.below(4) {
+            0 => NetFaults::default(),
+            // Duplicates alone, as caused by a sender that retries too early.
+            1 => NetFaults {
+                duplicate_rate: 200_000,
+                ..NetFaults::default()
             },
-            2 => Weather {
-                loss: 5_000,
-                slow: 50_000,
-                slow_ms: 50,
-                repeat: 10_000,
+            2 => NetFaults {
+                loss_rate: 5_000,
+                delay_rate: 50_000,
+                max_delay_ms: 50,
+                duplicate_rate: 10_000,
             },
-            _ => Weather {
-                loss: 50_000,
-                slow: 200_000,
-                slow_ms: 300,
-                repeat: 20_000,
+            _ => NetFaults {
+                loss_rate: 50_000,
+                delay_rate: 200_000,
+                max_delay_ms: 300,
+                duplicate_rate: 20_000,
             },
         };
-        tracing::info!(?weather);
-        cluster.net.set_weather(weather);
+        tracing::info!(?faults, "injecting network faults");
+        cluster.net.set_faults(faults);
     }
 
-    fn clock(&mut self, cluster: &mut SimCluster) {
-        let server = self.any(cluster);
-        let off_ms = self.rng.between(0, 7_200_000) as i64 - 3_600_000;
-        tracing::info!(server = cluster.servers[server].name, off_ms, "clock jump");
-        cluster.servers[server].clock.set_off(off_ms);
+    fn jump_clock(&mut self, cluster: &mut SimCluster) {
+        let server = self.random_member(cluster);
+        let offset_ms = self.rng.between(0, 7_200_000) as i64 - 3_600_000;
+        tracing::info!(
+            server = cluster.servers[server].name,
+            offset_ms,
+            "clock jump"
+        );
+        cluster.servers[server].clock.set_offset(offset_ms);
         self.counts.clock_jumps += 1;
     }
 
-    /// What others write on a disk leaves less than the reserve for a while; what was full before has room again.
-    fn fill(&mut self, cluster: &mut SimCluster) {
-        if let Some((index, _)) = self.room_at.take() {
-            make_room(cluster, index);
+    /// Fills a random server's disk beyond its reserve for a while, as another process might. Any previously filled disk is freed first.
+    fn fill_disk(&mut self, cluster: &mut SimCluster) {
+        if let Some((index, _)) = self.free_space_at.take() {
+            free_space(cluster, index);
         }
-        let server = self.any(cluster);
+        let server = self.random_member(cluster);
         let disks = &cluster.servers[server].disks;
-        let to_the_last_byte = self.rng.happens(500_000);
+        let completely = self.rng.happens(500_000);
         tracing::info!(
             server = cluster.servers[server].name,
-            to_the_last_byte,
+            completely,
             "disk filled"
         );
-        if to_the_last_byte {
-            disks.set_room(Room { free: 0, ..FILLED });
+        if completely {
+            disks.set_space(Room {
+                free: 0,
+                ..NEARLY_FULL
+            });
             disks.set_faults(DiskFaults {
                 full: true,
                 ..disks.faults()
             });
         } else {
-            disks.set_room(FILLED);
+            disks.set_space(NEARLY_FULL);
         }
         self.counts.disks_filled += 1;
         let after = Duration::from_millis(self.rng.between(2_000, 15_000));
-        self.room_at = Some((server, Instant::now() + after));
+        self.free_space_at = Some((server, Instant::now() + after));
     }
 
-    /// A server's disk takes its time for each write from now on; or it does no longer.
-    fn slow(&mut self, cluster: &SimCluster) {
+    /// Makes a random server's disk slow, or fast again if it is slow.
+    fn toggle_slow_disk(&mut self, cluster: &SimCluster) {
         let members: Vec<_> = cluster.members().map(|(_, server)| server).collect();
-        let Some(server) = self.later.pick(&members) else {
+        let Some(server) = self.secondary_rng.pick(&members) else {
             return;
         };
-        let mut takes = Duration::ZERO;
-        if server.runtime.disk_takes().is_zero() {
-            takes = self.a_write_takes();
+        let mut latency = Duration::ZERO;
+        if server.runtime.disk_latency().is_zero() {
+            latency = self.draw_write_latency();
             self.counts.disks_slowed += 1;
         }
         tracing::info!(
             server = server.name,
-            ?takes,
+            ?latency,
             "setting the disk's write latency"
         );
-        server.runtime.set_disk_takes(takes);
+        server.runtime.set_disk_latency(latency);
     }
 
-    /// On a slow disk.
-    fn a_write_takes(&self) -> Duration {
-        let (least, most) = A_WRITE_TAKES_MS;
-        Duration::from_millis(self.later.between(least, most))
+    /// Draws the write latency of a slow disk.
+    fn draw_write_latency(&self) -> Duration {
+        let (min, max) = WRITE_LATENCY_MS;
+        Duration::from_millis(self.secondary_rng.between(min, max))
     }
 
-    fn disk(&mut self, cluster: &mut SimCluster) {
-        let server = self.any(cluster);
-        let right = cluster.planted_disk();
+    fn inject_disk_faults(&mut self, cluster: &mut SimCluster) {
+        let server = self.random_member(cluster);
+        let base = cluster.bug_disk_faults();
         let faults = match self.rng.below(5) {
             0 => DiskFaults {
-                sync_fails: 5_000,
-                ..right
+                sync_failure_rate: 5_000,
+                ..base
             },
             1 => DiskFaults {
-                write_fails: 2_000,
-                ..right
+                write_failure_rate: 2_000,
+                ..base
             },
             2 => DiskFaults {
-                reads_corrupt: 20_000,
-                ..right
+                corrupt_read_rate: 20_000,
+                ..base
             },
             3 => DiskFaults {
-                files_fail: 200_000,
-                ..right
+                file_failure_rate: 200_000,
+                ..base
             },
             _ => DiskFaults {
-                pieces_wrong: 200_000,
-                ..right
+                corrupt_chunk_rate: 200_000,
+                ..base
             },
         };
-        // One that is full stays so for its time.
+        // A full disk stays full until its space is due to be freed.
         let faults = DiskFaults {
             full: cluster.servers[server].disks.faults().full,
             ..faults
@@ -432,10 +441,10 @@ impl Faults {
     }
 }
 
-/// What was full has room again.
-fn make_room(cluster: &SimCluster, index: usize) {
+/// Undoes [`Faults::fill_disk`].
+fn free_space(cluster: &SimCluster, index: usize) {
     let disks = &cluster.servers[index].disks;
-    disks.set_room(EMPTY);
+    disks.set_space(DEFAULT_SPACE);
     disks.set_faults(DiskFaults {
         full: false,
         ..disks.faults()

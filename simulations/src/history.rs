@@ -2,90 +2,111 @@
 //!
 //! It reads from the server that is furthest ahead, and checks by the digest that nothing read earlier has changed.
 
-use crate::invariants::linearizable::Past;
-use crate::invariants::{OfHistory, Violation, of_history};
-use crate::workload::Told;
+use crate::invariants::linearizable::KeyHistory;
+use crate::invariants::{HistoryInvariant, Violation, history_invariants};
+use crate::workload::ClientLog;
 use eventstore::{Digest, Key, View};
 use eventstore_disk::Store;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-/// Events read at once.
+/// The number of events per read.
 const PAGE: usize = 500;
 
-pub struct Historian {
-    properties: Vec<Box<dyn OfHistory>>,
-    /// The last event that was read.
+pub struct HistoryChecker {
+    invariants: Vec<Box<dyn HistoryInvariant>>,
+    /// The revision and digest of the last event read.
     reached: Option<(u64, Digest)>,
-    /// Of each object, whatever of it may be gone by now.
-    pasts: BTreeMap<Key, Past>,
+    /// Every change of every object, including those that have since been pruned.
+    histories: BTreeMap<Key, KeyHistory>,
 }
 
-impl Default for Historian {
+impl Default for HistoryChecker {
     fn default() -> Self {
         Self {
-            properties: of_history(),
+            invariants: history_invariants(),
             reached: None,
-            pasts: BTreeMap::new(),
+            histories: BTreeMap::new(),
         }
     }
 }
 
-impl Historian {
-    /// Reads what is new up to the view, and checks what clients were told of it.
-    pub fn read(&mut self, store: &Store, view: &View, told: &Told) -> Result<(), Violation> {
+impl HistoryChecker {
+    /// Checks the new events up to the view's revision, and the writes among them that were acknowledged to clients.
+    pub fn read(
+        &mut self,
+        store: &Store,
+        view: &View,
+        client_log: &ClientLog,
+    ) -> Result<(), Violation> {
         if self.events(store, view.revision)? {
-            let mut told = told.lock();
-            told.acknowledged
-                .check(view.revision, at(store, view), counter(view))?;
+            let mut client_log = client_log.lock();
+            client_log.acknowledged.check(
+                view.revision,
+                object_at(store, view),
+                counter_value(view),
+            )?;
         }
         Ok(())
     }
 
-    /// An object's changes from the beginning on, as far as was read; what a store has of them must be the same.
-    pub fn past(&self, store: &Store, key: &Key) -> Result<Past, Violation> {
-        let past = self.pasts.get(key).cloned().unwrap_or_default();
-        let kept = store.history(key, None, usize::MAX);
-        let kept = kept.map_err(|error| unreadable(&error))?.into_iter().rev();
-        let kept: Past = kept
+    /// All changes of an object read so far. Fails if the versions that the store retains differ from them.
+    pub fn key_history(&self, store: &Store, key: &Key) -> Result<KeyHistory, Violation> {
+        let key_history = self.histories.get(key).cloned().unwrap_or_default();
+        let retained = store.history(key, None, usize::MAX);
+        let retained = retained
+            .map_err(|error| unreadable(&error))?
+            .into_iter()
+            .rev();
+        let retained: KeyHistory = retained
             .map(|version| (version.revision, version.after.is_some()))
             .collect();
         let horizon = store.view().retention.horizon_of(&key.resource);
-        let later = past.iter().filter(|(revision, _)| *revision >= horizon);
-        if !later.eq(&kept) {
-            let what = format!(
-                "{key} had the versions {past:?}, but the store has {kept:?} from revision {horizon} on"
+        let later = key_history
+            .iter()
+            .filter(|(revision, _)| *revision >= horizon);
+        if !later.eq(&retained) {
+            let detail = format!(
+                "{key} had the versions {key_history:?}, but the store has {retained:?} from revision {horizon} on"
             );
-            return Err(Violation::new("readable history", what));
+            return Err(Violation::new("readable history", detail));
         }
-        Ok(past)
+        Ok(key_history)
     }
 
-    /// At the end: everything that clients were told, and that is kept still. What is not was looked at as the run went.
-    pub fn check(&mut self, store: &Store, view: &View, told: &Told) -> Result<(), Violation> {
+    /// The final check of every acknowledged write that is still retained. Pruned writes were checked during the run.
+    pub fn check(
+        &mut self,
+        store: &Store,
+        view: &View,
+        client_log: &ClientLog,
+    ) -> Result<(), Violation> {
         self.events(store, view.revision)?;
-        let mut told = told.lock();
+        let mut client_log = client_log.lock();
         let horizon = store.horizon();
-        told.acknowledged
+        client_log
+            .acknowledged
             .writes
             .retain(|write| write.revision >= horizon);
-        told.acknowledged.check_all(at(store, view), counter(view))
+        client_log
+            .acknowledged
+            .check_all(object_at(store, view), counter_value(view))
     }
 
-    /// False: this server is not as far as another was that has been read.
+    /// Passes the events up to `upto` to the invariants. Returns false if this server is behind one that was read earlier.
     fn events(&mut self, store: &Store, upto: u64) -> Result<bool, Violation> {
         if let Some((reached, digest)) = self.reached {
             if upto < reached {
                 return Ok(false);
             }
-            let again = store.events(reached..=reached, 1);
-            let again = again.map_err(|error| unreadable(&error))?.pop();
-            let now = again.map(|event| event.digest);
+            let reread = store.events(reached..=reached, 1);
+            let reread = reread.map_err(|error| unreadable(&error))?.pop();
+            let now = reread.map(|event| event.digest);
             if now != Some(digest) {
-                let what =
+                let detail =
                     format!("at revision {reached} the digest was {digest}, now it is {now:?}");
-                return Err(Violation::new("equal digests", what));
+                return Err(Violation::new("equal digests", detail));
             }
         }
         loop {
@@ -100,12 +121,12 @@ impl Historian {
                 return Ok(true);
             }
             for event in &events {
-                self.properties
+                self.invariants
                     .iter_mut()
-                    .try_for_each(|property| property.event(event))?;
+                    .try_for_each(|invariant| invariant.event(event))?;
                 for folded in &event.objects {
-                    let past = self.pasts.entry(folded.key.clone()).or_default();
-                    past.push((folded.revision, folded.after.is_some()));
+                    let key_history = self.histories.entry(folded.key.clone()).or_default();
+                    key_history.push((folded.revision, folded.after.is_some()));
                 }
                 self.reached = Some((event.revision(), event.digest));
             }
@@ -117,8 +138,8 @@ fn unreadable(error: &dyn Display) -> Violation {
     Violation::new("readable history", error.to_string())
 }
 
-/// An object's bytes as of a revision.
-fn at(store: &Store, view: &View) -> impl Fn(&Key, u64) -> Result<Option<Vec<u8>>, String> {
+/// Returns a lookup of an object's bytes at a revision.
+fn object_at(store: &Store, view: &View) -> impl Fn(&Key, u64) -> Result<Option<Vec<u8>>, String> {
     move |key, revision| {
         let object = store
             .object_at(key, revision.min(view.revision))
@@ -127,8 +148,8 @@ fn at(store: &Store, view: &View) -> impl Fn(&Key, u64) -> Result<Option<Vec<u8>
     }
 }
 
-/// What a counter stands at.
-fn counter(view: &View) -> impl Fn(&Key) -> Option<u64> {
+/// Returns a lookup of a counter's current value.
+fn counter_value(view: &View) -> impl Fn(&Key) -> Option<u64> {
     move |key| {
         let value = view.get(key)?.to_value();
         value["data"]

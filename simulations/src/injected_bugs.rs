@@ -11,39 +11,40 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
+/// A deliberate bug that an invariant must catch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InjectedBug {
     /// A synced write returns without a sync.
     SkippedSync,
-    /// Apply does not look at expectations.
+    /// Apply ignores the expectations of proposals.
     UncheckedExpectation,
-    /// The same, of the clients' counters alone: one that was written meanwhile is written over.
+    /// Apply ignores the expectations on the clients' counters only, so a concurrent increment is overwritten.
     UncheckedCounter,
-    /// Apply takes what an agent of a superseded session says.
+    /// Apply accepts reports from an agent whose session is superseded.
     UnfencedSession,
-    /// Apply does not know a proposal again that it has answered.
+    /// Apply does not deduplicate a retried proposal.
     ForgottenOutcome,
     /// Apply stamps its own server's wall clock.
     WallClock,
-    /// A store does not write some events down, and so skips their revisions.
+    /// The store fails to write some events, which leaves gaps in the revisions.
     SkippedRevision,
-    /// A linearizable read is answered from what the server has.
+    /// A linearizable read is served from the server's local, possibly stale state.
     StaleRead,
-    /// A write is refused by what the server has.
+    /// A write is rejected based on the server's local, possibly stale state.
     HastyRefusal,
     /// A watch leaves out an event.
     LostEvent,
     /// A restore leaves out its last change.
     ForgetfulRestore,
-    /// The leader takes every member for one that knows the newest level of the log.
+    /// The leader assumes that every member supports the newest log format version.
     EarlyLevel,
-    /// What is written to a slow disk's log, a vote too, is told to be synced before it is.
+    /// On a slow disk, log entries and votes are acknowledged before they are synced.
     ToldEarly,
-    /// Apply panics for a while, and not when what it was at is applied again.
+    /// Apply panics for a short period, and succeeds when the same entries are applied later.
     PassingPanic,
-    /// Apply lets go of what is held before it moves the horizon.
+    /// Apply releases the hold on history before it prunes.
     LooseHold,
-    /// A round is recorded with another clock than its decisions read.
+    /// A round is recorded with a different time than its decisions used.
     UnrecordedClock,
 }
 
@@ -67,24 +68,25 @@ impl InjectedBug {
         Self::UnrecordedClock,
     ];
 
-    /// What a repetition's attempt is raised by, so that it looks like another proposal and can still be told for what it is.
-    pub const REPEATED: u32 = 1 << 20;
+    /// Added to the attempt number of a duplicate proposal, so that apply treats it as new but the invariant can still recognise it.
+    pub const DUPLICATE_ATTEMPT_OFFSET: u32 = 1 << 20;
 
-    /// By its name here.
+    /// Parses a variant name.
     pub fn named(name: &str) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
-        all.find(|planted| format!("{planted:?}") == name)
+        all.find(|bug| format!("{bug:?}") == name)
     }
 
-    /// It shows in what is pruned, held and restored as the run goes. Beside other bugs none of that is done, for they would show in it too.
-    pub(crate) fn is_of_the_past(self) -> bool {
+    /// Whether this bug needs pruning, holds and restores during the run. They are disabled for other bugs, which would fail their checks
+    /// too.
+    pub(crate) fn needs_restore_workload(self) -> bool {
         matches!(self, Self::ForgetfulRestore | Self::LooseHold)
     }
 
-    /// What a server's apply is given in place of the entry.
+    /// The hook that alters entries before a server applies them; `None` if this bug is not in apply.
     pub(crate) fn tamper(self, clock: SimClock) -> Option<replica::Tamper> {
         let seen: Mutex<BTreeSet<ProposalId>> = Mutex::default();
-        let of_apply = match self {
+        let affects_apply = match self {
             Self::SkippedSync
             | Self::SkippedRevision
             | Self::StaleRead
@@ -123,7 +125,7 @@ impl InjectedBug {
             Self::UnfencedSession => {
                 for proposal in &mut entry.proposals {
                     if let Actor::Agent { node, epoch } = &proposal.actor {
-                        // The fence looks at agents alone.
+                        // Fencing applies only to agents.
                         proposal.actor = Actor::Server {
                             name: format!("{UNFENCED}{node}/{epoch}").into(),
                         };
@@ -134,17 +136,20 @@ impl InjectedBug {
                 let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
                 for proposal in &mut entry.proposals {
                     if !seen.insert(proposal.id) {
-                        proposal.id.attempt += Self::REPEATED;
+                        proposal.id.attempt += Self::DUPLICATE_ATTEMPT_OFFSET;
                     }
                 }
             }
             Self::WallClock => entry.clock = Time::from_ms(clock.wall_ms() as i64),
-            Self::ForgetfulRestore => entry.proposals.iter_mut().for_each(forget_last),
+            Self::ForgetfulRestore => entry
+                .proposals
+                .iter_mut()
+                .for_each(drop_last_restore_change),
             Self::PassingPanic => {
-                let passed = !PANICS.contains(&clock.since_start());
-                assert!(passed, "injected fault");
+                let outside_period = !PANIC_PERIOD.contains(&clock.since_start());
+                assert!(outside_period, "injected fault");
             }
-            Self::LooseHold => let_go(entry),
+            Self::LooseHold => release_hold_before_prune(entry),
             Self::UnrecordedClock => {
                 for proposal in &mut entry.proposals {
                     if let Command::DigestedRound(round, _) = &mut proposal.act {
@@ -153,12 +158,12 @@ impl InjectedBug {
                 }
             }
         };
-        of_apply.then(|| Arc::new(tamper) as replica::Tamper)
+        affects_apply.then(|| Arc::new(tamper) as replica::Tamper)
     }
 }
 
-/// Of a restore, and never all of it: to do nothing is not what it can be accepted for.
-fn forget_last(proposal: &mut Proposal) {
+/// Drops the last change of a restore, unless it is the only one, because apply does not accept an empty proposal.
+fn drop_last_restore_change(proposal: &mut Proposal) {
     if let (Intent::Restore { .. }, Command::Objects(changes)) =
         (&proposal.intent, &mut proposal.act)
         && changes.len() > 1
@@ -167,11 +172,11 @@ fn forget_last(proposal: &mut Proposal) {
     }
 }
 
-/// When apply panics, in the run's own time. A server that died of it is started later, or again.
-const PANICS: Range<Duration> = Duration::from_secs(60)..Duration::from_secs(62);
+/// When apply panics, measured from the start of the run. A server that crashes from it is restarted until the period is over.
+const PANIC_PERIOD: Range<Duration> = Duration::from_secs(60)..Duration::from_secs(62);
 
-/// Before what prunes comes what releases.
-fn let_go(entry: &mut Entry) {
+/// Inserts a release of the hold before the entry's first prune command.
+fn release_hold_before_prune(entry: &mut Entry) {
     let prunes = |proposal: &Proposal| matches!(proposal.act, Command::Prune(_));
     let Some(index) = entry.proposals.iter().position(prunes) else {
         return;
@@ -183,5 +188,5 @@ fn let_go(entry: &mut Entry) {
     entry.proposals.insert(index, release);
 }
 
-/// How an agent's name is carried past the fence: the fence's invariant knows it again.
+/// The prefix of the server name that disguises an agent to bypass fencing. The fencing invariant recognises it.
 pub(crate) const UNFENCED: &str = "unfenced:";

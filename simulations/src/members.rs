@@ -7,7 +7,7 @@ use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::invariants::Violation;
 use crate::workload::Answer;
-use crate::workload::asks::Asks;
+use crate::workload::requester::Requester;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use server::config::Joined;
@@ -16,12 +16,12 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Between two things that it does.
+/// The range of the pause between two changes.
 const PAUSE_MS: (u64, u64) = (5_000, 40_000);
-/// Before the first.
-const FIRST: Duration = Duration::from_secs(25);
+/// The delay before the first change.
+const INITIAL_DELAY: Duration = Duration::from_secs(25);
 
-/// How often each was done.
+/// The number of completed changes of each kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemberCounts {
     pub added: u64,
@@ -29,21 +29,22 @@ pub struct MemberCounts {
     pub leader_transfers: u64,
 }
 
+/// Changes the cluster's membership, one step of a run at a time.
 pub struct Operator {
     rng: SimRng,
-    asks: Asks,
-    /// The fewest and the most servers that it makes of the cluster.
+    requester: Requester,
+    /// The minimum and maximum number of servers.
     sizes: (usize, usize),
-    grows: bool,
+    growing: bool,
     next: Instant,
-    doing: Doing,
+    state: State,
     pub counts: MemberCounts,
-    /// id -> the server that it was given to.
-    given: BTreeMap<u64, String>,
+    /// Every member id assigned so far, with the name of its server.
+    assigned_ids: BTreeMap<u64, String>,
 }
 
-enum Doing {
-    Nothing,
+enum State {
+    Idle,
     Inviting {
         name: String,
         task: JoinHandle<Option<Joined>>,
@@ -52,56 +53,56 @@ enum Doing {
         index: usize,
         task: JoinHandle<bool>,
     },
-    HandingOver(JoinHandle<bool>),
-    /// It runs, and is to vote before anything else is done.
-    Waiting(JoinHandle<bool>),
+    TransferringLeadership(JoinHandle<bool>),
+    /// The new server is running, and must become a voter before the next change.
+    AwaitingPromotion(JoinHandle<bool>),
 }
 
 impl Operator {
     pub fn new(rng: SimRng, cluster: &SimCluster, sizes: (usize, usize)) -> Self {
         let names = cluster.names();
         Self {
-            asks: Asks::new(rng.clone(), cluster),
+            requester: Requester::new(rng.clone(), cluster),
             rng,
             sizes,
-            grows: true,
-            next: Instant::now() + FIRST,
-            doing: Doing::Nothing,
+            growing: true,
+            next: Instant::now() + INITIAL_DELAY,
+            state: State::Idle,
             counts: MemberCounts::default(),
-            given: (1..).zip(names).collect(),
+            assigned_ids: (1..).zip(names).collect(),
         }
     }
 
-    /// What is due now.
+    /// Advances the current change, or starts the next one if it is due.
     pub async fn step(&mut self, cluster: &mut SimCluster) -> Result<(), Violation> {
-        if !self.ended() {
+        if !self.task_finished() {
             return Ok(());
         }
-        match std::mem::replace(&mut self.doing, Doing::Nothing) {
-            Doing::Nothing if Instant::now() < self.next => return Ok(()),
-            Doing::Nothing => {
-                self.doing = self.choose(cluster);
+        match std::mem::replace(&mut self.state, State::Idle) {
+            State::Idle if Instant::now() < self.next => return Ok(()),
+            State::Idle => {
+                self.state = self.choose(cluster);
                 return Ok(());
             }
-            Doing::Inviting { name, task } => {
+            State::Inviting { name, task } => {
                 if let Some(joined) = task.await.ok().flatten() {
-                    self.let_in(cluster, name, joined).await?;
+                    self.start_joined(cluster, name, joined).await?;
                     return Ok(());
                 }
             }
-            Doing::Waiting(task) => {
+            State::AwaitingPromotion(task) => {
                 if task.await.unwrap_or(false) {
                     self.counts.added += 1;
                 }
             }
-            Doing::Removing { index, task } => {
+            State::Removing { index, task } => {
                 if task.await.unwrap_or(false) {
                     tracing::info!(server = cluster.servers[index].name, "removed");
-                    cluster.dismiss(index);
+                    cluster.decommission(index);
                     self.counts.removed += 1;
                 }
             }
-            Doing::HandingOver(task) => {
+            State::TransferringLeadership(task) => {
                 if task.await.unwrap_or(false) {
                     self.counts.leader_transfers += 1;
                 }
@@ -112,62 +113,66 @@ impl Operator {
         Ok(())
     }
 
-    /// Does nothing new, and ends what is under way; true when nothing is.
-    pub async fn rest(&mut self, cluster: &mut SimCluster) -> Result<bool, Violation> {
-        self.next = Instant::now() + FIRST;
+    /// Advances the current change without starting another. Returns true when none is in progress.
+    pub async fn drain(&mut self, cluster: &mut SimCluster) -> Result<bool, Violation> {
+        self.next = Instant::now() + INITIAL_DELAY;
         self.step(cluster).await?;
-        Ok(matches!(self.doing, Doing::Nothing))
+        Ok(matches!(self.state, State::Idle))
     }
 
-    fn ended(&self) -> bool {
-        match &self.doing {
-            Doing::Nothing => true,
-            Doing::Inviting { task, .. } => task.is_finished(),
-            Doing::Removing { task, .. } => task.is_finished(),
-            Doing::HandingOver(task) | Doing::Waiting(task) => task.is_finished(),
+    fn task_finished(&self) -> bool {
+        match &self.state {
+            State::Idle => true,
+            State::Inviting { task, .. } => task.is_finished(),
+            State::Removing { task, .. } => task.is_finished(),
+            State::TransferringLeadership(task) | State::AwaitingPromotion(task) => {
+                task.is_finished()
+            }
         }
     }
 
-    fn choose(&mut self, cluster: &SimCluster) -> Doing {
+    fn choose(&mut self, cluster: &SimCluster) -> State {
         let members: Vec<usize> = cluster.members().map(|(index, _)| index).collect();
         if members.len() <= self.sizes.0 {
-            self.grows = true;
+            self.growing = true;
         } else if members.len() >= self.sizes.1 {
-            self.grows = false;
+            self.growing = false;
         }
         let name_of = |index: &usize| cluster.servers[*index].name.clone();
         if self.rng.happens(250_000) {
             let to = self.rng.pick(&members).map(name_of);
             let to = to.filter(|_| self.rng.happens(500_000));
-            return Doing::HandingOver(tokio::spawn(self.asks.clone().hand_over(to)));
+            return State::TransferringLeadership(tokio::spawn(
+                self.requester.clone().transfer_leadership(to),
+            ));
         }
-        if self.grows {
-            // The name of one that is gone may come again, the id never does.
+        if self.growing {
+            // A removed server's name may be reused, but never its id.
             let taken: BTreeSet<String> = members.iter().map(name_of).collect();
             let name = (1..)
                 .map(|number| format!("server-{number}"))
                 .find(|name| !taken.contains(name))
                 .unwrap_or_default();
             tracing::info!(name, "adding a server");
-            let task = tokio::spawn(self.asks.clone().invite(name.clone()));
-            return Doing::Inviting { name, task };
+            let task = tokio::spawn(self.requester.clone().invite(name.clone()));
+            return State::Inviting { name, task };
         }
         let Some(index) = self.rng.pick(&members).copied() else {
-            return Doing::Nothing;
+            return State::Idle;
         };
         let name = name_of(&index);
         tracing::info!(name, "removing a server");
-        let task = tokio::spawn(self.asks.clone().remove(name));
-        Doing::Removing { index, task }
+        let task = tokio::spawn(self.requester.clone().remove(name));
+        State::Removing { index, task }
     }
 
-    async fn let_in(
+    async fn start_joined(
         &mut self,
         cluster: &mut SimCluster,
         name: String,
         joined: Joined,
     ) -> Result<(), Violation> {
-        if let Some(before) = self.given.insert(joined.id, name.clone()) {
+        if let Some(before) = self.assigned_ids.insert(joined.id, name.clone()) {
             return Err(Violation::new(
                 "unique member ids",
                 format!(
@@ -176,15 +181,17 @@ impl Operator {
                 ),
             ));
         }
-        let index = cluster.engage(name.clone(), joined);
-        cluster.start_at_last(index).await;
-        self.doing = Doing::Waiting(tokio::spawn(self.asks.clone().votes(name)));
+        let index = cluster.add_joined(name.clone(), joined);
+        cluster.start_with_retries(index).await;
+        self.state = State::AwaitingPromotion(tokio::spawn(
+            self.requester.clone().wait_for_promotion(name),
+        ));
         Ok(())
     }
 }
 
 /// The operator's requests.
-impl Asks {
+impl Requester {
     async fn invite(self, name: String) -> Option<Joined> {
         let body = json!({"name": name, "address": format!("{name}:6443"), "promote": true});
         let invited = |answer| match answer {
@@ -194,9 +201,9 @@ impl Asks {
         let add = (Method::POST, "/reckon/v1/members", body);
         self.until(OPERATOR, add, invited).await?;
         let joined = |answer| match answer {
-            Answer::Done(place) => Some(Joined {
-                id: place["id"].as_u64()?,
-                cluster: place["cluster"].as_str()?.to_owned(),
+            Answer::Done(response) => Some(Joined {
+                id: response["id"].as_u64()?,
+                cluster: response["cluster"].as_str()?.to_owned(),
             }),
             Answer::Refused(..) | Answer::Unknown => None,
         };
@@ -204,20 +211,20 @@ impl Asks {
         self.until(&name, join, joined).await
     }
 
-    async fn votes(self, name: String) -> bool {
-        let votes = |answer| match answer {
+    async fn wait_for_promotion(self, name: String) -> bool {
+        let is_voter = |answer| match answer {
             Answer::Done(list) => {
                 let mut members = list["members"].as_array()?.iter();
-                let there = members.any(|member| {
-                    let votes = matches!(member["role"].as_str(), Some("voter" | "leader"));
-                    member["name"] == name.as_str() && votes
+                let promoted = members.any(|member| {
+                    let is_voter = matches!(member["role"].as_str(), Some("voter" | "leader"));
+                    member["name"] == name.as_str() && is_voter
                 });
-                there.then_some(())
+                promoted.then_some(())
             }
             Answer::Refused(..) | Answer::Unknown => None,
         };
         let list = (Method::GET, "/reckon/v1/members", Value::Null);
-        self.until(OPERATOR, list, votes).await.is_some()
+        self.until(OPERATOR, list, is_voter).await.is_some()
     }
 
     async fn remove(self, name: String) -> bool {
@@ -230,8 +237,8 @@ impl Asks {
         self.until(OPERATOR, remove, removed).await.is_some()
     }
 
-    /// Once: who leads by the time of a repetition is another question.
-    async fn hand_over(self, to: Option<String>) -> bool {
+    /// Not retried, because the leader may have changed by the time of a retry.
+    async fn transfer_leadership(self, to: Option<String>) -> bool {
         let body = to.map_or_else(|| json!({}), |to| json!({"to": to}));
         let path = "/reckon/v1/members/transfer-leader";
         let answer = self.once(OPERATOR, Method::POST, path, &body).await;
@@ -240,4 +247,5 @@ impl Asks {
     }
 }
 
+/// The user name of operator requests.
 pub const OPERATOR: &str = "operator";

@@ -4,14 +4,14 @@ use eventstore::Key;
 use serde_json::{Value, json};
 
 pub const NAMESPACE: &str = "default";
-/// Of the ConfigMaps.
-pub const MAPS: &str = "configmaps";
+/// The resource name of ConfigMaps.
+pub const CONFIG_MAPS: &str = "configmaps";
 /// The Deployment whose replicas an autoscaler sets.
 pub const AUTOSCALED: &str = "scaled";
 /// The name of the restore workload's hold on history.
 pub const HOLD: &str = "audit";
 
-/// The version that an object's or a list's bytes name; 0: none.
+/// The `resourceVersion` of an object or list; 0 if it has none.
 pub fn revision(object: &Value) -> u64 {
     let revision = object["metadata"]["resourceVersion"].as_str();
     revision
@@ -19,15 +19,15 @@ pub fn revision(object: &Value) -> u64 {
         .unwrap_or(0)
 }
 
-/// Of a ConfigMap.
+/// The key of a ConfigMap.
 pub fn key(name: &str) -> Key {
-    Key::new(MAPS, NAMESPACE, name)
+    Key::new(CONFIG_MAPS, NAMESPACE, name)
 }
 
-/// The path of a ConfigMap; `""`: of all.
-pub fn maps(name: &str) -> String {
+/// The path of a ConfigMap, or of the collection if `name` is empty.
+pub fn config_map_path(name: &str) -> String {
     let slash = if name.is_empty() { "" } else { "/" };
-    format!("/api/v1/namespaces/{NAMESPACE}/{MAPS}{slash}{name}")
+    format!("/api/v1/namespaces/{NAMESPACE}/{CONFIG_MAPS}{slash}{name}")
 }
 
 pub fn config_map(name: &str, value: &str) -> Value {
@@ -36,17 +36,17 @@ pub fn config_map(name: &str, value: &str) -> Value {
 
 const COUNTER: &str = "counter-";
 
-/// Of a ConfigMap that all clients count up.
+/// The name of a ConfigMap that all clients increment.
 pub fn counter_name(index: u64) -> String {
     format!("{COUNTER}{index}")
 }
 
 pub fn is_counter(key: &Key) -> bool {
-    key.resource == MAPS && key.name.starts_with(COUNTER)
+    key.resource == CONFIG_MAPS && key.name.starts_with(COUNTER)
 }
 
-/// Of a kind of the core group that little is asked of.
-pub fn other(kind: &str, name: &str) -> Value {
+/// A minimal object of a resource in the core group.
+pub fn minimal_object(kind: &str, name: &str) -> Value {
     let mut object = json!({"metadata": {"name": name, "namespace": NAMESPACE}});
     match kind {
         "secrets" => object["stringData"] = json!({"key": name}),

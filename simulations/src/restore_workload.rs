@@ -9,7 +9,7 @@ use crate::invariants::{Violation, held, restored};
 use crate::members::OPERATOR;
 use crate::objects::HOLD;
 use crate::workload::Answer;
-use crate::workload::asks::Asks;
+use crate::workload::requester::Requester;
 use eventstore_disk::Store;
 use http::{Method, StatusCode};
 use replica::config::Retain;
@@ -22,77 +22,77 @@ use tokio::time::sleep;
 const HOLDS: &str = "/reckon/v1/holds";
 const NAMESPACE: &str = "operator";
 const KINDS: [&str; 2] = ["configmaps", "services"];
-/// Of each kind there are so many objects at most.
+/// The maximum number of objects of each kind.
 const OBJECTS: u64 = 3;
-/// Before the moment that is restored, and behind it.
+/// The range of the number of writes before the restored revision, and again after it.
 const WRITES: (u64, u64) = (3, 5);
-/// Restores of one object alone, in a million.
-const ALONE: u64 = 300_000;
+/// The chance that a restore covers a single object, in parts per million.
+const SINGLE_OBJECT_PPM: u64 = 300_000;
 
-/// Between two restores; and for how long history is held, and is not.
+/// The range of the pause between two restores.
 const PAUSE_MS: (u64, u64) = (50_000, 110_000);
-const HELD_MS: (u64, u64) = (100_000, 200_000);
-const FREE_MS: (u64, u64) = (40_000, 80_000);
-/// After so long nothing is under way any more that nobody heard the outcome of.
-const SETTLES: Duration = Duration::from_secs(60);
-/// A hold is so many revisions beyond the horizon: the next move of that would pass it.
-const BEYOND: (u64, u64) = (1, 99);
+const HOLD_DURATION_MS: (u64, u64) = (100_000, 200_000);
+const HOLD_PAUSE_MS: (u64, u64) = (40_000, 80_000);
+/// After this long, a request with an unknown outcome can no longer be applied.
+const SETTLE_TIME: Duration = Duration::from_secs(60);
+/// How many revisions after the horizon a hold is placed: close enough that the next compaction would pass it.
+const HOLD_OFFSET: (u64, u64) = (1, 99);
 
 pub struct RestoreWorkload {
-    done: Done,
+    log: RestoreLog,
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// What it was told that it has done.
+/// The acknowledged restores and holds, shared between the tasks and the checks.
 #[derive(Clone, Default)]
-struct Done(Arc<Mutex<Books>>);
+struct RestoreLog(Arc<Mutex<Records>>);
 
 #[derive(Default)]
-struct Books {
-    /// Not looked at yet.
+struct Records {
+    /// The restores that have not been checked yet.
     restores: Vec<Restore>,
-    /// From this revision on history is held now.
+    /// The revision of the current hold.
     held: Option<u64>,
     restored: u64,
     holds: u64,
 }
 
-/// By revision `by` all was as of `at`.
+/// A completed restore: the desired state at revision `completed_at` must equal that at revision `at`.
 struct Restore {
     at: u64,
-    by: u64,
-    /// None: the whole namespace.
+    completed_at: u64,
+    /// The restored object; `None` for the whole namespace.
     name: Option<String>,
 }
 
 impl RestoreWorkload {
-    /// `streams`: of the seed, one for restores and one for holds.
+    /// Spawns the workload. `streams` are the seed's random streams for restores and for holds.
     pub fn begin(seed: u64, streams: [u64; 2], cluster: &SimCluster) -> Self {
-        let done = Done::default();
-        let part = |stream| {
+        let log = RestoreLog::default();
+        let task = |stream| {
             let rng = SimRng::new(seed, stream);
-            Part {
-                asks: Asks::new(rng.clone(), cluster),
+            Task {
+                requester: Requester::new(rng.clone(), cluster),
                 rng,
-                done: done.clone(),
+                log: log.clone(),
             }
         };
-        let [restores, holds] = streams.map(part);
+        let [restores, holds] = streams.map(task);
         let mut tasks = vec![tokio::spawn(restores.restore())];
         if cluster.retention.all != Retain::Forever {
             tasks.push(tokio::spawn(holds.hold()));
         }
-        Self { done, tasks }
+        Self { log, tasks }
     }
 
-    /// It does no more. What is held stays held.
-    pub fn rest(&self) {
+    /// Stops the workload. A current hold stays in place.
+    pub fn stop(&self) {
         self.tasks.iter().for_each(JoinHandle::abort);
     }
 
-    /// What it has done is so.
+    /// Checks the current hold, and the completed restores that a running server has applied.
     pub fn check(&self, cluster: &SimCluster) -> Result<(), Violation> {
-        let held = self.done.lock().held;
+        let held = self.log.lock().held;
         for (_, server, parts) in cluster.alive() {
             let horizon = parts.replica.store().horizon();
             held::check(&server.name, horizon, held)?;
@@ -102,37 +102,41 @@ impl RestoreWorkload {
             return Ok(());
         };
         let (revision, horizon) = (store.view().revision, store.horizon());
-        let restores = std::mem::take(&mut self.done.lock().restores);
-        let (there, to_come): (Vec<_>, Vec<_>) = restores
+        let restores = std::mem::take(&mut self.log.lock().restores);
+        let (applied, pending): (Vec<_>, Vec<_>) = restores
             .into_iter()
-            .partition(|restore| restore.by <= revision);
-        self.done.lock().restores.extend(to_come);
-        let mut readable = there.iter().filter(|restore| restore.at >= horizon);
+            .partition(|restore| restore.completed_at <= revision);
+        self.log.lock().restores.extend(pending);
+        let mut readable = applied.iter().filter(|restore| restore.at >= horizon);
         readable.try_for_each(|restore| restore.check(store))
     }
 
     /// How many restores and holds there were.
     pub fn counts(&self) -> (u64, u64) {
-        let books = self.done.lock();
-        (books.restored, books.holds)
+        let records = self.log.lock();
+        (records.restored, records.holds)
     }
 }
 
-impl Done {
-    fn lock(&self) -> MutexGuard<'_, Books> {
+impl RestoreLog {
+    fn lock(&self) -> MutexGuard<'_, Records> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a restore for checking. Nothing in this namespace is a reason to skip an object, so `left` excuses no difference.
-    fn restored(&self, told: &Value, name: Option<String>) {
-        let revisions = told["revisions"].as_array().into_iter().flatten();
-        let by = revisions.filter_map(Value::as_u64).max();
-        let (Some(at), Some(by)) = (told["at"].as_u64(), by) else {
+    fn record_restore(&self, response: &Value, name: Option<String>) {
+        let revisions = response["revisions"].as_array().into_iter().flatten();
+        let completed_at = revisions.filter_map(Value::as_u64).max();
+        let (Some(at), Some(completed_at)) = (response["at"].as_u64(), completed_at) else {
             return;
         };
-        let mut books = self.lock();
-        books.restored += 1;
-        books.restores.push(Restore { at, by, name });
+        let mut records = self.lock();
+        records.restored += 1;
+        records.restores.push(Restore {
+            at,
+            completed_at,
+            name,
+        });
     }
 }
 
@@ -147,60 +151,61 @@ impl Restore {
             }
             Ok(desired)
         };
-        restored::same(&desired(self.at)?, &desired(self.by)?)
+        restored::check_equal(&desired(self.at)?, &desired(self.completed_at)?)
     }
 }
 
-/// One of the two things that it does.
-struct Part {
+/// The state of one of the two tasks, which run restores and holds.
+struct Task {
     rng: SimRng,
-    asks: Asks,
-    done: Done,
+    requester: Requester,
+    log: RestoreLog,
 }
 
-impl Part {
+impl Task {
     async fn restore(self) {
         self.pause(PAUSE_MS).await;
         let namespace = json!({"metadata": {"name": NAMESPACE}});
-        let make = (Method::POST, "/api/v1/namespaces", namespace);
-        let made = |answer| match answer {
+        let create = (Method::POST, "/api/v1/namespaces", namespace);
+        let created = |answer| match answer {
             Answer::Done(_) | Answer::Refused(StatusCode::CONFLICT, _) => Some(()),
             Answer::Refused(..) | Answer::Unknown => None,
         };
-        self.asks.until(OPERATOR, make, made).await;
+        self.requester.until(OPERATOR, create, created).await;
         loop {
-            if self.go_back().await.is_none() {
-                sleep(SETTLES).await;
+            if self.write_and_restore().await.is_none() {
+                sleep(SETTLE_TIME).await;
             }
             self.pause(PAUSE_MS).await;
         }
     }
 
-    /// Writes, writes more, and takes that back. None: it did not come through, and some of it may be done yet.
-    async fn go_back(&self) -> Option<()> {
+    /// Writes objects, notes the revision, writes more, and restores that revision. Returns `None` if it was interrupted, in which case a
+    /// request may still be applied later.
+    async fn write_and_restore(&self) -> Option<()> {
         self.write().await?;
         let all = format!("/api/v1/namespaces/{NAMESPACE}/{}", KINDS[0]);
-        let Answer::Done(list) = self.ask(Method::GET, &all, &Value::Null).await else {
+        let Answer::Done(list) = self.call(Method::GET, &all, &Value::Null).await else {
             return None;
         };
         self.write().await?;
         let at = &list["metadata"]["resourceVersion"];
-        let mut asked = json!({"at": at, "namespace": NAMESPACE});
-        let alone = self.rng.happens(ALONE);
-        let name = alone.then(|| self.name(KINDS[0]));
+        let mut body = json!({"at": at, "namespace": NAMESPACE});
+        let single_object = self.rng.happens(SINGLE_OBJECT_PPM);
+        let name = single_object.then(|| self.name(KINDS[0]));
         if let Some(name) = &name {
-            asked["resource"] = json!(KINDS[0]);
-            asked["name"] = json!(name);
+            body["resource"] = json!(KINDS[0]);
+            body["name"] = json!(name);
         }
-        match self.ask(Method::POST, "/reckon/v1/restore", &asked).await {
-            Answer::Done(told) => self.done.restored(&told, name),
+        match self.call(Method::POST, "/reckon/v1/restore", &body).await {
+            Answer::Done(response) => self.log.record_restore(&response, name),
             Answer::Refused(..) => {}
             Answer::Unknown => return None,
         }
         Some(())
     }
 
-    /// Makes, changes and deletes objects. None: of one the outcome is not known.
+    /// Creates, patches and deletes objects. Returns `None` if the outcome of a write is unknown.
     async fn write(&self) -> Option<()> {
         for _ in 0..self.rng.between(WRITES.0, WRITES.1) {
             let kind = KINDS[self.rng.below(KINDS.len() as u64) as usize];
@@ -215,13 +220,13 @@ impl Part {
                         object["spec"] =
                             json!({"selector": {"app": name}, "ports": [{"port": 80}]});
                     }
-                    self.ask(Method::POST, &all, &object).await
+                    self.call(Method::POST, &all, &object).await
                 }
                 2 => {
                     let patch = json!({"metadata": {"labels": label}});
-                    self.ask(Method::PATCH, &one, &patch).await
+                    self.call(Method::PATCH, &one, &patch).await
                 }
-                _ => self.ask(Method::DELETE, &one, &Value::Null).await,
+                _ => self.call(Method::DELETE, &one, &Value::Null).await,
             };
             if matches!(answer, Answer::Unknown) {
                 return None;
@@ -232,19 +237,19 @@ impl Part {
 
     async fn hold(self) {
         loop {
-            self.pause(FREE_MS).await;
-            let Answer::Done(list) = self.ask(Method::GET, HOLDS, &Value::Null).await else {
+            self.pause(HOLD_PAUSE_MS).await;
+            let Answer::Done(list) = self.call(Method::GET, HOLDS, &Value::Null).await else {
                 continue;
             };
-            let beyond = self.rng.between(BEYOND.0, BEYOND.1);
-            let at = list["horizon"].as_u64().unwrap_or(0) + beyond;
+            let offset = self.rng.between(HOLD_OFFSET.0, HOLD_OFFSET.1);
+            let at = list["horizon"].as_u64().unwrap_or(0) + offset;
             let hold = json!({"name": HOLD, "at": at.to_string()});
-            match self.ask(Method::POST, HOLDS, &hold).await {
-                Answer::Done(told) => {
-                    self.done.lock().held = told["revision"].as_u64();
-                    self.done.lock().holds += 1;
-                    self.pause(HELD_MS).await;
-                    self.done.lock().held = None;
+            match self.call(Method::POST, HOLDS, &hold).await {
+                Answer::Done(response) => {
+                    self.log.lock().held = response["revision"].as_u64();
+                    self.log.lock().holds += 1;
+                    self.pause(HOLD_DURATION_MS).await;
+                    self.log.lock().held = None;
                 }
                 Answer::Refused(..) => continue,
                 Answer::Unknown => {}
@@ -255,7 +260,7 @@ impl Part {
                 Answer::Refused(..) | Answer::Unknown => None,
             };
             let release = (Method::DELETE, path.as_str(), Value::Null);
-            self.asks.until(OPERATOR, release, released).await;
+            self.requester.until(OPERATOR, release, released).await;
         }
     }
 
@@ -263,12 +268,12 @@ impl Part {
         format!("{kind}-{}", self.rng.below(OBJECTS))
     }
 
-    async fn ask(&self, method: Method, path: &str, body: &Value) -> Answer {
-        self.asks.once(OPERATOR, method, path, body).await
+    async fn call(&self, method: Method, path: &str, body: &Value) -> Answer {
+        self.requester.once(OPERATOR, method, path, body).await
     }
 
-    async fn pause(&self, (least, most): (u64, u64)) {
-        let pause = self.rng.between(least, most);
+    async fn pause(&self, (min, max): (u64, u64)) {
+        let pause = self.rng.between(min, max);
         sleep(Duration::from_millis(pause)).await;
     }
 }

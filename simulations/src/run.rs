@@ -7,20 +7,23 @@ use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::faults::Faults;
 use crate::faults::counts::FaultCounts;
-use crate::history::Historian;
+use crate::history::HistoryChecker;
 use crate::injected_bugs::InjectedBug;
 use crate::invariants::digests::Digests;
-use crate::invariants::freed::Lives;
-use crate::invariants::linearizable::AsItGoes;
+use crate::invariants::leaks::Incarnations;
+use crate::invariants::linearizable::LostUpdateChecker;
 use crate::invariants::one_leader::OneLeader;
-use crate::invariants::{Violation, left_behind, panics, replayed, restored, unfenced};
+use crate::invariants::{Violation, no_divergence, panics, replayed, restored, version_supported};
 use crate::members::Operator;
 use crate::restore_workload::RestoreWorkload;
 use crate::workload::applications::Applications;
 use crate::workload::client::Client;
 use crate::workload::informer::Informer;
-use crate::workload::{Told, prepare};
-use ending::{check_history, converge, prune, rest, restore, tell};
+use crate::workload::{ClientLog, prepare};
+use ending::{
+    check_history, check_restores, converge, finish_membership_change, wait_for_informers,
+    wait_for_pruning,
+};
 use eventstore::{Key, View};
 use history::archive::Archive;
 use history::replay::Rounds;
@@ -31,35 +34,36 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-/// What a run is made of.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
     pub seed: u64,
-    /// Each is a second of virtual time in which faults may strike.
+    /// Each step is one second of virtual time in which faults may be injected.
     pub steps: u64,
     pub servers: usize,
     pub nodes: u32,
     pub clients: u64,
-    /// How long a client waits between two requests: between the one and the other, in ms.
+    /// The minimum and maximum pause between a client's requests.
     pub pause_ms: (u64, u64),
-    pub planted: Option<InjectedBug>,
-    /// All servers begin with the release before, and are upgraded one by one.
-    pub begins_old: bool,
-    /// So many revisions are kept, and all history before is pruned; None, or with a planted bug of another kind: it is kept forever.
-    pub keeps: Option<u64>,
-    /// Between how many servers an operator lets the cluster grow and shrink; None, or with a planted bug: nobody comes or goes.
+    pub bug: Option<InjectedBug>,
+    /// All servers start with the previous release, and are upgraded one by one.
+    pub starts_on_previous_release: bool,
+    /// How many revisions of history to retain; `None` retains all. Ignored with an injected bug that is not about holds or restores.
+    pub retained_revisions: Option<u64>,
+    /// The minimum and maximum cluster size for the membership workload; `None` or an injected bug disables that workload.
     pub sizes: Option<(usize, usize)>,
 }
 
 impl Options {
-    /// Ten virtual minutes, and so much more that the clients of the run with the most faults get their three hundred writes done too.
+    /// Ten virtual minutes, plus a margin so that even the run with the most faults completes 300 writes.
     pub const STEPS: u64 = 760;
-    /// Some 500 writes in ten minutes: what more of them would find, more seeds find sooner.
+    /// About 500 writes in ten minutes. More seeds find bugs sooner than more writes per seed do.
     pub const PAUSE_MS: (u64, u64) = (400, 4_500);
 
-    /// Some minutes of a seed's.
-    pub const KEEPS: u64 = 500;
+    /// A few minutes of a run's history.
+    pub const RETAINED_REVISIONS: u64 = 500;
 
+    /// The defaults for a seed. Every third seed includes an upgrade, and every fourth prunes history.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -68,22 +72,26 @@ impl Options {
             nodes: 4,
             clients: 4,
             pause_ms: Self::PAUSE_MS,
-            planted: None,
-            begins_old: seed.is_multiple_of(3),
-            keeps: seed.is_multiple_of(4).then_some(Self::KEEPS),
+            bug: None,
+            starts_on_previous_release: seed.is_multiple_of(3),
+            retained_revisions: seed.is_multiple_of(4).then_some(Self::RETAINED_REVISIONS),
             sizes: Some((3, 5)),
         }
     }
 }
 
-/// What a run came to.
+/// The result of a run that violated no invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     pub seed: u64,
     pub virtual_s: u64,
+    /// Client writes that were acknowledged.
     pub writes: u64,
+    /// Client writes that were rejected.
     pub refused: u64,
+    /// Client writes with an unknown outcome.
     pub unknown: u64,
+    /// Raft terms in which a leader was observed.
     pub terms: usize,
     pub revision: u64,
     pub digest: String,
@@ -95,20 +103,20 @@ pub struct Report {
 #[error("seed {seed}, step {step}: {violation}")]
 pub struct Failure {
     pub seed: u64,
-    /// How many steps show it: run again with that many.
+    /// The number of steps that reproduces the failure.
     pub step: u64,
     pub violation: Violation,
 }
 
-/// How often the servers are looked at within a step.
-const LOOKS: u32 = 10;
+/// How often the servers are checked within a step.
+const CHECKS_PER_STEP: u32 = 10;
 const STEP: Duration = Duration::from_secs(1);
-/// Steps between two looks of whoever archives.
+/// The number of steps between two updates of the archive.
 const ARCHIVE_EVERY: u64 = 50;
 const NODE_GRACE_S: u64 = 8;
 const INFORMERS: u64 = 2;
 
-/// One thread, paused clock, seeded choices.
+/// A single-threaded runtime with a paused clock and seeded `select!` order.
 pub(crate) fn runtime(seed: u64) -> Runtime {
     let mut builder = Builder::new_current_thread();
     #[cfg(tokio_unstable)]
@@ -121,29 +129,29 @@ pub(crate) fn runtime(seed: u64) -> Runtime {
 
 /// Runs one seed on a runtime of its own.
 pub fn run(options: &Options) -> Result<Report, Failure> {
-    panics::watch();
+    panics::start_recording();
     let runtime = runtime(options.seed);
-    let lives = Lives::default();
-    // The run may panic itself, as over a server that starts no more: that is told with its seed too.
-    let ran = catch_unwind(AssertUnwindSafe(|| {
-        runtime.block_on(whole(options, &lives))
+    let incarnations = Incarnations::default();
+    // The harness itself may panic, for example if a server fails to restart. Report that with the seed too.
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        runtime.block_on(run_steps(options, &incarnations))
     }));
-    let step = match &ran {
+    let step = match &result {
         Ok(Err(failure)) => failure.step,
         Ok(Ok(_)) | Err(_) => options.steps,
     };
-    // Whatever else went wrong, a panic is why.
-    let panicked = panics::check().map_err(fails(options.seed, step));
-    // What still runs is dropped with it.
+    // A panic takes precedence, because it is the likely cause of any other violation.
+    let panicked = panics::check().map_err(failure_at(options.seed, step));
+    // Drops the remaining tasks.
     runtime.shutdown_background();
     panicked?;
-    let report = ran.unwrap_or_else(|panic| resume_unwind(panic))?;
-    let ended = panics::check().and_then(|()| lives.all_let_go());
-    ended.map_err(fails(options.seed, options.steps))?;
+    let report = result.unwrap_or_else(|panic| resume_unwind(panic))?;
+    let ended = panics::check().and_then(|()| incarnations.check_all_freed());
+    ended.map_err(failure_at(options.seed, options.steps))?;
     Ok(report)
 }
 
-fn fails(seed: u64, step: u64) -> impl Fn(Violation) -> Failure {
+fn failure_at(seed: u64, step: u64) -> impl Fn(Violation) -> Failure {
     move |violation| Failure {
         seed,
         step,
@@ -151,45 +159,50 @@ fn fails(seed: u64, step: u64) -> impl Fn(Violation) -> Failure {
     }
 }
 
-/// What is looked at as the cluster goes.
+/// The state of the invariants that are checked during the run.
 #[derive(Default)]
-struct Watcher {
-    historian: Historian,
-    writes: AsItGoes,
+struct Checker {
+    history_checker: HistoryChecker,
+    writes: LostUpdateChecker,
     leaders: OneLeader,
     digests: Digests,
-    /// None beside an injected bug that is meant for another invariant, because it may show in replay too.
+    /// `None` with an injected bug that is meant for another invariant, because it might fail replay too.
     rounds: Option<Rounds>,
-    /// A planted bug may make servers differ.
-    planted: bool,
+    /// An injected bug may make servers diverge.
+    has_bug: bool,
 }
 
-impl Watcher {
-    fn look(&mut self, cluster: &SimCluster) -> Result<(), Violation> {
-        if let Some(forgot) = &cluster.forgot {
-            return Err(forgot.clone());
+impl Checker {
+    fn check_servers(&mut self, cluster: &SimCluster) -> Result<(), Violation> {
+        if let Some(durability_violation) = &cluster.durability_violation {
+            return Err(durability_violation.clone());
         }
         for (_, server, parts) in cluster.alive() {
             let status = parts.replica.status();
-            if status.leader.as_deref() == Some(server.name.as_str()) && status.role == LEADS {
-                self.leaders.leads(&server.name, status.term)?;
+            if status.leader.as_deref() == Some(server.name.as_str()) && status.role == LEADER_ROLE
+            {
+                self.leaders.observe(&server.name, status.term)?;
                 let members = status.members.iter();
                 let members = members.map(|member| &*member.name);
-                let members = members.map(|name| (name, cluster.knows(name)));
-                left_behind::check(parts.replica.view().level, members)?;
+                let members = members.map(|name| (name, cluster.supported_version(name)));
+                version_supported::check(parts.replica.view().level, members)?;
             }
             let view = parts.replica.view();
             self.digests
-                .stands(&server.name, view.revision, view.digest)?;
-            if !self.planted {
-                unfenced::check(&parts.replica)?;
+                .observe(&server.name, view.revision, view.digest)?;
+            if !self.has_bug {
+                no_divergence::check(&parts.replica)?;
             }
         }
         Ok(())
     }
 
-    /// Reads on in the history, where the furthest server has it.
-    fn read(&mut self, cluster: &SimCluster, told: &Told) -> Result<(), Violation> {
+    /// Checks the new history on the server that is furthest ahead.
+    fn check_new_history(
+        &mut self,
+        cluster: &SimCluster,
+        client_log: &ClientLog,
+    ) -> Result<(), Violation> {
         let stores = cluster.alive().map(|(_, _, parts)| parts.replica.store());
         let views = stores.map(|store| (store.view(), store));
         match views.max_by_key(|(view, _)| view.revision) {
@@ -199,8 +212,9 @@ impl Watcher {
                     object.map(|object| object.revision())
                 };
                 let upto = view.revision;
-                self.writes.check(&told.lock().operations, upto, version)?;
-                self.historian.read(store, &view, told)?;
+                self.writes
+                    .check(&client_log.lock().operations, upto, version)?;
+                self.history_checker.read(store, &view, client_log)?;
                 let rounds = self.rounds.as_mut();
                 rounds.map_or(Ok(()), |rounds| replayed::check(rounds, store))
             }
@@ -210,88 +224,91 @@ impl Watcher {
 }
 
 /// `Status::role` of a leader.
-const LEADS: &str = "leader";
+const LEADER_ROLE: &str = "leader";
 
-async fn whole(options: &Options, lives: &Lives) -> Result<Report, Failure> {
-    let fails = |step| fails(options.seed, step);
-    let mut scene = Scene::begin(options, lives).await.map_err(fails(0))?;
+async fn run_steps(options: &Options, incarnations: &Incarnations) -> Result<Report, Failure> {
+    let failure_at = |step| failure_at(options.seed, step);
+    let mut simulation = Simulation::begin(options, incarnations)
+        .await
+        .map_err(failure_at(0))?;
     for step in 0..options.steps {
-        scene.step(step).await.map_err(fails(step + 1))?;
-        lives.let_go().map_err(fails(step + 1))?;
-        panics::check().map_err(fails(step + 1))?;
+        simulation.step(step).await.map_err(failure_at(step + 1))?;
+        incarnations
+            .check_crashed_freed()
+            .map_err(failure_at(step + 1))?;
+        panics::check().map_err(failure_at(step + 1))?;
     }
-    let view = scene.end(options.seed).await;
-    let view = view.map_err(fails(options.steps))?;
-    Ok(scene.report(options.seed, &view))
+    let view = simulation.end(options.seed).await;
+    let view = view.map_err(failure_at(options.steps))?;
+    Ok(simulation.report(options.seed, &view))
 }
 
-/// All that takes part in a run.
-struct Scene {
+/// All components of a run.
+struct Simulation {
     started: Instant,
     cluster: SimCluster,
     faults: Faults,
-    watcher: Watcher,
+    checker: Checker,
     operator: Option<Operator>,
     restore_workload: Option<RestoreWorkload>,
     nodes: Vec<JoinHandle<()>>,
     clients: Vec<JoinHandle<()>>,
     informers: Vec<JoinHandle<()>>,
-    told: Told,
-    /// Written as the run goes, by whichever server.
+    client_log: ClientLog,
+    /// Written during the run, each time from a random server.
     archive: Archive,
-    archivists: SimRng,
+    archive_rng: SimRng,
 }
 
-impl Scene {
-    async fn begin(options: &Options, lives: &Lives) -> Result<Self, Violation> {
+impl Simulation {
+    async fn begin(options: &Options, incarnations: &Incarnations) -> Result<Self, Violation> {
         let started = Instant::now();
         let seed = options.seed;
         let mut cluster = SimCluster::new(
             seed,
             options.servers,
-            options.planted,
+            options.bug,
             NODE_GRACE_S,
-            lives.clone(),
+            incarnations.clone(),
         );
-        if options.begins_old {
-            cluster.begin_old();
+        if options.starts_on_previous_release {
+            cluster.use_previous_release();
         }
-        let keeps_past = options.planted.is_none_or(InjectedBug::is_of_the_past);
-        if let Some(keeps) = options.keeps.filter(|_| keeps_past) {
-            cluster.retention.all = Retain::Revisions(keeps);
+        let tests_retention = options.bug.is_none_or(InjectedBug::needs_restore_workload);
+        if let Some(retained_revisions) = options.retained_revisions.filter(|_| tests_retention) {
+            cluster.retention.all = Retain::Revisions(retained_revisions);
         }
-        let sizes = options.sizes.filter(|_| options.planted.is_none());
+        let sizes = options.sizes.filter(|_| options.bug.is_none());
         let operator = sizes.map(|sizes| Operator::new(SimRng::new(seed, 3), &cluster, sizes));
         for index in 0..options.servers {
-            let begun = cluster.start(index).await;
-            begun.map_err(|error| Violation::new("start", error.to_string()))?;
+            let result = cluster.start(index).await;
+            result.map_err(|error| Violation::new("start", error.to_string()))?;
         }
-        let (net, fronts) = (cluster.net.clone(), cluster.fronts.clone());
-        // Agents are told all that there may be: one that is not there is passed over.
-        let most = sizes.map_or(options.servers, |(_, most)| most.max(options.servers));
-        let dialled: Vec<_> = (1..=most)
-            .map(|number| format!("server-{number}"))
-            .collect();
+        let (net, frontends) = (cluster.net.clone(), cluster.frontends.clone());
+        // Agents get the name of every server that may ever exist, and skip those that are unreachable.
+        let max = sizes.map_or(options.servers, |(_, max)| max.max(options.servers));
+        let server_names: Vec<_> = (1..=max).map(|number| format!("server-{number}")).collect();
         let node = |index| {
-            let (dialled, net, fronts) = (dialled.clone(), net.clone(), fronts.clone());
-            agents::start(index, seed, dialled, net, fronts, started)
+            let (server_names, net, frontends) =
+                (server_names.clone(), net.clone(), frontends.clone());
+            agents::start(index, seed, server_names, net, frontends, started)
         };
         let nodes = (1..=options.nodes).map(node).collect();
-        prepare(&fronts, &net, &cluster.names()).await;
-        let told = Told::default();
+        prepare(&frontends, &net, &cluster.names()).await;
+        let client_log = ClientLog::default();
         let client = |index| {
-            let (net, fronts, told) = (net.clone(), fronts.clone(), told.clone());
-            Client::new(index, seed, fronts, net, told, options.planted).run(options.pause_ms)
+            let (net, frontends, client_log) = (net.clone(), frontends.clone(), client_log.clone());
+            Client::new(index, seed, frontends, net, client_log, options.bug).run(options.pause_ms)
         };
         let mut clients =
             Vec::from_iter((0..options.clients).map(|index| tokio::spawn(client(index))));
-        if options.planted.is_none() {
+        if options.bug.is_none() {
             let applications = Applications::new(SimRng::new(seed, 10), &cluster);
             clients.push(tokio::spawn(applications.run()));
         }
         let informer = |index| {
-            let (net, fronts, told) = (net.clone(), fronts.clone(), told.clone());
-            Informer::new(index, seed, fronts, net, told, options.planted).run()
+            let (net, frontends, client_log) = (net.clone(), frontends.clone(), client_log.clone());
+            Informer::new(index, seed, frontends, net, client_log, options.bug).run()
         };
         let informers = (0..INFORMERS).map(|index| tokio::spawn(informer(index)));
         Ok(Self {
@@ -300,21 +317,22 @@ impl Scene {
                 [1, 6, 9].map(|stream| SimRng::new(seed, stream)),
                 options.nodes,
             ),
-            watcher: Watcher {
-                planted: options.planted.is_some(),
-                rounds: matches!(options.planted, None | Some(InjectedBug::UnrecordedClock))
+            checker: Checker {
+                has_bug: options.bug.is_some(),
+                rounds: matches!(options.bug, None | Some(InjectedBug::UnrecordedClock))
                     .then(Rounds::default),
-                ..Watcher::default()
+                ..Checker::default()
             },
             operator,
-            restore_workload: keeps_past.then(|| RestoreWorkload::begin(seed, [7, 8], &cluster)),
+            restore_workload: tests_retention
+                .then(|| RestoreWorkload::begin(seed, [7, 8], &cluster)),
             nodes,
             clients,
             informers: informers.collect(),
-            told,
+            client_log,
             cluster,
             archive: Archive::in_memory(),
-            archivists: SimRng::new(seed, 5),
+            archive_rng: SimRng::new(seed, 5),
         })
     }
 
@@ -324,53 +342,54 @@ impl Scene {
             operator.step(&mut self.cluster).await?;
         }
         tracing::debug!(step, "stepped");
-        for _ in 0..LOOKS {
-            sleep(STEP / LOOKS).await;
-            self.watcher.look(&self.cluster)?;
+        for _ in 0..CHECKS_PER_STEP {
+            sleep(STEP / CHECKS_PER_STEP).await;
+            self.checker.check_servers(&self.cluster)?;
         }
-        if let Some(wrong) = self.told.lock().wrong.clone() {
-            return Err(wrong);
+        if let Some(violation) = self.client_log.lock().violation.clone() {
+            return Err(violation);
         }
-        self.cluster.hush(true);
-        self.watcher.read(&self.cluster, &self.told)?;
+        self.cluster.suppress_read_faults(true);
+        self.checker
+            .check_new_history(&self.cluster, &self.client_log)?;
         if let Some(restore_workload) = &self.restore_workload {
             restore_workload.check(&self.cluster)?;
         }
-        if step % ARCHIVE_EVERY == ARCHIVE_EVERY - 1 && !self.watcher.planted {
+        if step % ARCHIVE_EVERY == ARCHIVE_EVERY - 1 && !self.checker.has_bug {
             let stores = self
                 .cluster
                 .alive()
                 .map(|(_, _, parts)| parts.replica.store());
             let stores: Vec<_> = stores.cloned().collect();
-            if let Some(store) = self.archivists.pick(&stores) {
+            if let Some(store) = self.archive_rng.pick(&stores) {
                 restored::archive(&self.archive, store).await?;
             }
         }
-        self.cluster.hush(false);
+        self.cluster.suppress_read_faults(false);
         Ok(())
     }
 
-    /// No more is asked and nothing fails any more: it comes to rest, all that was is checked, and brought back in two ways.
+    /// Stops the workloads and faults, waits for convergence, checks the whole history, and tests both kinds of restore.
     async fn end(&mut self, seed: u64) -> Result<View, Violation> {
         self.clients.iter().for_each(|client| client.abort());
-        self.restore_workload.iter().for_each(RestoreWorkload::rest);
+        self.restore_workload.iter().for_each(RestoreWorkload::stop);
         let (cluster, faults) = (&mut self.cluster, &mut self.faults);
         faults.heal(cluster).await;
         if let Some(operator) = &mut self.operator {
-            rest(operator, cluster, faults).await?;
+            finish_membership_change(operator, cluster, faults).await?;
         }
-        let view = converge(cluster, faults, &mut self.watcher).await?;
-        tell(&self.told, &view).await?;
+        let view = converge(cluster, faults, &mut self.checker).await?;
+        wait_for_informers(&self.client_log, &view).await?;
         self.informers.iter().for_each(|informer| informer.abort());
-        prune(cluster).await?;
+        wait_for_pruning(cluster).await?;
         if let Some(restore_workload) = &self.restore_workload {
             restore_workload.check(cluster)?;
         }
-        check_history(cluster, &mut self.watcher, &self.told, &view)?;
+        check_history(cluster, &mut self.checker, &self.client_log, &view)?;
         let rng = SimRng::new(seed, 4);
-        restore(cluster, faults, &mut self.watcher, &self.archive, &rng).await?;
+        check_restores(cluster, faults, &mut self.checker, &self.archive, &rng).await?;
         if let (Some(rounds), Some((_, _, parts))) =
-            (&mut self.watcher.rounds, cluster.alive().next())
+            (&mut self.checker.rounds, cluster.alive().next())
         {
             replayed::check(rounds, parts.replica.store())?;
             replayed::check_from_the_middle(parts.replica.store())?;
@@ -386,14 +405,14 @@ impl Scene {
             .restore_workload
             .as_ref()
             .map_or((0, 0), RestoreWorkload::counts);
-        let books = self.told.lock();
+        let records = self.client_log.lock();
         Report {
             seed,
             virtual_s: self.started.elapsed().as_secs(),
-            writes: books.writes,
-            refused: books.refused,
-            unknown: books.unknown,
-            terms: self.watcher.leaders.terms(),
+            writes: records.writes,
+            refused: records.refused,
+            unknown: records.unknown,
+            terms: self.checker.leaders.terms(),
             revision: view.revision,
             digest: view.digest.to_string(),
             faults: FaultCounts {

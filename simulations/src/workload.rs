@@ -2,17 +2,19 @@
 //! This file sends their requests and records the responses.
 
 pub mod applications;
-pub mod asks;
 pub mod client;
 pub mod informer;
+pub mod requester;
 
-use crate::cluster::Fronts;
-use crate::fakes::{Fate, SimNet};
+use crate::cluster::Frontends;
+use crate::fakes::{Delivery, SimNet};
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::{Acknowledged, Counter};
 use crate::invariants::linearizable::Operation;
-use crate::invariants::watched::{Read, Watched};
-use crate::objects::{NAMESPACE, config_map, counter_name, deployment, deployment_name, key, maps};
+use crate::invariants::watched::{Read, WatchRecord};
+use crate::objects::{
+    NAMESPACE, config_map, config_map_path, counter_name, deployment, deployment_name, key,
+};
 use apiserver::request::{Caller, ClientCertificate};
 use apiserver::response::Body;
 use bytes::Bytes;
@@ -33,43 +35,43 @@ pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const COUNTERS: u64 = 3;
 const DEPLOYMENTS: u64 = 3;
 
-/// What all clients were told, and how often.
+/// The shared record of the responses that all clients and informers received.
 #[derive(Clone, Default)]
-pub struct Told(Arc<Mutex<Books>>);
+pub struct ClientLog(Arc<Mutex<Records>>);
 
 #[derive(Default)]
-pub struct Books {
+pub struct Records {
     pub acknowledged: Acknowledged,
     pub operations: Vec<Operation>,
-    /// By informer, each behind a revision of its own; the last goes on.
-    pub watched: BTreeMap<String, Vec<Watched>>,
+    /// For each informer, one record per starting revision. The last is the active one.
+    pub watched: BTreeMap<String, Vec<WatchRecord>>,
     pub reads: Vec<Read>,
     pub writes: u64,
     pub refused: u64,
     pub unknown: u64,
-    /// An answer that can't be right.
-    pub wrong: Option<Violation>,
+    /// The first response that violated an invariant by itself.
+    pub violation: Option<Violation>,
 }
 
-impl Books {
+impl Records {
     fn counter(&mut self, name: &str) -> &mut Counter {
         self.acknowledged.counters.entry(key(name)).or_default()
     }
 
-    /// The ConfigMaps that clients wrote, and those that informers were told of.
-    pub fn named(&self) -> BTreeSet<&Key> {
+    /// The keys of all ConfigMaps that clients accessed or informers received.
+    pub fn seen_keys(&self) -> BTreeSet<&Key> {
         let written = self.operations.iter().map(|operation| &operation.key);
         let watched = self.watched.values().flatten();
         let changed = watched.flat_map(|watched| &watched.changes);
         let read = self.reads.iter().filter_map(|read| read.found.as_ref());
-        let named = written
+        let seen_keys = written
             .chain(changed.map(|(_, key, _)| key))
             .chain(read.flatten().map(|(key, _)| key));
-        named.filter(|key| !key.name.is_empty()).collect()
+        seen_keys.filter(|key| !key.name.is_empty()).collect()
     }
 
-    /// Whether all informers were told of what happened up to a revision.
-    pub fn all_know(&self, revision: u64) -> bool {
+    /// Whether all informers have received every change up to `revision`.
+    pub fn informers_reached(&self, revision: u64) -> bool {
         let mut all = self.watched.values();
         all.all(|watched| {
             let last = watched.last();
@@ -78,16 +80,18 @@ impl Books {
     }
 }
 
-impl Told {
-    pub fn lock(&self) -> MutexGuard<'_, Books> {
+impl ClientLog {
+    pub fn lock(&self) -> MutexGuard<'_, Records> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
+/// The result of a request, as its client sees it.
 pub enum Answer {
     Done(Value),
+    /// The request was rejected or never reached a server, so it had no effect.
     Refused(StatusCode, Value),
-    /// It may have been done.
+    /// The request may have been applied.
     Unknown,
 }
 
@@ -105,9 +109,9 @@ impl fmt::Display for Answer {
     }
 }
 
-/// One request; who calls under a server's name shows a server's certificate, any other an administrator's.
-pub async fn ask(
-    fronts: &Fronts,
+/// Sends one request as the host `name`. A server's name gets a server certificate, and any other name an administrator's.
+pub async fn call(
+    frontends: &Frontends,
     net: &SimNet,
     name: &str,
     server: &str,
@@ -115,15 +119,15 @@ pub async fn ask(
     path: &str,
     body: Option<&Value>,
 ) -> Answer {
-    let Some(request) = request(fronts, method, path, body) else {
+    let Some(request) = request(frontends, method, path, body) else {
         return Answer::Unknown;
     };
-    send(fronts, net, name, server, request).await
+    send(frontends, net, name, server, request).await
 }
 
 /// A request as kubectl makes it.
 pub fn request(
-    fronts: &Fronts,
+    frontends: &Frontends,
     method: Method,
     path: &str,
     body: Option<&Value>,
@@ -136,39 +140,40 @@ pub fn request(
     let bytes = body.map_or_else(Bytes::new, |body| body.to_string().into());
     let request = Request::builder()
         .method(&method)
-        .uri(&*fronts.path(&method, path))
+        .uri(&*frontends.path(&method, path))
         .header(header::CONTENT_TYPE, kind)
         .header(header::ACCEPT, "application/json");
     request.body(Full::new(bytes)).ok()
 }
 
+/// Sends a prepared request over the fake network, and reads the whole response.
 pub async fn send(
-    fronts: &Fronts,
+    frontends: &Frontends,
     net: &SimNet,
     name: &str,
     server: &str,
     request: Request<Full<Bytes>>,
 ) -> Answer {
     let path = request.uri().path().to_owned();
-    let answered = match begin(fronts, net, name, server, request).await {
-        Ok((answered, _)) => answered,
+    let response = match deliver(frontends, net, name, server, request).await {
+        Ok((response, _)) => response,
         Err(answer) => return answer,
     };
-    let status = answered.status();
-    let Ok(body) = answered.into_body().collect().await else {
+    let status = response.status();
+    let Ok(body) = response.into_body().collect().await else {
         return Answer::Unknown;
     };
     let body = body.to_bytes();
-    // The page of metrics, and what was watched, are told as their text.
+    // A body that is not one JSON value, such as metrics or a watch stream, is returned as a string.
     let value = serde_json::from_slice(&body)
         .unwrap_or_else(|_| String::from_utf8_lossy(&body).into_owned().into());
-    match net.fate(server, name) {
-        Fate::Arrives(after) => sleep(after).await,
-        Fate::Lost | Fate::Cut => return Answer::Unknown,
+    match net.delivery(server, name) {
+        Delivery::Arrives(after) => sleep(after).await,
+        Delivery::Lost | Delivery::Partitioned => return Answer::Unknown,
     }
     match status {
         status if status.is_success() => Answer::Done(value),
-        // It says itself that the outcome is not known; nothing else says so.
+        // 504 is the only status with which a server reports an unknown outcome.
         StatusCode::GATEWAY_TIMEOUT => {
             tracing::info!(%status, %value, path, "the outcome of a request is unknown");
             Answer::Unknown
@@ -177,32 +182,34 @@ pub async fn send(
     }
 }
 
-/// An answer that has not left its server yet, and what tells that the server died. Err: what the caller is left with.
-async fn begin(
-    fronts: &Fronts,
+/// Delivers a request. Returns the response before it crosses the network, and a receiver that signals the server's crash. The error is the
+/// client's result if there is no response.
+async fn deliver(
+    frontends: &Frontends,
     net: &SimNet,
     name: &str,
     server: &str,
     request: Request<Full<Bytes>>,
 ) -> Result<(Response<Body>, watch::Receiver<bool>), Answer> {
     let unreachable = || Answer::Refused(StatusCode::SERVICE_UNAVAILABLE, Value::Null);
-    match net.fate(name, server) {
-        Fate::Arrives(after) => sleep(after).await,
-        Fate::Lost | Fate::Cut => return Err(unreachable()),
+    match net.delivery(name, server) {
+        Delivery::Arrives(after) => sleep(after).await,
+        Delivery::Lost | Delivery::Partitioned => return Err(unreachable()),
     }
-    let (api, mut dead) = fronts.api(server).ok_or_else(unreachable)?;
+    let (api, mut dead) = frontends.api(server).ok_or_else(unreachable)?;
     let request = request.map(|body| body.map_err(|never| match never {}).boxed_unsync());
-    let answered = tokio::select! {
+    let response = tokio::select! {
         biased;
         _ = dead.wait_for(|dead| *dead) => return Err(Answer::Unknown),
         answer = api.handle(request, caller(name)) => answer,
     };
-    Ok((answered, dead))
+    Ok((response, dead))
 }
 
-/// Makes what the clients share, through whichever server answers.
-pub async fn prepare(fronts: &Fronts, net: &SimNet, servers: &[String]) {
-    let counters = (0..COUNTERS).map(|index| (maps(""), config_map(&counter_name(index), "0")));
+/// Creates the counters and Deployments that the clients share, retrying on each server in turn.
+pub async fn prepare(frontends: &Frontends, net: &SimNet, servers: &[String]) {
+    let counters =
+        (0..COUNTERS).map(|index| (config_map_path(""), config_map(&counter_name(index), "0")));
     let path = format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments");
     let deployments =
         (0..DEPLOYMENTS).map(|index| (path.clone(), deployment(&deployment_name(index))));
@@ -211,8 +218,8 @@ pub async fn prepare(fronts: &Fronts, net: &SimNet, servers: &[String]) {
             let server = &servers[attempt % servers.len()];
             let answer = timeout(
                 ANSWER_TIMEOUT,
-                ask(
-                    fronts,
+                call(
+                    frontends,
                     net,
                     "preparer",
                     server,

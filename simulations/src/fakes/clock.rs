@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Where all runs begin: 2026-01-01T00:00:00Z.
+/// The wall-clock time at which every run starts: 2026-01-01T00:00:00Z.
 pub const EPOCH_MS: i64 = 1_767_225_600_000;
 
 #[derive(Clone)]
 pub struct SimClock {
     started: Instant,
-    off_ms: Arc<AtomicI64>,
+    offset_ms: Arc<AtomicI64>,
 }
 
 impl SimClock {
@@ -20,24 +20,24 @@ impl SimClock {
     pub fn new(started: Instant) -> Self {
         Self {
             started,
-            off_ms: Arc::default(),
+            offset_ms: Arc::default(),
         }
     }
 
-    /// How long the run has gone on, whatever this clock says.
+    /// The virtual time since the run started, regardless of this clock's offset.
     pub fn since_start(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// The clock jumps: from now on it is this far off.
-    pub fn set_off(&self, ms: i64) {
-        self.off_ms.store(ms, Ordering::Relaxed);
+    /// Makes the clock jump to `ms` milliseconds ahead of the true time, or behind it if negative.
+    pub fn set_offset(&self, ms: i64) {
+        self.offset_ms.store(ms, Ordering::Relaxed);
     }
 }
 
 impl Clock for SimClock {
     fn wall_ms(&self) -> u64 {
         let elapsed = self.started.elapsed().as_millis() as i64;
-        (EPOCH_MS + elapsed + self.off_ms.load(Ordering::Relaxed)).max(0) as u64
+        (EPOCH_MS + elapsed + self.offset_ms.load(Ordering::Relaxed)).max(0) as u64
     }
 }

@@ -15,69 +15,69 @@ use seams::{
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A server's own database, before it is rebuilt from another's.
+/// The name of a server's state database, until a snapshot replaces it.
 const STATE: &str = "state";
 /// The log's database.
 const LOG: &str = "log";
 /// A checkpoint is one file of this name.
 const FILE: &str = "content";
-/// What a disk holds that nobody else fills.
-pub const EMPTY: Room = Room {
+/// The disk space when no fault has filled the disk.
+pub const DEFAULT_SPACE: Room = Room {
     total: 1 << 40,
     free: 1 << 39,
 };
 
-/// What goes wrong with a disk.
+/// The faults to inject into a disk. Rates are in parts per million.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// Syncs that fail, in a million.
-    pub sync_fails: u64,
-    /// Writes that fail, in a million: nothing of them is done.
-    pub write_fails: u64,
-    /// Reads that find a wrong checksum, in a million.
-    pub reads_corrupt: u64,
-    /// Writes and syncs of files that fail, in a million: of the pointers nothing is written, of a database that is being put together half.
-    pub files_fail: u64,
-    /// Pieces of files that are read with a wrong bit, in a million.
-    pub pieces_wrong: u64,
-    /// No room is left for anything.
+    /// The rate of failed database syncs.
+    pub sync_failure_rate: u64,
+    /// The rate of failed database writes. A failed write has no effect.
+    pub write_failure_rate: u64,
+    /// The rate of database reads that fail with a checksum error.
+    pub corrupt_read_rate: u64,
+    /// The rate of failed file writes and syncs. A failed `write_file` has no effect, and a failed `append_at` writes half of its bytes.
+    pub file_failure_rate: u64,
+    /// The rate of file chunks that are read with one bit flipped.
+    pub corrupt_chunk_rate: u64,
+    /// Every write fails with [`DiskError::Full`].
     pub full: bool,
-    /// A planted bug: synced writes are not synced.
+    /// Injected bug: a sync succeeds without making anything durable.
     pub skips_sync: bool,
-    /// A planted bug: of some events no record is written.
+    /// Injected bug: the records of some events are not written.
     pub skips_events: bool,
 }
 
-/// What went wrong with a disk so far.
+/// How often each disk fault has occurred.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounts {
     pub failed_syncs: u64,
     pub failed_writes: u64,
     pub corrupt_reads: u64,
     pub failed_files: u64,
-    pub wrong_pieces: u64,
-    /// Writes for which there was no room.
+    pub corrupt_chunks: u64,
+    /// Writes that failed because the disk was full.
     pub full_writes: u64,
-    /// By crashes.
+    /// Unsynced batches lost in crashes.
     pub lost_batches: u64,
 }
 
-/// One server's disk, through all its lives.
+/// One server's disk, across restarts.
 #[derive(Clone)]
 pub struct SimDisks(Arc<Mutex<Content>>);
 
 struct Content {
     rng: SimRng,
     faults: DiskFaults,
-    room: Room,
-    /// Grows with each crash: handles of an earlier life are cut.
-    life: u64,
+    space: Room,
+    /// Incremented by each crash, which invalidates all earlier handles.
+    incarnation: u64,
     files: BTreeMap<String, Vec<u8>>,
     databases: BTreeMap<String, Database>,
-    /// Databases that are being put together file by file.
-    parts: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
-    /// Whoever checks the run is reading, and not the server.
-    hushed: bool,
+    /// Databases that are being received file by file.
+    partial: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
+    /// Set while an invariant check reads the disk instead of the server.
+    read_faults_suppressed: bool,
     counts: DiskCounts,
 }
 
@@ -86,19 +86,19 @@ impl SimDisks {
         Self(Arc::new(Mutex::new(Content {
             rng,
             faults: DiskFaults::default(),
-            room: EMPTY,
-            life: 0,
+            space: DEFAULT_SPACE,
+            incarnation: 0,
             files: BTreeMap::new(),
             databases: BTreeMap::new(),
-            parts: BTreeMap::new(),
-            hushed: false,
+            partial: BTreeMap::new(),
+            read_faults_suppressed: false,
             counts: DiskCounts::default(),
         })))
     }
 
-    /// Others fill it, or make room.
-    pub fn set_room(&self, room: Room) {
-        self.lock().room = room;
+    /// Sets the reported disk space, as if another process had filled or freed the disk.
+    pub fn set_space(&self, space: Room) {
+        self.lock().space = space;
     }
 
     pub fn set_faults(&self, faults: DiskFaults) {
@@ -109,10 +109,10 @@ impl SimDisks {
         self.lock().faults
     }
 
-    /// How much has come of databases that are being put together file by file.
+    /// The total size of the partially received databases.
     pub fn received_bytes(&self) -> usize {
         let content = self.lock();
-        let files = content.parts.values().flat_map(BTreeMap::values);
+        let files = content.partial.values().flat_map(BTreeMap::values);
         files.map(Vec::len).sum()
     }
 
@@ -120,17 +120,16 @@ impl SimDisks {
         self.lock().counts
     }
 
-    /// Reads are not what a server asked for, and find no fault.
-    pub fn hush(&self, hushed: bool) {
-        self.lock().hushed = hushed;
+    /// Turns injected database read faults off or on again, so that the invariant checks can read reliably.
+    pub fn suppress_read_faults(&self, suppressed: bool) {
+        self.lock().read_faults_suppressed = suppressed;
     }
 
-    /// A planted bug: does a job of the log without the syncs that it asks for. They are done by what is given back, unless the machine
-    /// dies before.
+    /// Injected bug: runs a log write without its syncs. The returned job performs the sync, unless the server has crashed by then.
     pub fn sync_log_later(&self, job: Job) -> Job {
-        let (faults, life) = {
+        let (faults, incarnation) = {
             let content = self.lock();
-            (content.faults, content.life)
+            (content.faults, content.incarnation)
         };
         self.set_faults(DiskFaults {
             skips_sync: true,
@@ -140,7 +139,7 @@ impl SimDisks {
         self.set_faults(faults);
         let disks = self.clone();
         Box::new(move || {
-            if let Ok(mut content) = disks.alive(life, LOG)
+            if let Ok(mut content) = disks.lock_if_open(incarnation, LOG)
                 && let Some(database) = content.databases.get_mut(LOG)
             {
                 database.sync();
@@ -148,10 +147,10 @@ impl SimDisks {
         })
     }
 
-    /// The machine dies: handles are cut, and each database keeps a prefix of its batches.
+    /// Simulates a power failure: closes all handles, and each database keeps a random prefix of its unsynced batches.
     pub fn crash(&self) {
         let mut content = self.lock();
-        content.life += 1;
+        content.incarnation += 1;
         let rng = content.rng.clone();
         let mut lost = 0;
         for database in content.databases.values_mut() {
@@ -161,15 +160,15 @@ impl SimDisks {
             database.crash(kept as usize);
         }
         content.counts.lost_batches += lost;
-        // What was being received was never synced.
-        content.parts.clear();
+        // Partially received databases were never synced.
+        content.partial.clear();
     }
 
-    /// The directory as one life of the server sees it.
+    /// A handle to the data directory, valid until the next crash.
     pub fn directory(&self) -> Arc<dyn Directory> {
         Arc::new(SimDirectory {
             disks: self.clone(),
-            life: self.lock().life,
+            incarnation: self.lock().incarnation,
         })
     }
 
@@ -177,9 +176,13 @@ impl SimDisks {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn alive(&self, life: u64, what: &str) -> Result<MutexGuard<'_, Content>, DiskError> {
+    fn lock_if_open(
+        &self,
+        incarnation: u64,
+        what: &str,
+    ) -> Result<MutexGuard<'_, Content>, DiskError> {
         let content = self.lock();
-        if content.life == life {
+        if content.incarnation == incarnation {
             Ok(content)
         } else {
             Err(DiskError::Closed {
@@ -191,18 +194,18 @@ impl SimDisks {
 
 struct SimDirectory {
     disks: SimDisks,
-    life: u64,
+    incarnation: u64,
 }
 
 impl SimDirectory {
     fn content(&self, what: &str) -> Result<MutexGuard<'_, Content>, DiskError> {
-        self.disks.alive(self.life, what)
+        self.disks.lock_if_open(self.incarnation, what)
     }
 }
 
 impl Content {
-    /// Whether there is room to write.
-    fn room_for(&mut self, what: &str) -> Result<(), DiskError> {
+    /// Fails if the disk is full.
+    fn check_space(&mut self, what: &str) -> Result<(), DiskError> {
         if !self.faults.full {
             return Ok(());
         }
@@ -212,21 +215,21 @@ impl Content {
         })
     }
 
-    /// Whether this write or sync of a file is one of those that fail.
+    /// Draws whether this file write or sync fails.
     fn file_fails(&mut self) -> bool {
-        let fails = self.faults.files_fail;
+        let fails = self.faults.file_failure_rate;
         let fails = fails > 0 && self.rng.happens(fails);
         self.counts.failed_files += u64::from(fails);
         fails
     }
 
-    /// What was read of a file, or nearly.
-    fn piece(&mut self, bytes: Bytes) -> Bytes {
-        let wrong = self.faults.pieces_wrong;
-        if wrong == 0 || bytes.is_empty() || !self.rng.happens(wrong) {
+    /// Returns a chunk read from a file, with one bit flipped if that fault is drawn.
+    fn maybe_corrupt(&mut self, bytes: Bytes) -> Bytes {
+        let rate = self.faults.corrupt_chunk_rate;
+        if rate == 0 || bytes.is_empty() || !self.rng.happens(rate) {
             return bytes;
         }
-        self.counts.wrong_pieces += 1;
+        self.counts.corrupt_chunks += 1;
         let mut bytes = bytes.to_vec();
         let at = self.rng.below(bytes.len() as u64) as usize;
         bytes[at] ^= 1 << self.rng.below(8);
@@ -238,15 +241,15 @@ fn invalid(what: &str) -> DiskError {
     DiskError::io(what, std::io::Error::from(std::io::ErrorKind::InvalidInput))
 }
 
-fn failed(doing: String) -> DiskError {
-    DiskError::io(doing, std::io::Error::other("injected fault"))
+fn failed(operation: String) -> DiskError {
+    DiskError::io(operation, std::io::Error::other("injected fault"))
 }
 
 impl Directory for SimDirectory {
     fn open(&self, name: &str, _options: &DiskOptions) -> Result<Arc<dyn Disk>, DiskError> {
         let mut content = self.content(name)?;
-        if let Some(parts) = content.parts.remove(name) {
-            let map = parts
+        if let Some(partial) = content.partial.remove(name) {
+            let map = partial
                 .get(FILE)
                 .map_or_else(|| Err(invalid(name)), |bytes| unpack(name, bytes))?;
             content.databases.insert(name.to_owned(), Database::of(map));
@@ -254,20 +257,20 @@ impl Directory for SimDirectory {
         content.databases.entry(name.to_owned()).or_default();
         Ok(Arc::new(SimDisk {
             disks: self.disks.clone(),
-            life: self.life,
+            incarnation: self.incarnation,
             name: name.to_owned(),
         }))
     }
 
     fn exists(&self, name: &str) -> Result<bool, DiskError> {
         let content = self.content(name)?;
-        Ok(content.databases.contains_key(name) || content.parts.contains_key(name))
+        Ok(content.databases.contains_key(name) || content.partial.contains_key(name))
     }
 
     fn remove(&self, name: &str) -> Result<(), DiskError> {
         let mut content = self.content(name)?;
         content.databases.remove(name);
-        content.parts.remove(name);
+        content.partial.remove(name);
         Ok(())
     }
 
@@ -276,7 +279,7 @@ impl Directory for SimDirectory {
         let mut names: Vec<_> = content
             .databases
             .keys()
-            .chain(content.parts.keys())
+            .chain(content.partial.keys())
             .cloned()
             .collect();
         names.sort();
@@ -290,7 +293,7 @@ impl Directory for SimDirectory {
 
     fn write_file(&self, name: &str, bytes: &[u8]) -> Result<(), DiskError> {
         let mut content = self.content(name)?;
-        content.room_for(name)?;
+        content.check_space(name)?;
         if content.file_fails() {
             return Err(failed(format!("writing {name}")));
         }
@@ -299,13 +302,13 @@ impl Directory for SimDirectory {
     }
 
     fn room(&self) -> Result<Room, DiskError> {
-        Ok(self.content("room")?.room)
+        Ok(self.content("room")?.space)
     }
 
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError> {
         let mut content = self.content(name)?;
-        if let Some(parts) = content.parts.get(name) {
-            return Ok(parts
+        if let Some(partial) = content.partial.get(name) {
+            return Ok(partial
                 .iter()
                 .map(|(name, bytes)| FileInfo {
                     name: name.clone(),
@@ -326,15 +329,15 @@ impl Directory for SimDirectory {
             let from = (offset as usize).min(bytes.len());
             from..from.saturating_add(len).min(bytes.len())
         };
-        if let Some(parts) = content.parts.get(name) {
-            let bytes = parts.get(file).ok_or_else(|| invalid(file))?;
-            let piece = Bytes::copy_from_slice(&bytes[within(bytes)]);
-            return Ok(content.piece(piece));
+        if let Some(partial) = content.partial.get(name) {
+            let bytes = partial.get(file).ok_or_else(|| invalid(file))?;
+            let chunk = Bytes::copy_from_slice(&bytes[within(bytes)]);
+            return Ok(content.maybe_corrupt(chunk));
         }
         let database = content.databases.get_mut(name);
         let bytes = database.ok_or_else(|| invalid(name))?.packed();
-        let piece = bytes.slice(within(&bytes));
-        Ok(content.piece(piece))
+        let chunk = bytes.slice(within(&bytes));
+        Ok(content.maybe_corrupt(chunk))
     }
 
     fn verify(&self, name: &str) -> Result<(), DiskError> {
@@ -352,10 +355,10 @@ impl Directory for SimDirectory {
         bytes: &[u8],
     ) -> Result<(), DiskError> {
         let mut content = self.content(name)?;
-        content.room_for(name)?;
+        content.check_space(name)?;
         let fails = content.file_fails();
         let part = content
-            .parts
+            .partial
             .entry(name.to_owned())
             .or_default()
             .entry(file.to_owned())
@@ -379,12 +382,12 @@ impl Directory for SimDirectory {
         if content.file_fails() {
             return Err(failed(format!("syncing {name}")));
         }
-        // Once it is whole it survives as a database does.
-        let parts = content.parts.get(name);
-        if let Some(bytes) = parts.and_then(|parts| parts.get(FILE))
+        // A completely received database becomes durable.
+        let partial = content.partial.get(name);
+        if let Some(bytes) = partial.and_then(|partial| partial.get(FILE))
             && let Ok(map) = unpack(name, bytes)
         {
-            content.parts.remove(name);
+            content.partial.remove(name);
             content.databases.insert(name.to_owned(), Database::of(map));
         }
         Ok(())
@@ -393,15 +396,15 @@ impl Directory for SimDirectory {
 
 struct SimDisk {
     disks: SimDisks,
-    life: u64,
+    incarnation: u64,
     name: String,
 }
 
 impl SimDisk {
     fn map(&self) -> Result<Map, DiskError> {
-        let mut content = self.disks.alive(self.life, &self.name)?;
-        let corrupt = content.faults.reads_corrupt;
-        if corrupt > 0 && !content.hushed && content.rng.happens(corrupt) {
+        let mut content = self.disks.lock_if_open(self.incarnation, &self.name)?;
+        let corrupt = content.faults.corrupt_read_rate;
+        if corrupt > 0 && !content.read_faults_suppressed && content.rng.happens(corrupt) {
             content.counts.corrupt_reads += 1;
             return Err(DiskError::corrupt(&self.name, "injected fault"));
         }
@@ -414,7 +417,7 @@ impl SimDisk {
 
     fn sync(&self, content: &mut Content) -> Result<(), DiskError> {
         let faults = content.faults;
-        if faults.sync_fails > 0 && content.rng.happens(faults.sync_fails) {
+        if faults.sync_failure_rate > 0 && content.rng.happens(faults.sync_failure_rate) {
             content.counts.failed_syncs += 1;
             return Err(failed(format!("syncing {}", self.name)));
         }
@@ -447,10 +450,10 @@ impl Disk for SimDisk {
     }
 
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
-        let mut content = self.disks.alive(self.life, &self.name)?;
+        let mut content = self.disks.lock_if_open(self.incarnation, &self.name)?;
         let faults = content.faults;
-        content.room_for(&self.name)?;
-        if faults.write_fails > 0 && content.rng.happens(faults.write_fails) {
+        content.check_space(&self.name)?;
+        if faults.write_failure_rate > 0 && content.rng.happens(faults.write_failure_rate) {
             content.counts.failed_writes += 1;
             return Err(failed(format!("writing {}", self.name)));
         }
@@ -468,22 +471,22 @@ impl Disk for SimDisk {
         }
     }
 
-    /// What a slow disk holds up is the server's jobs ([`super::SimRuntime`]).
+    /// Always true, because [`super::SimRuntime`] simulates a slow disk by delaying jobs.
     fn takes_at_once(&self) -> bool {
         true
     }
 
     fn flush(&self) -> Result<(), DiskError> {
-        let mut content = self.disks.alive(self.life, &self.name)?;
-        content.room_for(&self.name)?;
+        let mut content = self.disks.lock_if_open(self.incarnation, &self.name)?;
+        content.check_space(&self.name)?;
         self.sync(&mut content)
     }
 
     fn checkpoint(&self, into: &str) -> Result<(), DiskError> {
         let map = self.map()?;
-        let mut content = self.disks.alive(self.life, &self.name)?;
-        content.room_for(into)?;
-        if content.databases.contains_key(into) || content.parts.contains_key(into) {
+        let mut content = self.disks.lock_if_open(self.incarnation, &self.name)?;
+        content.check_space(into)?;
+        if content.databases.contains_key(into) || content.partial.contains_key(into) {
             return Err(DiskError::io(
                 into,
                 std::io::Error::from(std::io::ErrorKind::AlreadyExists),
@@ -511,7 +514,7 @@ impl Disk for SimDisk {
     }
 }
 
-/// One of an event whose revision ends in two zeros: the letter `e` and the revision (`eventstore_disk`'s layout).
+/// Whether this is the key of an event whose revision is a multiple of 100. In `eventstore_disk`, that is `e` followed by the revision.
 fn is_skipped_event(key: &[u8]) -> bool {
     let revision = key
         .strip_prefix(b"e")

@@ -7,7 +7,7 @@ mod rng;
 mod runtime;
 
 pub use clock::{EPOCH_MS, SimClock};
-pub use disk::{DiskCounts, DiskFaults, EMPTY, SimDisks};
-pub use network::{Fate, NetCounts, SimNet, SimPlug, Weather};
+pub use disk::{DEFAULT_SPACE, DiskCounts, DiskFaults, SimDisks};
+pub use network::{Delivery, NetCounts, NetFaults, NetHandle, SimNet};
 pub use rng::SimRng;
 pub use runtime::SimRuntime;

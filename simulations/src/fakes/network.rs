@@ -11,82 +11,84 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// How bad it is.
+/// The faults to inject into the network. Rates are in parts per million.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Weather {
-    /// Messages lost, in a million.
-    pub loss: u64,
-    /// Messages that take long, in a million, and how long at most.
-    pub slow: u64,
-    pub slow_ms: u64,
-    /// Messages that arrive a second time, in a million.
-    pub repeat: u64,
+pub struct NetFaults {
+    /// The rate of lost messages.
+    pub loss_rate: u64,
+    /// The rate of delayed messages.
+    pub delay_rate: u64,
+    /// The longest delay of a delayed message.
+    pub max_delay_ms: u64,
+    /// The rate of duplicated messages.
+    pub duplicate_rate: u64,
 }
 
-/// The method that asks a server for its level (`replica::log_version`).
-const METHOD_LEVEL: &str = "level";
-/// How long after the first a message may arrive again.
-const REPEATED_AFTER_MS: u64 = 2_000;
+/// The RPC that asks a server for its highest supported log format version (`replica::log_version`).
+const VERSION_METHOD: &str = "level";
+/// The longest delay between a message and its duplicate.
+const MAX_DUPLICATE_DELAY_MS: u64 = 2_000;
 
-/// What became of one message.
+/// The outcome of sending one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum Delivery {
+    /// The message arrives after this delay.
     Arrives(Duration),
     Lost,
-    Cut,
+    Partitioned,
 }
 
-/// What happened so far, by kind.
+/// How many messages were sent, and how many each fault affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NetCounts {
     pub sent: u64,
     pub lost: u64,
     pub delayed: u64,
-    pub repeated: u64,
+    pub duplicated: u64,
     pub cut: u64,
 }
 
-/// All that is plugged in.
+/// The network shared by all servers, agents and clients. Clones share their state.
 #[derive(Clone)]
-pub struct SimNet(Arc<Mutex<Wiring>>);
+pub struct SimNet(Arc<Mutex<NetState>>);
 
-struct Wiring {
+struct NetState {
     rng: SimRng,
-    weather: Weather,
-    /// Between two servers, besides what the weather does.
+    faults: NetFaults,
+    /// The base round-trip time between two servers. Injected delays add to it.
     round_trip: Duration,
-    /// name -> (life, handler)
+    /// The incarnation and RPC handler of each running server, by name.
     handlers: BTreeMap<String, (u64, Arc<dyn Handler>)>,
-    lives: BTreeMap<String, u64>,
-    /// Pairs that can't hear each other, the lesser name first.
+    incarnations: BTreeMap<String, u64>,
+    /// The partitioned pairs of hosts, each in sorted order.
     cut: BTreeSet<(String, String)>,
-    /// How often each agent's connection broke.
-    broken: BTreeMap<String, u64>,
-    /// A planted bug: what every server is said to know of the log's levels, whoever it is.
-    level: Option<u32>,
+    /// For each agent, how often its connections were broken.
+    connection_epochs: BTreeMap<String, u64>,
+    /// Injected bug: the log format version that every server appears to support.
+    faked_version: Option<u32>,
     counts: NetCounts,
 }
 
 impl SimNet {
     pub fn new(rng: SimRng) -> Self {
-        Self(Arc::new(Mutex::new(Wiring {
+        Self(Arc::new(Mutex::new(NetState {
             rng,
-            weather: Weather::default(),
+            faults: NetFaults::default(),
             round_trip: Duration::ZERO,
             handlers: BTreeMap::new(),
-            lives: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
             cut: BTreeSet::new(),
-            broken: BTreeMap::new(),
-            level: None,
+            connection_epochs: BTreeMap::new(),
+            faked_version: None,
             counts: NetCounts::default(),
         })))
     }
 
-    pub fn set_weather(&self, weather: Weather) {
-        self.lock().weather = weather;
+    pub fn set_faults(&self, faults: NetFaults) {
+        self.lock().faults = faults;
     }
 
-    /// From now on the servers are so far apart.
+    /// Sets the base round-trip time between servers.
     pub fn set_round_trip(&self, round_trip: Duration) {
         self.lock().round_trip = round_trip;
     }
@@ -95,110 +97,119 @@ impl SimNet {
         self.lock().counts
     }
 
-    /// Cuts every pair of one from `left` and one from `right`.
+    /// Partitions every host in `left` from every host in `right`.
     pub fn cut(&self, left: &[String], right: &[String]) {
-        let mut wiring = self.lock();
+        let mut state = self.lock();
         for one in left {
             for other in right {
-                wiring.cut.insert(pair(one, other));
+                state.cut.insert(pair(one, other));
             }
         }
     }
 
+    /// Removes all partitions.
     pub fn heal(&self) {
         self.lock().cut.clear();
     }
 
-    /// From now on this is the answer of all whom another asks for its level.
-    pub fn answer_level(&self, level: u32) {
-        self.lock().level = Some(level);
+    /// Injected bug: answers every query for a server's supported log format version with `version`.
+    pub fn fake_supported_version(&self, version: u32) {
+        self.lock().faked_version = Some(version);
     }
 
-    /// The connections that this agent has now are gone.
+    /// Closes all open connections of an agent.
     pub fn break_connections(&self, agent: &str) {
-        *self.lock().broken.entry(agent.to_owned()).or_default() += 1;
+        *self
+            .lock()
+            .connection_epochs
+            .entry(agent.to_owned())
+            .or_default() += 1;
     }
 
-    /// How often this agent's connections broke: one made at another number is gone.
-    pub fn broken(&self, agent: &str) -> u64 {
-        self.lock().broken.get(agent).copied().unwrap_or_default()
+    /// How often this agent's connections were broken. A connection opened in an earlier epoch is closed.
+    pub fn connection_epoch(&self, agent: &str) -> u64 {
+        self.lock()
+            .connection_epochs
+            .get(agent)
+            .copied()
+            .unwrap_or_default()
     }
 
-    /// One life of a server: what it sends and serves ends with it.
-    pub fn plug(&self, name: &str) -> Arc<SimPlug> {
-        let mut wiring = self.lock();
-        let life = wiring.lives.entry(name.to_owned()).or_default();
-        *life += 1;
-        Arc::new(SimPlug {
+    /// Connects a new incarnation of a server. The handles of earlier incarnations stop working.
+    pub fn attach(&self, name: &str) -> Arc<NetHandle> {
+        let mut state = self.lock();
+        let incarnation = state.incarnations.entry(name.to_owned()).or_default();
+        *incarnation += 1;
+        Arc::new(NetHandle {
             net: self.clone(),
             name: name.to_owned(),
-            life: *life,
+            incarnation: *incarnation,
         })
     }
 
-    /// It is dead: nobody answers, and what it still sends goes nowhere.
-    pub fn unplug(&self, name: &str) {
-        let mut wiring = self.lock();
-        wiring.handlers.remove(name);
-        *wiring.lives.entry(name.to_owned()).or_default() += 1;
+    /// Disconnects a crashed server: calls to it and from it fail.
+    pub fn detach(&self, name: &str) {
+        let mut state = self.lock();
+        state.handlers.remove(name);
+        *state.incarnations.entry(name.to_owned()).or_default() += 1;
     }
 
-    /// Draws what becomes of a message.
-    pub fn fate(&self, from: &str, to: &str) -> Fate {
-        let mut wiring = self.lock();
-        wiring.counts.sent += 1;
-        if wiring.cut.contains(&pair(from, to)) {
-            wiring.counts.cut += 1;
-            return Fate::Cut;
+    /// Draws the outcome of one message, and counts it.
+    pub fn delivery(&self, from: &str, to: &str) -> Delivery {
+        let mut state = self.lock();
+        state.counts.sent += 1;
+        if state.cut.contains(&pair(from, to)) {
+            state.counts.cut += 1;
+            return Delivery::Partitioned;
         }
-        let weather = wiring.weather;
-        if weather.loss > 0 && wiring.rng.happens(weather.loss) {
-            wiring.counts.lost += 1;
-            return Fate::Lost;
+        let faults = state.faults;
+        if faults.loss_rate > 0 && state.rng.happens(faults.loss_rate) {
+            state.counts.lost += 1;
+            return Delivery::Lost;
         }
-        if weather.slow > 0 && wiring.rng.happens(weather.slow) {
-            wiring.counts.delayed += 1;
-            return Fate::Arrives(Duration::from_micros(
-                wiring.rng.between(1_000, weather.slow_ms.max(1) * 1_000),
+        if faults.delay_rate > 0 && state.rng.happens(faults.delay_rate) {
+            state.counts.delayed += 1;
+            return Delivery::Arrives(Duration::from_micros(
+                state.rng.between(1_000, faults.max_delay_ms.max(1) * 1_000),
             ));
         }
-        Fate::Arrives(Duration::from_micros(wiring.rng.between(50, 500)))
+        Delivery::Arrives(Duration::from_micros(state.rng.between(50, 500)))
     }
 
-    /// Draws whether a message that arrives does so again, and how much later.
-    fn again(&self) -> Option<Duration> {
-        let mut wiring = self.lock();
-        let repeat = wiring.weather.repeat;
-        if repeat == 0 || !wiring.rng.happens(repeat) {
+    /// Draws whether a delivered message is duplicated, and returns the duplicate's delay.
+    fn duplicate_delay(&self) -> Option<Duration> {
+        let mut state = self.lock();
+        let duplicate_rate = state.faults.duplicate_rate;
+        if duplicate_rate == 0 || !state.rng.happens(duplicate_rate) {
             return None;
         }
-        wiring.counts.repeated += 1;
-        let late_us = wiring.rng.between(50, REPEATED_AFTER_MS * 1_000);
-        Some(Duration::from_micros(late_us))
+        state.counts.duplicated += 1;
+        let delay_us = state.rng.between(50, MAX_DUPLICATE_DELAY_MS * 1_000);
+        Some(Duration::from_micros(delay_us))
     }
 
-    /// Whether two can hear each other at all.
+    /// Whether no partition separates the two hosts.
     pub fn connected(&self, one: &str, other: &str) -> bool {
         !self.lock().cut.contains(&pair(one, other))
     }
 
-    fn handler(&self, plug: &SimPlug, to: &Peer) -> Result<Arc<dyn Handler>, NetworkError> {
-        let wiring = self.lock();
-        let gone = |reason: &str| NetworkError::Unreachable {
+    fn handler(&self, handle: &NetHandle, to: &Peer) -> Result<Arc<dyn Handler>, NetworkError> {
+        let state = self.lock();
+        let unreachable = |reason: &str| NetworkError::Unreachable {
             peer: to.to_string(),
             reason: reason.to_owned(),
         };
-        if wiring.lives.get(&plug.name) != Some(&plug.life) {
-            return Err(gone("this server has crashed"));
+        if state.incarnations.get(&handle.name) != Some(&handle.incarnation) {
+            return Err(unreachable("this server has crashed"));
         }
-        wiring
+        state
             .handlers
             .get(&to.name)
             .map(|(_, handler)| handler.clone())
-            .ok_or_else(|| gone("connection refused"))
+            .ok_or_else(|| unreachable("connection refused"))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Wiring> {
+    fn lock(&self) -> MutexGuard<'_, NetState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -211,20 +222,20 @@ fn pair(one: &str, other: &str) -> (String, String) {
     }
 }
 
-/// One life of a server's way to the others.
-pub struct SimPlug {
+/// The [`Network`] of one incarnation of a server.
+pub struct NetHandle {
     net: SimNet,
     name: String,
-    life: u64,
+    incarnation: u64,
 }
 
-impl SimPlug {
-    /// One way: waits as long as the message takes; a lost one never arrives.
-    async fn travel(&self, from: &str, to: &str) {
+impl NetHandle {
+    /// Waits for one message to arrive. Never returns if the message is dropped.
+    async fn transmit(&self, from: &str, to: &str) {
         let one_way = self.net.lock().round_trip / 2;
-        match self.net.fate(from, to) {
-            Fate::Arrives(after) => sleep(one_way + after).await,
-            Fate::Lost | Fate::Cut => std::future::pending().await,
+        match self.net.delivery(from, to) {
+            Delivery::Arrives(after) => sleep(one_way + after).await,
+            Delivery::Lost | Delivery::Partitioned => std::future::pending().await,
         }
     }
 
@@ -232,15 +243,15 @@ impl SimPlug {
     fn lossy(&self, to: &Peer, stream: ByteStream) -> ByteStream {
         let (net, name, to) = (self.net.clone(), self.name.clone(), to.clone());
         Box::pin(stream.then(move |chunk| {
-            let fate = net.fate(&to.name, &name);
+            let delivery = net.delivery(&to.name, &name);
             let peer = to.to_string();
             async move {
-                match fate {
-                    Fate::Arrives(after) => {
+                match delivery {
+                    Delivery::Arrives(after) => {
                         sleep(after).await;
                         chunk
                     }
-                    Fate::Lost | Fate::Cut => Err(NetworkError::Unreachable {
+                    Delivery::Lost | Delivery::Partitioned => Err(NetworkError::Unreachable {
                         peer,
                         reason: "the stream broke".to_owned(),
                     }),
@@ -250,8 +261,8 @@ impl SimPlug {
     }
 }
 
-/// A message arrives a second time, at whoever bears the name by then; nobody waits for the answer.
-async fn repeat(
+/// Delivers a duplicate to the server that has the name `to` after the delay, and discards the response.
+async fn deliver_duplicate(
     net: SimNet,
     from: PeerIdentity,
     to: String,
@@ -263,14 +274,14 @@ async fn repeat(
     if !net.connected(&from.name, &to) {
         return;
     }
-    let listens = net.lock().handlers.get(&to).cloned();
-    if let Some((_, handler)) = listens {
+    let listener = net.lock().handlers.get(&to).cloned();
+    if let Some((_, handler)) = listener {
         let _ = handler.call(&from, method, body).await;
     }
 }
 
 #[async_trait]
-impl Network for SimPlug {
+impl Network for NetHandle {
     async fn call(
         &self,
         to: &Peer,
@@ -278,27 +289,39 @@ impl Network for SimPlug {
         body: Bytes,
         deadline: Duration,
     ) -> Result<Bytes, NetworkError> {
-        if let Some(level) = self.net.lock().level.filter(|_| method == METHOD_LEVEL) {
-            return Ok(Bytes::copy_from_slice(&level.to_le_bytes()));
+        if let Some(version) = self
+            .net
+            .lock()
+            .faked_version
+            .filter(|_| method == VERSION_METHOD)
+        {
+            return Ok(Bytes::copy_from_slice(&version.to_le_bytes()));
         }
         let exchange = async {
-            self.travel(&self.name, &to.name).await;
+            self.transmit(&self.name, &to.name).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
             };
-            if let Some(after) = self.net.again() {
+            if let Some(after) = self.net.duplicate_delay() {
                 let (net, from, to) = (self.net.clone(), from.clone(), to.name.clone());
-                tokio::spawn(repeat(net, from, to, method, body.clone(), after));
+                tokio::spawn(deliver_duplicate(
+                    net,
+                    from,
+                    to,
+                    method,
+                    body.clone(),
+                    after,
+                ));
             }
-            // The other side goes on with what it was asked though the one who asked has given up.
+            // Spawned, so that the peer finishes the call even if the caller times out.
             let answer = tokio::spawn({
                 let (body, method) = (body.clone(), method);
                 async move { handler.call(&from, method, body).await }
             })
             .await;
-            self.travel(&to.name, &self.name).await;
-            // It may have died meanwhile.
+            self.transmit(&to.name, &self.name).await;
+            // Either side may have crashed during the call.
             self.net.handler(self, to)?;
             match answer {
                 Ok(Ok(answer)) => Ok(answer),
@@ -329,7 +352,7 @@ impl Network for SimPlug {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.travel(&self.name, &to.name).await;
+            self.transmit(&self.name, &to.name).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -358,7 +381,7 @@ impl Network for SimPlug {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.travel(&self.name, &to.name).await;
+            self.transmit(&self.name, &to.name).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -381,11 +404,11 @@ impl Network for SimPlug {
     }
 
     fn serve(&self, handler: Arc<dyn Handler>) {
-        let mut wiring = self.net.lock();
-        if wiring.lives.get(&self.name) == Some(&self.life) {
-            wiring
+        let mut state = self.net.lock();
+        if state.incarnations.get(&self.name) == Some(&self.incarnation) {
+            state
                 .handlers
-                .insert(self.name.clone(), (self.life, handler));
+                .insert(self.name.clone(), (self.incarnation, handler));
         }
     }
 }
@@ -425,15 +448,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn duplex_stream_carries_both_directions_until_a_cut() {
         let net = SimNet::new(SimRng::new(1, 1));
-        net.plug("b").serve(Arc::new(Echo));
+        net.attach("b").serve(Arc::new(Echo));
         let peer = Peer {
             id: 2,
             name: "b".into(),
             address: "b:6443".into(),
         };
         let outgoing = futures::stream::repeat(Bytes::from("chunk")).boxed();
-        let plug = net.plug("a");
-        let opening = plug.duplex(&peer, "echo", outgoing, Duration::from_secs(1));
+        let handle = net.attach("a");
+        let opening = handle.duplex(&peer, "echo", outgoing, Duration::from_secs(1));
         let mut chunks = opening.await.unwrap();
         assert_eq!(chunks.next().await, Some(Ok(Bytes::from("chunk"))));
         net.cut(&["a".into()], &["b".into()]);

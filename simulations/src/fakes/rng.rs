@@ -5,6 +5,7 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 use seams::Entropy;
 use std::sync::{Arc, Mutex, PoisonError};
 
+/// One stream of random numbers. Clones draw from the same stream.
 #[derive(Clone)]
 pub struct SimRng(Arc<Mutex<ChaCha8Rng>>);
 
@@ -16,26 +17,27 @@ impl SimRng {
         Self(Arc::new(Mutex::new(source)))
     }
 
-    /// A number below `end`; `end` is not 0.
+    /// A number in `0..end`. Panics if `end` is 0.
     pub fn below(&self, end: u64) -> u64 {
         self.next_u64() % end
     }
 
-    /// From `low` up to and with `high`.
+    /// A number in `low..=high`.
     pub fn between(&self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
 
-    /// True `in_million` times out of a million.
-    pub fn happens(&self, in_million: u64) -> bool {
-        self.below(1_000_000) < in_million
+    /// True with a probability of `ppm` parts per million.
+    pub fn happens(&self, ppm: u64) -> bool {
+        self.below(1_000_000) < ppm
     }
 
-    pub fn pick<'a, T>(&self, of: &'a [T]) -> Option<&'a T> {
-        if of.is_empty() {
+    /// A random item; `None` if there are none.
+    pub fn pick<'a, T>(&self, items: &'a [T]) -> Option<&'a T> {
+        if items.is_empty() {
             None
         } else {
-            of.get(self.below(of.len() as u64) as usize)
+            items.get(self.below(items.len() as u64) as usize)
         }
     }
 }

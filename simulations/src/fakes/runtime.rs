@@ -8,40 +8,40 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The worker whose jobs write the log.
-const OF_THE_LOG: &str = "log-write";
+const LOG_WORKER: &str = "log-write";
 /// The workers whose jobs write to the disk.
-const OF_THE_DISK: [&str; 2] = [OF_THE_LOG, "apply"];
+const DISK_WORKERS: [&str; 2] = [LOG_WORKER, "apply"];
 
-/// Of one server. Cheap to clone; all clones are as slow.
+/// One server's workers. Clones share the disk latency.
 #[derive(Clone, Default)]
 pub struct SimRuntime {
-    takes: Arc<Mutex<Duration>>,
-    /// The jobs of the log, in the server's present life.
-    log: Arc<Mutex<Waiting>>,
-    /// A planted bug: what is written to the log is told to be on this disk before it is.
-    told_early: Option<SimDisks>,
+    latency: Arc<Mutex<Duration>>,
+    /// The pending log writes of the current incarnation.
+    log: Arc<Mutex<JobQueue>>,
+    /// Injected bug: log writes to this disk are acknowledged before they are synced.
+    early_ack: Option<SimDisks>,
 }
 
 impl SimRuntime {
-    /// With a planted bug: see there.
-    pub fn telling_early(disks: SimDisks) -> Self {
+    /// A runtime that injects [`crate::InjectedBug::ToldEarly`].
+    pub fn with_early_ack(disks: SimDisks) -> Self {
         Self {
-            told_early: Some(disks),
+            early_ack: Some(disks),
             ..Self::default()
         }
     }
 
-    /// From now on each job of the disk takes so long.
-    pub fn set_disk_takes(&self, takes: Duration) {
-        *lock(&self.takes) = takes;
+    /// Sets how long each job that writes to the disk takes.
+    pub fn set_disk_latency(&self, latency: Duration) {
+        *lock(&self.latency) = latency;
     }
 
-    pub fn disk_takes(&self) -> Duration {
-        *lock(&self.takes)
+    pub fn disk_latency(&self) -> Duration {
+        *lock(&self.latency)
     }
 
-    /// Whether something is on its way to the log's disk. Never on a quick one.
-    pub fn writes_log(&self) -> bool {
+    /// Whether a log write is in flight. Without disk latency, writes complete at once.
+    pub fn is_writing_log(&self) -> bool {
         let log = lock(&self.log).clone();
         !lock(&log).is_empty()
     }
@@ -49,88 +49,88 @@ impl SimRuntime {
 
 impl Runtime for SimRuntime {
     fn worker(&self, name: &str) -> Result<Box<dyn Worker>, WorkerError> {
-        let takes = if OF_THE_DISK.contains(&name) {
-            self.takes.clone()
+        let latency = if DISK_WORKERS.contains(&name) {
+            self.latency.clone()
         } else {
             Arc::default()
         };
-        let waiting = Waiting::default();
-        if name == OF_THE_LOG {
-            *lock(&self.log) = waiting.clone();
+        let queue = JobQueue::default();
+        if name == LOG_WORKER {
+            *lock(&self.log) = queue.clone();
         }
         Ok(Box::new(SimWorker {
-            takes,
-            waiting,
-            told_early: self.told_early.clone().filter(|_| name == OF_THE_LOG),
+            latency,
+            queue,
+            early_ack: self.early_ack.clone().filter(|_| name == LOG_WORKER),
         }))
     }
 }
 
-/// Jobs that wait for a slow disk; none while it is quick.
-type Waiting = Arc<Mutex<VecDeque<Job>>>;
+/// Jobs that wait for a slow disk.
+type JobQueue = Arc<Mutex<VecDeque<Job>>>;
 
 struct SimWorker {
-    takes: Arc<Mutex<Duration>>,
-    waiting: Waiting,
-    told_early: Option<SimDisks>,
+    latency: Arc<Mutex<Duration>>,
+    queue: JobQueue,
+    early_ack: Option<SimDisks>,
 }
 
 impl Worker for SimWorker {
     fn submit(&self, job: Job) -> Result<(), WorkerError> {
-        let job = match &self.told_early {
+        let job = match &self.early_ack {
             Some(disks) => disks.sync_log_later(job),
             None => job,
         };
-        let takes = *lock(&self.takes);
-        let mut waiting = lock(&self.waiting);
-        match waiting.is_empty() {
-            true if takes.is_zero() => {
-                drop(waiting);
+        let latency = *lock(&self.latency);
+        let mut queue = lock(&self.queue);
+        match queue.is_empty() {
+            true if latency.is_zero() => {
+                drop(queue);
                 job();
             }
             true => {
-                waiting.push_back(job);
-                tokio::spawn(run(self.takes.clone(), self.waiting.clone()));
+                queue.push_back(job);
+                tokio::spawn(run(self.latency.clone(), self.queue.clone()));
             }
-            false => waiting.push_back(job),
+            false => queue.push_back(job),
         }
         Ok(())
     }
 
     fn is_idle(&self) -> bool {
-        lock(&self.takes).is_zero() && lock(&self.waiting).is_empty()
+        lock(&self.latency).is_zero() && lock(&self.queue).is_empty()
     }
 }
 
-/// A server that crashed does nothing more.
+/// A crash discards the pending jobs.
 impl Drop for SimWorker {
     fn drop(&mut self) {
-        lock(&self.waiting).clear();
+        lock(&self.queue).clear();
     }
 }
 
-/// Runs jobs until none is left. One stays in the queue while it is under way, so that no other overtakes it.
-async fn run(takes: Arc<Mutex<Duration>>, waiting: Waiting) {
+/// Runs jobs until the queue is empty. A running job keeps its slot in the queue, so that no new job overtakes it.
+async fn run(latency: Arc<Mutex<Duration>>, queue: JobQueue) {
     loop {
-        let takes = *lock(&takes);
-        sleep(takes).await;
-        let Some(job) = lock(&waiting).front_mut().map(take) else {
+        let latency = *lock(&latency);
+        sleep(latency).await;
+        let Some(job) = lock(&queue).front_mut().map(take) else {
             return;
         };
         job();
-        let mut waiting = lock(&waiting);
-        waiting.pop_front();
-        if waiting.is_empty() {
+        let mut queue = lock(&queue);
+        queue.pop_front();
+        if queue.is_empty() {
             return;
         }
     }
 }
 
-/// The job, and in its place one that does nothing.
+/// Takes the job and leaves a no-op in its place.
 fn take(job: &mut Job) -> Job {
     std::mem::replace(job, Box::new(|| {}))
 }
 
-fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    of.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,17 +1,16 @@
 //! How often each kind of fault and operation occurred.
 
-/// Kinds of faults that occurred. One that never did over a set of seeds fails the set.
+/// The counts of one or more runs. The test of a hundred seeds fails if any of them stays zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultCounts {
     pub messages_lost: u64,
     pub messages_delayed: u64,
-    pub messages_repeated: u64,
+    pub messages_duplicated: u64,
     pub messages_cut: u64,
     pub partitions: u64,
     pub crashes: u64,
-    /// Crashes while something was on its way to the log's disk.
-    pub writes_struck: u64,
-    /// A server was told to stop, and did what it does then, before it ended.
+    pub crashes_during_log_write: u64,
+    /// Clean shutdowns.
     pub stops: u64,
     pub restarts: u64,
     pub connections_broken: u64,
@@ -20,14 +19,14 @@ pub struct FaultCounts {
     pub writes_failed: u64,
     pub reads_corrupt: u64,
     pub files_failed: u64,
-    pub pieces_wrong: u64,
+    pub chunks_corrupt: u64,
     pub disks_filled: u64,
-    /// Writes that found no room at all.
-    pub writes_without_room: u64,
-    /// From then on each write took its time.
+    pub writes_to_full_disk: u64,
+    /// Times that one server's disk became slow.
     pub disks_slowed: u64,
-    /// For some seconds all disks were very slow, or the network between the servers was.
+    /// Periods in which all disks were very slow.
     pub stalls: u64,
+    /// Periods in which the network between the servers was very slow.
     pub congestions: u64,
     pub clock_jumps: u64,
     /// Crashes of the leader, and partitions that cut it off.
@@ -35,27 +34,29 @@ pub struct FaultCounts {
     pub members_added: u64,
     pub members_removed: u64,
     pub leader_transfers: u64,
-    /// A server came back with the next release.
+    /// Restarts with the next release.
     pub upgrades: u64,
-    /// Not a fault, but what one leads to: a server was away for longer than the log reaches back.
+    /// A consequence of faults: a server was down for longer than the log is retained.
     pub snapshots_installed: u64,
-    /// No fault either, but what they strike: a server removed what an event had replaced.
+    /// Not a fault, but work that faults interrupt: events whose superseded object versions were pruned.
     pub pruned: u64,
-    /// And while clients wrote, something was made what it had been, or history was held.
+    /// Restores completed while clients wrote.
     pub restores: u64,
+    /// Holds placed on history while clients wrote.
     pub holds: u64,
 }
 
 impl FaultCounts {
+    /// Each count with the label under which it is printed.
     pub fn rows(&self) -> [(&'static str, u64); 31] {
         [
             ("messages lost", self.messages_lost),
             ("messages delayed", self.messages_delayed),
-            ("messages duplicated", self.messages_repeated),
+            ("messages duplicated", self.messages_duplicated),
             ("messages blocked by a partition", self.messages_cut),
             ("partitions", self.partitions),
             ("crashes", self.crashes),
-            ("crashes during a log write", self.writes_struck),
+            ("crashes during a log write", self.crashes_during_log_write),
             ("clean stops", self.stops),
             ("restarts", self.restarts),
             ("agent connections broken", self.connections_broken),
@@ -64,9 +65,9 @@ impl FaultCounts {
             ("writes failed", self.writes_failed),
             ("corrupt reads", self.reads_corrupt),
             ("file writes failed", self.files_failed),
-            ("corrupt file reads", self.pieces_wrong),
+            ("corrupt file reads", self.chunks_corrupt),
             ("disks filled", self.disks_filled),
-            ("writes to a full disk", self.writes_without_room),
+            ("writes to a full disk", self.writes_to_full_disk),
             ("slow disks", self.disks_slowed),
             ("stalls of all disks", self.stalls),
             ("network congestions", self.congestions),
@@ -86,11 +87,11 @@ impl FaultCounts {
     pub fn add(&mut self, other: &Self) {
         self.messages_lost += other.messages_lost;
         self.messages_delayed += other.messages_delayed;
-        self.messages_repeated += other.messages_repeated;
+        self.messages_duplicated += other.messages_duplicated;
         self.messages_cut += other.messages_cut;
         self.partitions += other.partitions;
         self.crashes += other.crashes;
-        self.writes_struck += other.writes_struck;
+        self.crashes_during_log_write += other.crashes_during_log_write;
         self.stops += other.stops;
         self.restarts += other.restarts;
         self.connections_broken += other.connections_broken;
@@ -99,9 +100,9 @@ impl FaultCounts {
         self.writes_failed += other.writes_failed;
         self.reads_corrupt += other.reads_corrupt;
         self.files_failed += other.files_failed;
-        self.pieces_wrong += other.pieces_wrong;
+        self.chunks_corrupt += other.chunks_corrupt;
         self.disks_filled += other.disks_filled;
-        self.writes_without_room += other.writes_without_room;
+        self.writes_to_full_disk += other.writes_to_full_disk;
         self.disks_slowed += other.disks_slowed;
         self.stalls += other.stalls;
         self.congestions += other.congestions;

@@ -1,6 +1,6 @@
 //! No pod is bound twice: it keeps its node until it is deleted.
 
-use super::{OfHistory, Violation};
+use super::{HistoryInvariant, Violation};
 use eventstore::Event;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -8,11 +8,11 @@ use uuid::Uuid;
 
 #[derive(Default)]
 pub struct BoundOnce {
-    /// pod's uid -> its node
+    /// The node of each bound pod, by the pod's uid.
     bound: BTreeMap<Uuid, String>,
 }
 
-impl OfHistory for BoundOnce {
+impl HistoryInvariant for BoundOnce {
     fn event(&mut self, event: &Event) -> Result<(), Violation> {
         for folded in event
             .objects
@@ -27,11 +27,11 @@ impl OfHistory for BoundOnce {
                 .unwrap_or_default();
             let before = self.bound.get(&pod.uid());
             if before.is_some_and(|before| before != node) {
-                let what = format!(
+                let detail = format!(
                     "revision {}: {} was bound to {before:?} and is now bound to {node:?}",
                     folded.revision, folded.key
                 );
-                return Err(Violation::new("bound once", what));
+                return Err(Violation::new("bound once", detail));
             }
             if !node.is_empty() {
                 self.bound.insert(pod.uid(), node.to_owned());

@@ -1,37 +1,39 @@
 //! No bind overcommits a node: after each bind, the requests of the node's pods fit its allocatable resources.
 
-use super::{OfHistory, Violation};
+use super::{HistoryInvariant, Violation};
 use eventstore::{Event, Key};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// What a pod takes: milli-CPUs.
+/// A bound pod's node and CPU request.
 #[derive(Clone, Debug)]
-struct Taken {
+struct Allocation {
     node: String,
     milli_cpu: i64,
 }
 
 #[derive(Default)]
 pub struct Capacity {
-    /// node -> (milli-CPUs, pods) that it has
+    /// The allocatable (milli-CPUs, pods) of each node.
     nodes: BTreeMap<String, (i64, usize)>,
-    pods: BTreeMap<Key, Taken>,
+    pods: BTreeMap<Key, Allocation>,
 }
 
-impl OfHistory for Capacity {
+impl HistoryInvariant for Capacity {
     fn event(&mut self, event: &Event) -> Result<(), Violation> {
         for folded in &event.objects {
             let value = folded.after.as_ref().map(|object| object.to_value());
             match (&*folded.key.resource, value) {
                 ("nodes", Some(node)) => {
-                    let has = &node["status"]["allocatable"];
-                    let pods = has["pods"]
+                    let allocatable = &node["status"]["allocatable"];
+                    let pods = allocatable["pods"]
                         .as_str()
                         .and_then(|pods| pods.parse().ok())
                         .unwrap_or(0);
-                    self.nodes
-                        .insert(folded.key.name.to_string(), (milli_cpu(&has["cpu"]), pods));
+                    self.nodes.insert(
+                        folded.key.name.to_string(),
+                        (milli_cpu(&allocatable["cpu"]), pods),
+                    );
                 }
                 ("nodes", None) => {
                     self.nodes.remove(&*folded.key.name);
@@ -62,34 +64,34 @@ impl Capacity {
             return Ok(());
         }
         let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
-        let asked = containers
+        let requested = containers
             .map(|container| milli_cpu(&container["resources"]["requests"]["cpu"]))
             .sum();
-        let fresh = self
+        let newly_bound = self
             .pods
             .insert(
                 key.clone(),
-                Taken {
+                Allocation {
                     node: node.to_owned(),
-                    milli_cpu: asked,
+                    milli_cpu: requested,
                 },
             )
             .is_none();
-        let Some((cpu, most)) = self.nodes.get(node).filter(|_| fresh) else {
+        let Some((cpu, max_pods)) = self.nodes.get(node).filter(|_| newly_bound) else {
             return Ok(());
         };
         let on_node: Vec<_> = self
             .pods
             .values()
-            .filter(|taken| taken.node == node)
+            .filter(|allocated| allocated.node == node)
             .collect();
-        let taken: i64 = on_node.iter().map(|taken| taken.milli_cpu).sum();
-        if taken > *cpu || on_node.len() > *most {
-            let what = format!(
-                "revision {revision}: binding {key} to {node} overcommits it: {taken}m of {cpu}m CPU and {} of {most} pods",
+        let allocated: i64 = on_node.iter().map(|allocated| allocated.milli_cpu).sum();
+        if allocated > *cpu || on_node.len() > *max_pods {
+            let detail = format!(
+                "revision {revision}: binding {key} to {node} overcommits it: {allocated}m of {cpu}m CPU and {} of {max_pods} pods",
                 on_node.len()
             );
-            return Err(Violation::new("capacity", what));
+            return Err(Violation::new("capacity", detail));
         }
         Ok(())
     }
@@ -113,7 +115,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn reads_cpus() {
+    fn parses_cpu_quantities() {
         for (quantity, milli) in [
             (json!("2"), 2000),
             (json!("1500m"), 1500),

@@ -62,7 +62,7 @@ const ROWS: [Row; 11] = [
     }),
 ];
 
-/// Why it has not converged yet; None when it has.
+/// The reason why the cluster has not converged yet; `None` if it has.
 pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
     if views.len() < servers {
         return Some(format!("{} of {servers} servers are up", views.len()));

@@ -6,45 +6,46 @@ use raft::{Node, NodeId, Offline};
 use seams::Directory;
 use std::sync::Arc;
 
-/// What a leader was told by a follower.
+/// A follower's acknowledgement, as the leader recorded it.
 #[derive(Clone, Copy, Debug)]
-pub struct Told {
+pub struct FollowerAck {
     term: u64,
-    /// The last entry up to which the two logs are the same.
-    upto: u64,
+    /// The index of the last entry on which the two logs match.
+    match_index: u64,
 }
 
-impl Told {
-    /// None: it does not lead, or was told nothing in its term.
-    pub fn to(leader: &Node, follower: NodeId) -> Option<Self> {
-        let upto = leader.replication_status()?.member(follower)?.matched?;
+impl FollowerAck {
+    /// Returns `None` if `leader` is not the leader, or has no acknowledgement from this follower in its term.
+    pub fn received_by(leader: &Node, follower: NodeId) -> Option<Self> {
+        let match_index = leader.replication_status()?.member(follower)?.matched?;
         let term = leader.status().term;
-        Some(Self { term, upto })
+        Some(Self { term, match_index })
     }
 
-    /// `directory`: the follower's, after its crash. `flushed`: the last entry that its state had durably; it needs no log up to there.
+    /// Checks the follower's data directory after its crash. `flushed` is the last entry that is durable in its state, so the log need not
+    /// contain the entries up to it.
     pub fn check(
         &self,
         name: &str,
         flushed: u64,
         directory: Arc<dyn Directory>,
     ) -> Result<(), Violation> {
-        let Self { term, upto } = *self;
-        let forgot = |what: String| {
-            let said = format!("{name} acknowledged entry {upto} in term {term}");
+        let Self { term, match_index } = *self;
+        let violation = |detail: String| {
+            let acknowledged = format!("{name} acknowledged entry {match_index} in term {term}");
             Err(Violation::new(
                 "acknowledged entries are durable",
-                format!("{said}, but after a crash {what}"),
+                format!("{acknowledged}, but after a crash {detail}"),
             ))
         };
         let log = match Offline::look_at(directory) {
             Ok(log) => log,
-            Err(error) => return forgot(format!("its log is unreadable: {error}")),
+            Err(error) => return violation(format!("its log is unreadable: {error}")),
         };
         let last = log.last().map_or(0, |last| last.index).max(flushed);
-        // In a later term another leader may have cut it off.
-        if log.term() < term || (log.term() == term && last < upto) {
-            return forgot(format!(
+        // The leader of a later term may have truncated the log.
+        if log.term() < term || (log.term() == term && last < match_index) {
+            return violation(format!(
                 "its last entry is {last} and its term is {}",
                 log.term()
             ));

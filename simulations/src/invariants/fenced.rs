@@ -1,17 +1,17 @@
 //! An agent's report is accepted only while its session is the newest of its node and has not been lost.
 
-use super::{OfHistory, Violation};
+use super::{HistoryInvariant, Violation};
 use crate::injected_bugs::UNFENCED;
 use eventstore::{Actor, Event, EventKind};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub struct Fenced {
-    /// node -> the epoch that is open
+    /// The epoch of each node's open session.
     open: BTreeMap<String, u64>,
 }
 
-impl OfHistory for Fenced {
+impl HistoryInvariant for Fenced {
     fn event(&mut self, event: &Event) -> Result<(), Violation> {
         let reported = match &event.envelope.actor {
             Actor::Agent { node, epoch } => Some((node.to_string(), *epoch)),
@@ -25,11 +25,11 @@ impl OfHistory for Fenced {
             && self.open.get(&node) != Some(&epoch)
         {
             let open = self.open.get(&node);
-            let what = format!(
+            let detail = format!(
                 "revision {}: {node} reported with epoch {epoch}, but the open session is {open:?}",
                 event.revision()
             );
-            return Err(Violation::new("fenced sessions", what));
+            return Err(Violation::new("fenced sessions", detail));
         }
         match &event.envelope.happened {
             EventKind::SessionOpened { node, .. } => {

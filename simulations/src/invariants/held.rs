@@ -2,7 +2,7 @@
 
 use super::Violation;
 
-/// `held`: the revision from which on history was to stay, from before `horizon` was read until after it. None: nothing is held.
+/// `held` is the revision of a hold that was in force the whole time while `horizon` was read; `None` if there was no such hold.
 pub fn check(name: &str, horizon: u64, held: Option<u64>) -> Result<(), Violation> {
     match held.filter(|held| *held < horizon) {
         None => Ok(()),
@@ -20,16 +20,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_horizon_goes_up_to_a_hold() {
-        // Rows: (horizon, held from, right)
-        for (horizon, held, right) in [
+    fn horizon_may_reach_a_hold_but_not_pass_it() {
+        // Rows: (horizon, revision of the hold, valid)
+        for (horizon, held, valid) in [
             (0, Some(5), true),
             (5, Some(5), true),
             (6, Some(5), false),
             (6, None, true),
         ] {
             let row = (horizon, held);
-            assert_eq!(check("server-1", horizon, held).is_ok(), right, "{row:?}");
+            assert_eq!(check("server-1", horizon, held).is_ok(), valid, "{row:?}");
         }
     }
 }

@@ -12,163 +12,178 @@ use tokio::time::Instant;
 
 const INVARIANT: &str = "linearizable";
 
-/// Something that a client asked and was told.
+/// A client's request and its outcome.
 #[derive(Clone, Debug)]
 pub struct Operation {
     pub client: String,
-    pub asked: Instant,
-    pub answered: Instant,
+    pub invoked: Instant,
+    pub completed: Instant,
     pub key: Key,
-    pub told: Told,
+    pub outcome: Outcome,
 }
 
+/// What a response says about the operation's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
-    /// It was written, at this revision. `over`: the version that the writer said it had read, if it did.
-    Wrote { revision: u64, over: Option<u64> },
-    /// It was deleted, whenever that was: no name is made twice.
+pub enum Outcome {
+    /// The object was written at `revision`. `precondition` is the `resourceVersion` that the request specified, if any.
+    Wrote {
+        revision: u64,
+        precondition: Option<u64>,
+    },
+    /// The object was deleted. No revision is needed, because names are never reused.
     Deleted,
-    /// It stood at this version.
+    /// The object was read at this version.
     Found(u64),
-    /// There was none.
+    /// The object did not exist.
     Absent,
-    /// It stood at this version no more, which a write had named.
-    Moved(u64),
-    /// All of the resource were listed, as of this revision; the key has no name.
+    /// A write conditional on this version failed, because the object had changed since.
+    Conflict(u64),
+    /// The whole resource was listed at this revision. The key has no name.
     Listed(u64),
-    /// The write was refused, of a key that one client alone writes.
+    /// A write was rejected. Recorded only for keys with a single writer.
     Refused,
-    /// The write of such a key may have been done.
+    /// A write may have been applied. Recorded only for keys with a single writer.
     Unknown,
 }
 
-/// A key's past: the revisions at which it changed, in order, and whether it was there from then on.
-pub type Past = Vec<(u64, bool)>;
+/// The revisions at which a key changed, in order, each with whether the object existed afterwards.
+pub type KeyHistory = Vec<(u64, bool)>;
 
-/// Those of all keys that there ever were of a resource, to the end of the run.
-pub type Pasts = BTreeMap<Key, Past>;
+/// The history of every key of a resource that ever existed, up to the end of the run.
+pub type KeyHistories = BTreeMap<Key, KeyHistory>;
 
-pub fn check(operations: &[Operation], pasts: &Pasts) -> Result<(), Violation> {
-    let mut by_asked: Vec<&Operation> = operations.iter().collect();
-    by_asked.sort_by_key(|operation| operation.asked);
-    // Of what is placed: when it was answered, and where it is.
+/// Checks all operations at the end of the run.
+pub fn check(operations: &[Operation], histories: &KeyHistories) -> Result<(), Violation> {
+    let mut by_invocation: Vec<&Operation> = operations.iter().collect();
+    by_invocation.sort_by_key(|operation| operation.invoked);
+    // The completion time and linearization point of each placed operation.
     let mut placed: BinaryHeap<Reverse<(Instant, u64)>> = BinaryHeap::new();
-    let (mut floor, never) = (0, Past::new());
-    for operation in by_asked {
-        while let Some(Reverse((answered, place))) = placed.peek()
-            && *answered < operation.asked
+    let (mut floor, empty) = (0, KeyHistory::new());
+    for operation in by_invocation {
+        while let Some(Reverse((completed, place))) = placed.peek()
+            && *completed < operation.invoked
         {
             floor = floor.max(*place);
             placed.pop();
         }
-        let past = pasts.get(&operation.key).unwrap_or(&never);
-        let Some(place) = operation.told.place(floor, past) else {
+        let key_history = histories.get(&operation.key).unwrap_or(&empty);
+        let Some(place) = operation.outcome.place(floor, key_history) else {
             return Err(Violation::new(
                 INVARIANT,
                 format!(
-                    "{operation:?} cannot be ordered after revision {floor}, which an earlier response had shown; the object's history: {past:?}"
+                    "{operation:?} cannot be ordered after revision {floor}, which an earlier response had shown; the object's history: {key_history:?}"
                 ),
             ));
         };
-        placed.push(Reverse((operation.answered, place)));
+        placed.push(Reverse((operation.completed, place)));
     }
     let refused = operations.iter();
-    let mut refused = refused.filter(|operation| operation.told == Told::Refused);
+    let mut refused = refused.filter(|operation| operation.outcome == Outcome::Refused);
     refused.try_for_each(|refused| {
-        let past = pasts.get(&refused.key).unwrap_or(&never);
-        not_done(refused, operations, past)
+        let key_history = histories.get(&refused.key).unwrap_or(&empty);
+        check_not_applied(refused, operations, key_history)
     })
 }
 
-/// The key has no more changes than its one writer was told of, or was left without an answer to.
-fn not_done(refused: &Operation, operations: &[Operation], past: &Past) -> Result<(), Violation> {
-    let of_key = operations.iter().filter(|other| other.key == refused.key);
-    let may_be = of_key.filter(|other| {
+/// Checks that a rejected write was not applied: the key has no more changes than writes that succeeded or have an unknown outcome.
+fn check_not_applied(
+    refused: &Operation,
+    operations: &[Operation],
+    key_history: &KeyHistory,
+) -> Result<(), Violation> {
+    let same_key = operations.iter().filter(|other| other.key == refused.key);
+    let possible_writes = same_key.filter(|other| {
         matches!(
-            other.told,
-            Told::Wrote { .. } | Told::Deleted | Told::Unknown
+            other.outcome,
+            Outcome::Wrote { .. } | Outcome::Deleted | Outcome::Unknown
         )
     });
-    let may_be = may_be.count();
-    if past.len() <= may_be {
+    let possible_writes = possible_writes.count();
+    if key_history.len() <= possible_writes {
         return Ok(());
     }
-    let what = format!(
-        "{refused:?}: at most {may_be} writes to the object can have been applied, but its history is {past:?}"
+    let detail = format!(
+        "{refused:?}: at most {possible_writes} writes to the object can have been applied, but its history is {key_history:?}"
     );
-    Err(Violation::new(INVARIANT, what))
+    Err(Violation::new(INVARIANT, detail))
 }
 
-/// Looks at writes as the run goes, so that of two over one version the second shows at once.
+/// Checks conditional writes during the run, so that a lost update is reported at the step where it happens.
 #[derive(Default)]
-pub struct AsItGoes {
-    /// So many of the operations were looked at.
-    looked_at: usize,
+pub struct LostUpdateChecker {
+    /// How many operations have been checked.
+    checked: usize,
 }
 
-impl AsItGoes {
-    /// What is new and not above `upto`. `version`: a key's as of a revision, where it can be read.
+impl LostUpdateChecker {
+    /// Checks the new writes up to revision `upto`. `version` returns a key's version at a revision, if that is readable.
     pub fn check(
         &mut self,
         operations: &[Operation],
         upto: u64,
         version: impl Fn(&Key, u64) -> Option<u64>,
     ) -> Result<(), Violation> {
-        while let Some(operation) = operations.get(self.looked_at) {
-            if let Told::Wrote {
+        while let Some(operation) = operations.get(self.checked) {
+            if let Outcome::Wrote {
                 revision,
-                over: Some(over),
-            } = operation.told
+                precondition: Some(precondition),
+            } = operation.outcome
             {
                 if revision > upto {
                     break;
                 }
-                // That it is there at all is looked at elsewhere.
+                // Other checks report a write that is missing from history.
                 if version(&operation.key, revision) == Some(revision)
                     && let Some(before) = version(&operation.key, revision - 1)
-                    && before != over
+                    && before != precondition
                 {
-                    let what = format!("{operation:?} was applied on top of revision {before}");
-                    return Err(Violation::new(INVARIANT, what));
+                    let detail = format!("{operation:?} was applied on top of revision {before}");
+                    return Err(Violation::new(INVARIANT, detail));
                 }
             }
-            self.looked_at += 1;
+            self.checked += 1;
         }
         Ok(())
     }
 }
 
-impl Told {
-    /// The first place for it at the floor or behind.
-    fn place(self, floor: u64, past: &Past) -> Option<u64> {
-        // The times in which it was there, or not: from one revision to before the next.
-        let ends = past.iter().skip(1).map(|(revision, _)| *revision);
-        let times = past.iter().zip(ends.chain([u64::MAX]));
-        let times = times.map(|((from, there), end)| (*from, end, *there));
-        let before = past.first().map_or(u64::MAX, |(first, _)| *first);
-        let mut times = [(0, before, false)].into_iter().chain(times);
+impl Outcome {
+    /// The earliest valid linearization point at or after revision `floor`; `None` if there is none.
+    fn place(self, floor: u64, key_history: &KeyHistory) -> Option<u64> {
+        // Half-open intervals of revisions between the changes, each with whether the object existed.
+        let ends = key_history.iter().skip(1).map(|(revision, _)| *revision);
+        let intervals = key_history.iter().zip(ends.chain([u64::MAX]));
+        let intervals = intervals.map(|((from, exists), end)| (*from, end, *exists));
+        let before = key_history.first().map_or(u64::MAX, |(first, _)| *first);
+        let mut intervals = [(0, before, false)].into_iter().chain(intervals);
         match self {
-            Self::Wrote { revision, over } => {
-                let mut versions = past.iter().rev();
-                versions.find(|(changed, there)| *there && *changed == revision)?;
+            Self::Wrote {
+                revision,
+                precondition,
+            } => {
+                let mut versions = key_history.iter().rev();
+                versions.find(|(changed, exists)| *exists && *changed == revision)?;
                 let before = versions.next();
-                let follows = over.is_none_or(|over| before == Some(&(over, true)));
+                let follows =
+                    precondition.is_none_or(|precondition| before == Some(&(precondition, true)));
                 (follows && revision > floor).then_some(revision)
             }
             Self::Deleted => {
-                let gone = past.iter().rev().find(|(_, there)| !there)?.0;
-                (gone > floor).then_some(gone)
+                let deleted_at = key_history.iter().rev().find(|(_, exists)| !exists)?.0;
+                (deleted_at > floor).then_some(deleted_at)
             }
             Self::Found(revision) => {
-                let (from, end, _) = times.find(|(from, _, there)| *there && *from == revision)?;
+                let (from, end, _) =
+                    intervals.find(|(from, _, exists)| *exists && *from == revision)?;
                 (end > floor).then_some(from.max(floor))
             }
             Self::Absent => {
-                let (from, ..) = times.find(|(_, end, there)| !there && *end > floor)?;
+                let (from, ..) = intervals.find(|(_, end, exists)| !exists && *end > floor)?;
                 Some(from.max(floor))
             }
-            Self::Moved(version) => {
-                let (_, next, _) = times.find(|(from, _, there)| *there && *from == version)?;
+            Self::Conflict(version) => {
+                let (_, next, _) =
+                    intervals.find(|(from, _, exists)| *exists && *from == version)?;
                 (next != u64::MAX).then_some(next.max(floor))
             }
             Self::Listed(revision) => (revision >= floor).then_some(revision),
@@ -182,76 +197,76 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    /// Asked, answered, the key, what was told.
-    type Row = (u64, u64, &'static str, Told);
+    /// (invoked at ms, completed at ms, object name, outcome)
+    type Row = (u64, u64, &'static str, Outcome);
 
     fn key(name: &str) -> Key {
         Key::new("configmaps", "default", name)
     }
 
-    /// `a` was made at 5, written at 7 and deleted at 9; `b` was made at 6; `c` at 5, and written at 7 and 8.
-    fn pasts() -> Pasts {
+    /// `a` is created at 5, updated at 7 and deleted at 9. `b` is created at 6. `c` is created at 5 and updated at 7 and 8.
+    fn histories() -> KeyHistories {
         let a = vec![(5, true), (7, true), (9, false)];
         let c = vec![(5, true), (7, true), (8, true)];
         [(key("a"), a), (key("b"), vec![(6, true)]), (key("c"), c)].into()
     }
 
-    fn wrote(revision: u64) -> Told {
-        Told::Wrote {
+    fn wrote(revision: u64) -> Outcome {
+        Outcome::Wrote {
             revision,
-            over: None,
+            precondition: None,
         }
     }
 
-    fn wrote_over(over: u64, revision: u64) -> Told {
-        Told::Wrote {
+    fn wrote_if(precondition: u64, revision: u64) -> Outcome {
+        Outcome::Wrote {
             revision,
-            over: Some(over),
+            precondition: Some(precondition),
         }
     }
 
     fn operations(rows: &[Row]) -> Vec<Operation> {
         let start = Instant::now();
-        let operations = rows.iter().map(|(asked, answered, name, told)| {
+        let operations = rows.iter().map(|(invoked, completed, name, outcome)| {
             let at = |ms: &u64| start + Duration::from_millis(*ms);
             Operation {
                 client: "one".to_owned(),
-                asked: at(asked),
-                answered: at(answered),
+                invoked: at(invoked),
+                completed: at(completed),
                 key: key(name),
-                told: *told,
+                outcome: *outcome,
             }
         });
         operations.collect()
     }
 
-    /// What was done, and whether there is an order.
+    /// Each row has operations, and whether they are linearizable.
     fn check_rows(rows: &[(&[Row], bool)]) {
-        for (done, right) in rows {
-            let held = check(&operations(done), &pasts());
-            assert_eq!(held.is_ok(), *right, "{done:?}: {held:?}");
+        for (case, valid) in rows {
+            let result = check(&operations(case), &histories());
+            assert_eq!(result.is_ok(), *valid, "{case:?}: {result:?}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_may_not_go_back_behind_one_before() {
-        use Told::{Absent, Deleted, Found, Listed};
+    async fn operations_respect_real_time_order() {
+        use Outcome::{Absent, Deleted, Found, Listed};
         check_rows(&[
             (&[], true),
             (&[(0, 1, "a", wrote(5)), (2, 3, "a", Found(5))], true),
-            // Stale: the write had been answered.
+            // A stale read after an acknowledged write.
             (&[(0, 1, "a", wrote(7)), (2, 3, "a", Found(5))], false),
-            // Both at once: either order.
+            // Concurrent operations may take either order.
             (&[(0, 3, "a", wrote(7)), (1, 2, "a", Found(5))], true),
             (&[(0, 3, "a", wrote(7)), (1, 2, "a", Found(7))], true),
             // Two reads go back in time.
             (&[(0, 1, "a", Found(7)), (2, 3, "a", Found(5))], false),
             (&[(0, 1, "a", Found(5)), (2, 3, "a", Found(7))], true),
-            // Over two objects: b was there, and a was not yet.
+            // The order holds across objects.
             (&[(0, 1, "b", Found(6)), (2, 3, "a", Absent)], true),
             (&[(0, 1, "b", wrote(6)), (2, 3, "a", Found(5))], true),
             (&[(0, 1, "a", Found(7)), (2, 3, "b", Absent)], false),
-            // Not yet, and no more.
+            // Absent before the creation and after the deletion.
             (&[(0, 1, "a", Absent), (2, 3, "a", wrote(5))], true),
             (
                 &[
@@ -262,12 +277,12 @@ mod tests {
                 true,
             ),
             (&[(0, 1, "a", Deleted), (2, 3, "a", Found(7))], false),
-            // Seen before it was asked for.
+            // A read sees a write that has not been invoked yet.
             (&[(0, 1, "a", Found(7)), (2, 3, "a", wrote(7))], false),
-            // A version that never was.
+            // A version that never existed.
             (&[(0, 1, "a", Found(6))], false),
             (&[(0, 1, "d", Absent), (2, 3, "d", Found(1))], false),
-            // A list of what was before.
+            // Lists are ordered like other reads.
             (&[(0, 1, "a", wrote(7)), (2, 3, "", Listed(7))], true),
             (&[(0, 1, "a", wrote(7)), (2, 3, "", Listed(6))], false),
             (&[(0, 1, "", Listed(7)), (2, 3, "a", Found(5))], false),
@@ -275,15 +290,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_write_is_in_the_past_right_behind_the_version_that_it_named() {
+    async fn conditional_write_directly_follows_its_precondition() {
         check_rows(&[
-            (&[(0, 1, "c", wrote_over(5, 7))], true),
-            (&[(0, 1, "c", wrote_over(7, 8))], true),
-            // Two over one version.
-            (&[(0, 1, "c", wrote_over(5, 8))], false),
-            (&[(0, 1, "c", wrote_over(6, 7))], false),
-            (&[(0, 1, "c", wrote_over(4, 5))], false),
-            // At the revision of no write, of another object's, and of a deletion.
+            (&[(0, 1, "c", wrote_if(5, 7))], true),
+            (&[(0, 1, "c", wrote_if(7, 8))], true),
+            // A lost update: the precondition is not the preceding version.
+            (&[(0, 1, "c", wrote_if(5, 8))], false),
+            (&[(0, 1, "c", wrote_if(6, 7))], false),
+            (&[(0, 1, "c", wrote_if(4, 5))], false),
+            // The acknowledged revision is unused, belongs to another object, or is a deletion.
             (&[(0, 1, "c", wrote(4))], false),
             (&[(0, 1, "c", wrote(6))], false),
             (&[(0, 1, "a", wrote(9))], false),
@@ -291,26 +306,26 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_refusal_says_how_it_was_and_that_nothing_was_done() {
-        use Told::{Absent, Deleted, Found, Moved, Refused, Unknown};
+    async fn rejections_match_history_and_have_no_effect() {
+        use Outcome::{Absent, Conflict, Deleted, Found, Refused, Unknown};
         check_rows(&[
-            // The version that was named had followers, or none.
-            (&[(0, 1, "c", Found(5)), (2, 3, "c", Moved(5))], true),
-            (&[(0, 1, "c", Moved(8))], false),
-            (&[(0, 1, "c", Moved(6))], false),
-            // It was the newest still: who was asked later wrote over it, or read it.
+            // A conflict requires that the version existed and was superseded.
+            (&[(0, 1, "c", Found(5)), (2, 3, "c", Conflict(5))], true),
+            (&[(0, 1, "c", Conflict(8))], false),
+            (&[(0, 1, "c", Conflict(6))], false),
+            // The version was still current, because a later operation updated or read it.
             (
-                &[(0, 1, "c", Moved(7)), (2, 3, "c", wrote_over(7, 8))],
+                &[(0, 1, "c", Conflict(7)), (2, 3, "c", wrote_if(7, 8))],
                 false,
             ),
-            (&[(0, 1, "c", Moved(7)), (2, 3, "c", Found(7))], false),
+            (&[(0, 1, "c", Conflict(7)), (2, 3, "c", Found(7))], false),
             (
-                &[(0, 3, "c", wrote_over(7, 8)), (1, 2, "c", Moved(7))],
+                &[(0, 3, "c", wrote_if(7, 8)), (1, 2, "c", Conflict(7))],
                 true,
             ),
-            // It was there.
+            // Not found, although the object existed.
             (&[(0, 1, "b", wrote(6)), (2, 3, "b", Absent)], false),
-            // Never made, or made all the same; by another write, perhaps.
+            // A rejected write was not applied, unless another write explains the change.
             (&[(0, 1, "d", Refused)], true),
             (&[(0, 1, "b", Refused)], false),
             (&[(0, 1, "b", Unknown), (2, 3, "b", Refused)], true),
@@ -334,30 +349,34 @@ mod tests {
         ]);
     }
 
-    /// Of `c`, whose past is read as the run goes.
+    /// Uses the history of `c`.
     #[tokio::test(start_paused = true)]
-    async fn the_second_write_over_one_version_shows_once_it_is_folded() {
+    async fn lost_update_is_reported_once_it_is_applied() {
         let version = |key: &Key, revision: u64| {
-            let past = pasts().remove(key)?;
-            let mut back = past.into_iter().rev();
-            Some(back.find(|(changed, _)| *changed <= revision)?.0)
+            let key_history = histories().remove(key)?;
+            let mut newest_first = key_history.into_iter().rev();
+            Some(newest_first.find(|(changed, _)| *changed <= revision)?.0)
         };
-        // Rows: (what was told, how far the history is read, right)
-        for (told, upto, right) in [
-            (wrote_over(5, 7), 8, true),
-            (wrote_over(7, 8), 8, true),
-            (wrote_over(5, 8), 8, false),
-            (wrote_over(5, 8), 7, true),
+        // Rows: (outcome, last applied revision, valid)
+        for (outcome, upto, valid) in [
+            (wrote_if(5, 7), 8, true),
+            (wrote_if(7, 8), 8, true),
+            (wrote_if(5, 8), 8, false),
+            (wrote_if(5, 8), 7, true),
             (wrote(8), 8, true),
         ] {
-            let operations = operations(&[(0, 1, "c", told)]);
-            let mut looks = AsItGoes::default();
-            let held = looks.check(&operations, upto, version);
-            assert_eq!(held.is_ok(), right, "{told:?} up to {upto}: {held:?}");
-            // What is not folded yet is looked at again.
+            let operations = operations(&[(0, 1, "c", outcome)]);
+            let mut checker = LostUpdateChecker::default();
+            let result = checker.check(&operations, upto, version);
             assert_eq!(
-                looks.check(&operations, 8, version).is_ok(),
-                told != wrote_over(5, 8)
+                result.is_ok(),
+                valid,
+                "{outcome:?} up to {upto}: {result:?}"
+            );
+            // A write that was not applied yet is checked by the next call.
+            assert_eq!(
+                checker.check(&operations, 8, version).is_ok(),
+                outcome != wrote_if(5, 8)
             );
         }
     }

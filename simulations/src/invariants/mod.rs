@@ -1,4 +1,5 @@
-//! The invariants, one per file. Some inspect the cluster at each step; those that implement `OfHistory` receive every event in order.
+//! The invariants, one per file. Some inspect the cluster at each step; those that implement [`HistoryInvariant`] receive every event in
+//! order.
 
 pub mod acknowledged;
 pub mod bound_once;
@@ -7,53 +8,53 @@ pub mod converged;
 pub mod digests;
 pub mod durable;
 pub mod fenced;
-pub mod freed;
 pub mod held;
-pub mod left_behind;
+pub mod leaks;
 pub mod linearizable;
+pub mod monotonic;
+pub mod no_divergence;
 pub mod once;
 pub mod one_leader;
 pub mod panics;
 pub mod pruned;
 pub mod replayed;
 pub mod restored;
-pub mod time_goes_on;
-pub mod unfenced;
+pub mod version_supported;
 pub mod watched;
 pub mod workloads;
 
 use eventstore::Event;
 
-/// A property that does not hold.
+/// A violated invariant: its name, and a description of the evidence.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{invariant}: {what}")]
+#[error("{invariant}: {detail}")]
 pub struct Violation {
     pub invariant: &'static str,
-    pub what: String,
+    pub detail: String,
 }
 
 impl Violation {
-    pub fn new(invariant: &'static str, what: impl Into<String>) -> Self {
+    pub fn new(invariant: &'static str, detail: impl Into<String>) -> Self {
         Self {
             invariant,
-            what: what.into(),
+            detail: detail.into(),
         }
     }
 }
 
-/// A property of the history: it is shown every event, in order.
-pub trait OfHistory {
+/// An invariant that receives every event of the history, in order.
+pub trait HistoryInvariant {
     fn event(&mut self, event: &Event) -> Result<(), Violation>;
 }
 
-/// The properties of the history.
-pub fn of_history() -> Vec<Box<dyn OfHistory>> {
+/// A new instance of every [`HistoryInvariant`].
+pub fn history_invariants() -> Vec<Box<dyn HistoryInvariant>> {
     vec![
         Box::<once::Once>::default(),
         Box::<fenced::Fenced>::default(),
         Box::<bound_once::BoundOnce>::default(),
         Box::<capacity::Capacity>::default(),
         Box::<workloads::Workloads>::default(),
-        Box::<time_goes_on::TimeGoesOn>::default(),
+        Box::<monotonic::Monotonic>::default(),
     ]
 }

@@ -1,6 +1,6 @@
 //! A proposal id is accepted at most once, however often it is retried.
 
-use super::{OfHistory, Violation};
+use super::{HistoryInvariant, Violation};
 use crate::injected_bugs::InjectedBug;
 use eventstore::{Event, ProposalId};
 use std::collections::BTreeMap;
@@ -10,11 +10,11 @@ pub struct Once {
     accepted: BTreeMap<ProposalId, u64>,
 }
 
-impl OfHistory for Once {
+impl HistoryInvariant for Once {
     fn event(&mut self, event: &Event) -> Result<(), Violation> {
         let id = event.envelope.id;
         let id = ProposalId {
-            attempt: id.attempt % InjectedBug::REPEATED,
+            attempt: id.attempt % InjectedBug::DUPLICATE_ATTEMPT_OFFSET,
             ..id
         };
         match self.accepted.insert(id, event.revision()) {

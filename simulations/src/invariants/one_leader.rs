@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub struct OneLeader {
-    of_term: BTreeMap<u64, String>,
+    by_term: BTreeMap<u64, String>,
 }
 
 impl OneLeader {
-    /// A server says that it leads in a term.
-    pub fn leads(&mut self, name: &str, term: u64) -> Result<(), Violation> {
-        let leader = self.of_term.entry(term).or_insert_with(|| name.to_owned());
+    /// Records that a server claims leadership of a term. Fails if another server has claimed the same term.
+    pub fn observe(&mut self, name: &str, term: u64) -> Result<(), Violation> {
+        let leader = self.by_term.entry(term).or_insert_with(|| name.to_owned());
         if leader == name {
             return Ok(());
         }
@@ -23,6 +23,6 @@ impl OneLeader {
 
     /// How many terms had a leader.
     pub fn terms(&self) -> usize {
-        self.of_term.len()
+        self.by_term.len()
     }
 }

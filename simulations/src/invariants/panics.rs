@@ -8,35 +8,35 @@ use std::panic::{set_hook, take_hook};
 use std::sync::Once;
 
 thread_local! {
-    /// The first one on this thread since it began to watch.
-    static FIRST: RefCell<Option<String>> = const { RefCell::new(None) };
+    /// The first panic on this thread since [`start_recording`].
+    static FIRST_PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// From now on those on this thread are written down.
-pub fn watch() {
+/// Starts recording this thread's panics, and discards any earlier one.
+pub fn start_recording() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let before = take_hook();
+        let previous_hook = take_hook();
         set_hook(Box::new(move |panic| {
-            // Where it was, and what it said.
-            let said = panic.to_string().replace('\n', " ");
-            // A thread that ends has no place left to write to, and nobody who reads.
-            let _ = FIRST.try_with(|first| {
+            // The location and the message, on one line.
+            let message = panic.to_string().replace('\n', " ");
+            // This fails only while the thread exits, when the record would not be read anyway.
+            let _ = FIRST_PANIC.try_with(|first| {
                 if let Ok(mut first) = first.try_borrow_mut() {
-                    first.get_or_insert(said);
+                    first.get_or_insert(message);
                 }
             });
-            before(panic);
+            previous_hook(panic);
         }));
     });
-    FIRST.set(None);
+    FIRST_PANIC.set(None);
 }
 
-/// The first since then, if there was one.
+/// Fails with the first panic on this thread since [`start_recording`].
 pub fn check() -> Result<(), Violation> {
-    match FIRST.with_borrow(Clone::clone) {
+    match FIRST_PANIC.with_borrow(Clone::clone) {
         None => Ok(()),
-        Some(said) => Err(Violation::new("no panics", said)),
+        Some(message) => Err(Violation::new("no panics", message)),
     }
 }
 
@@ -47,20 +47,24 @@ mod tests {
     use std::thread;
 
     fn panics() {
-        panic!("as the test wants");
+        panic!("deliberate panic");
     }
 
     #[test]
-    fn one_that_was_caught_is_told_on_its_own_thread() {
-        watch();
+    fn caught_panic_is_reported_only_on_its_own_thread() {
+        start_recording();
         assert_eq!(check(), Ok(()));
         assert!(thread::spawn(panics).join().is_err());
-        assert_eq!(check(), Ok(()), "another thread's is another run's");
+        assert_eq!(
+            check(),
+            Ok(()),
+            "a panic on another thread belongs to another run"
+        );
         assert!(catch_unwind(panics).is_err());
-        let said = check().unwrap_err().what;
-        let right = said.contains("panics.rs:") && said.ends_with(" as the test wants");
-        assert!(right, "{said}");
-        watch();
+        let message = check().unwrap_err().detail;
+        let valid = message.contains("panics.rs:") && message.ends_with(" deliberate panic");
+        assert!(valid, "{message}");
+        start_recording();
         assert_eq!(check(), Ok(()));
     }
 }

@@ -7,15 +7,16 @@ use std::fmt::Debug;
 
 const INVARIANT: &str = "compacted history is removed and refused";
 
-/// Why a server is not there yet. Asking removes one event's part itself, which is nothing beside what a server has to.
-pub fn left(store: &Store) -> Result<Option<String>, Violation> {
-    let left = store.prune(1);
-    let left = left.map_err(|error| Violation::new(INVARIANT, error.to_string()))?;
+/// Describes the pruning that a server has yet to do; `None` if it is done. The probe itself prunes one event, which is negligible compared
+/// with the server's own work.
+pub fn pending(store: &Store) -> Result<Option<String>, Violation> {
+    let pending = store.prune(1);
+    let pending = pending.map_err(|error| Violation::new(INVARIANT, error.to_string()))?;
     let unpruned = || format!("pruning has not reached revision {}", store.horizon());
-    Ok((left.events > 0).then(unpruned))
+    Ok((pending.events > 0).then(unpruned))
 }
 
-/// The last revision before the horizon, and the one there.
+/// Checks that reads just before the horizon are refused, and that reads at the horizon succeed.
 pub fn check(store: &Store) -> Result<(), Violation> {
     let horizon = store.horizon();
     if horizon == 0 {
@@ -23,8 +24,10 @@ pub fn check(store: &Store) -> Result<(), Violation> {
     }
     let key = Key::new("configmaps", "default", "any");
     let refused = |what: &str, read: Result<(), ReadError>| match read {
-        Err(ReadError::Compacted { horizon: told, .. }) if told == horizon => Ok(()),
-        other => Err(not(what, horizon - 1, &other)),
+        Err(ReadError::Compacted {
+            horizon: reported, ..
+        }) if reported == horizon => Ok(()),
+        other => Err(unexpected(what, horizon - 1, &other)),
     };
     let (before, all) = (horizon - 1, usize::MAX);
     refused("an object", store.object_at(&key, before).map(drop))?;
@@ -33,15 +36,15 @@ pub fn check(store: &Store) -> Result<(), Violation> {
     refused("an event", store.recorded_at(before).map(drop))?;
     refused("events", store.events(before..=horizon, all).map(drop))?;
 
-    let there = store.list_at("configmaps", None, horizon, .., all);
-    let there = there.map(drop).and_then(|()| store.event_at(horizon));
-    match there {
+    let retained = store.list_at("configmaps", None, horizon, .., all);
+    let retained = retained.map(drop).and_then(|()| store.event_at(horizon));
+    match retained {
         Ok(Some(_)) => Ok(()),
-        other => Err(not("retained history", horizon, &other)),
+        other => Err(unexpected("retained history", horizon, &other)),
     }
 }
 
-fn not(what: &str, revision: u64, read: &impl Debug) -> Violation {
+fn unexpected(what: &str, revision: u64, read: &impl Debug) -> Violation {
     Violation::new(
         INVARIANT,
         format!("unexpected result reading {what} at revision {revision}: {read:?}"),

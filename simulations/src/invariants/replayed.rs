@@ -14,7 +14,7 @@ pub fn check(rounds: &mut Rounds, store: &Store) -> Result<(), Violation> {
         is_cancelled: &|| false,
     };
     let to = store.view().revision;
-    let failed = |what: String| Violation::new(INVARIANT, what);
+    let failed = |detail: String| Violation::new(INVARIANT, detail);
     while let Some(round) = rounds
         .next(source, to)
         .map_err(|error| failed(error.to_string()))?

@@ -16,47 +16,48 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const NAME: &str = "restore matches history";
-/// Whoever observes them makes them.
+/// Resources that hold observed state. Their observers recreate them, so they are not restored.
 const OBSERVED: [&str; 4] = [
     "coordination.k8s.io/leases",
     "discovery.k8s.io/endpointslices",
     "events",
     "nodes",
 ];
-/// What the cluster makes itself, again where a restore takes it away: resource and name, or all of a resource.
-const MADE_AGAIN: [(&str, Option<&str>); 5] = [
-    // By their StatefulSet.
+/// Objects that the cluster recreates if a restore removes them: (resource, name), where `None` matches any name.
+const RECREATED: [(&str, Option<&str>); 5] = [
+    // Recreated by their StatefulSet.
     ("persistentvolumeclaims", None),
     ("configmaps", Some("kube-root-ca.crt")),
     ("serviceaccounts", Some("default")),
     ("services", Some("kubernetes")),
     ("namespaces", None),
 ];
-/// The counts of a Deployment's and a DaemonSet's rollouts, of which a restore is one more.
-const ROLLOUTS: [&str; 2] = [
+/// Annotations that count the rollouts of a Deployment or DaemonSet. A restore is one more rollout.
+const ROLLOUT_COUNTERS: [&str; 2] = [
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",
 ];
-/// How the name of the volume begins that every pod is given for its token; the rest is drawn as it is made.
+/// The name prefix of each pod's service account token volume. The suffix is random.
 const TOKEN_VOLUME: &str = "kube-api-access-";
-/// Before compression: a run has several segments even if it archives once.
+/// The uncompressed segment size. Small, so that a run has several segments even if it archives only once.
 const SEGMENT_BYTES: usize = 1 << 20;
-const GAP: u64 = 1_000;
+const REVISION_GAP: u64 = 1_000;
 
-fn violated(what: impl ToString) -> Violation {
-    Violation::new(NAME, what.to_string())
+fn violated(detail: impl ToString) -> Violation {
+    Violation::new(NAME, detail.to_string())
 }
 
-/// What was desired, by key.
-pub type Desired = BTreeMap<Key, Wish>;
+/// The desired state of each object.
+pub type DesiredState = BTreeMap<Key, DesiredObject>;
 
-pub struct Wish {
+/// An object reduced to the fields that a restore must reproduce.
+pub struct DesiredObject {
     object: Value,
-    /// A pod that was through with its work: where it has gone since, nobody wants it to run once more.
+    /// Whether this is a finished pod. If it has been deleted since, a restore need not bring it back to run again.
     ended: bool,
 }
 
-/// Brings the archive up to what a server has, and makes longer files of many small ones.
+/// Archives a server's new events, and merges small segments.
 pub async fn archive(archive: &Archive, store: &Store) -> Result<(), Violation> {
     let source = StoreSource {
         store: store.clone(),
@@ -68,8 +69,8 @@ pub async fn archive(archive: &Archive, store: &Store) -> Result<(), Violation> 
     merged.map_err(violated)
 }
 
-/// Makes a new cluster's state of the archive as of a revision, and compares it with what the store has of it.
-pub async fn through_the_archive(
+/// Restores a new cluster from the archive at revision `at`, and compares it with the store's history at that revision.
+pub async fn check_archive_restore(
     archive: &Archive,
     store: &Store,
     secrets: &Secrets,
@@ -78,15 +79,15 @@ pub async fn through_the_archive(
 ) -> Result<(), Violation> {
     let view = store.view();
     let directory = SimDisks::new(rng.clone()).directory();
-    let outside = RestoreSeams {
+    let restore_seams = RestoreSeams {
         directory: directory.clone(),
         clock: &SimClock::new(tokio::time::Instant::now()),
         entropy: &rng,
     };
-    let asked = RestoreOptions {
+    let options = RestoreOptions {
         cluster: None,
         at: Some(at.to_string()),
-        gap: GAP,
+        gap: REVISION_GAP,
         user: "operator".to_owned(),
         keep_workloads: false,
         full_history: false,
@@ -95,29 +96,36 @@ pub async fn through_the_archive(
             may_leave_out: false,
         },
     };
-    let made = restore_in(&outside, archive, &asked).await;
-    let made: Restored = made.map_err(violated)?;
-    let whole = (made.before, made.before_revision, &*made.before_digest)
-        == (view.cluster, view.revision, &*view.digest.to_string());
-    if !whole || made.cluster == view.cluster || made.revision < view.revision + GAP {
+    let summary = restore_in(&restore_seams, archive, &options).await;
+    let summary: Restored = summary.map_err(violated)?;
+    let is_complete = (
+        summary.before,
+        summary.before_revision,
+        &*summary.before_digest,
+    ) == (view.cluster, view.revision, &*view.digest.to_string());
+    if !is_complete
+        || summary.cluster == view.cluster
+        || summary.revision < view.revision + REVISION_GAP
+    {
         return Err(violated(format!(
-            "the archive of {} up to revision {}, with digest {}, was restored as {made:?}",
+            "the archive of {} up to revision {}, with digest {}, was restored as {summary:?}",
             view.cluster, view.revision, view.digest
         )));
     }
     let config = StoreConfig::default();
     let restored = Store::open(directory, "state", config).map_err(violated)?;
-    let verified = restored.verify(1..=made.revision, |_| ());
+    let verified = restored.verify(1..=summary.revision, |_| ());
     verified.map_err(violated)?;
-    same(
+    check_equal(
         &desired_at(store, secrets, at)?,
-        &desired_at(&restored, secrets, made.revision)?,
+        &desired_at(&restored, secrets, summary.revision)?,
     )?;
-    nothing_observed(store, at, &restored)
+    check_no_observed_state(store, at, &restored)
 }
 
-/// Of what was observed nothing is there, nor what a controller makes of it; what runs nowhere any more is bound to nothing.
-fn nothing_observed(store: &Store, at: u64, restored: &Store) -> Result<(), Violation> {
+/// Checks that the restored cluster has no observed state and no finished or controller-owned pods. Other pods must be unbound and have new
+/// uids, and other objects that were never deleted must keep theirs.
+fn check_no_observed_state(store: &Store, at: u64, restored: &Store) -> Result<(), Violation> {
     let (before, now) = (store.view(), restored.view());
     for object in now.objects().filter(|object| !object.key.hidden()) {
         let (key, value) = (&object.key, object.to_value());
@@ -126,8 +134,8 @@ fn nothing_observed(store: &Store, at: u64, restored: &Store) -> Result<(), Viol
         let pod = &*key.resource == "pods";
         let uid = then.as_ref().map(|then| then.uid());
         let last = before.get(key).filter(|last| !last.is_terminating());
-        let lived_on = last.is_some_and(|last| Some(last.uid()) == uid);
-        let wrong = if OBSERVED.contains(&&*key.resource) {
+        let never_deleted = last.is_some_and(|last| Some(last.uid()) == uid);
+        let problem = if OBSERVED.contains(&&*key.resource) {
             "is observed state, which must not be restored"
         } else if then.is_none() && !(last.is_some() && is_retained_volume(object, &value)) {
             "did not exist at the restored revision"
@@ -137,28 +145,32 @@ fn nothing_observed(store: &Store, at: u64, restored: &Store) -> Result<(), Viol
             "is owned by a controller"
         } else if pod && (value["spec"].get("nodeName").is_some() || Some(object.uid()) == uid) {
             "is bound, or has its old uid"
-        } else if !pod && lived_on && Some(object.uid()) != uid {
+        } else if !pod && never_deleted && Some(object.uid()) != uid {
             "was never deleted but has another uid"
         } else {
             continue;
         };
-        return Err(violated(format!("{key} {wrong}: {value}")));
+        return Err(violated(format!("{key} {problem}: {value}")));
     }
     Ok(())
 }
 
-/// What is to be restored of every object as of a revision.
-pub fn desired_at(store: &Store, secrets: &Secrets, revision: u64) -> Result<Desired, Violation> {
+/// The desired state of all objects at a revision.
+pub fn desired_at(
+    store: &Store,
+    secrets: &Secrets,
+    revision: u64,
+) -> Result<DesiredState, Violation> {
     desired_in(store, secrets, None, revision)
 }
 
-/// The same of what is in one namespace; None: of all.
+/// Like [`desired_at`], limited to `namespace` if one is given.
 pub fn desired_in(
     store: &Store,
     secrets: &Secrets,
     namespace: Option<&str>,
     revision: u64,
-) -> Result<Desired, Violation> {
+) -> Result<DesiredState, Violation> {
     let view = store.view();
     let resources = view
         .resources()
@@ -167,7 +179,7 @@ pub fn desired_in(
         .filter(|resource| *resource != "networking.k8s.io/ipaddresses")
         // A restore keeps them for their data. Convergence shows that the claims have found them again.
         .filter(|resource| *resource != "persistentvolumes");
-    let mut all = Desired::new();
+    let mut all = DesiredState::new();
     for resource in resources {
         let page = store.list_at(resource, namespace, revision, .., usize::MAX);
         for object in page.map_err(violated)?.objects {
@@ -180,8 +192,8 @@ pub fn desired_in(
     Ok(all)
 }
 
-/// None: it was being deleted, which is nobody's wish, or what has made it makes it again.
-fn desired(object: &Object) -> Option<Wish> {
+/// Returns `None` for an object that is being deleted, or that a controller recreates.
+fn desired(object: &Object) -> Option<DesiredObject> {
     let mut value = object.to_value();
     let is_generated =
         value["metadata"]["labels"]["endpoints.kubernetes.io/managed-by"].is_string();
@@ -192,14 +204,14 @@ fn desired(object: &Object) -> Option<Wish> {
     value.as_object_mut()?.shift_remove("status");
     let metadata = value["metadata"].take();
     let mut kept = json!({});
-    // `managedFields` say who wrote it last, and who wrote the same again is not asked of.
+    // `managedFields` is ignored: it names the last writer, which may differ although the content is the same.
     for field in ["labels", "annotations", "finalizers", "ownerReferences"] {
         if !metadata[field].is_null() {
             kept[field] = metadata[field].clone();
         }
     }
     if let Some(annotations) = kept["annotations"].as_object_mut() {
-        annotations.retain(|name, _| !ROLLOUTS.contains(&name.as_str()));
+        annotations.retain(|name, _| !ROLLOUT_COUNTERS.contains(&name.as_str()));
     }
     for owner in kept["ownerReferences"].as_array_mut().into_iter().flatten() {
         owner["uid"] = Value::Null;
@@ -212,8 +224,8 @@ fn desired(object: &Object) -> Option<Wish> {
         kept = json!({"labels": kept["labels"]});
     }
     value["metadata"] = kept;
-    // Where it runs, and under which address it is reached, is of now; whether it is to have one is not.
-    let of_now: &[&str] = match &*object.key.resource {
+    // Fields that the running cluster assigns, such as a pod's node and a Service's address. Being headless is desired state.
+    let assigned: &[&str] = match &*object.key.resource {
         "pods" => &["nodeName"],
         "services" if value["spec"]["clusterIP"] == "None" => &[],
         "services" => &["clusterIP", "clusterIPs"],
@@ -222,7 +234,7 @@ fn desired(object: &Object) -> Option<Wish> {
         _ => &[],
     };
     if let Some(spec) = value.get_mut("spec").and_then(Value::as_object_mut) {
-        of_now
+        assigned
             .iter()
             .for_each(|field| drop(spec.shift_remove(*field)));
     }
@@ -231,21 +243,21 @@ fn desired(object: &Object) -> Option<Wish> {
         value.as_object_mut()?.shift_remove("rules");
     }
     if matches!(&*object.key.resource, "pods" | "batch/jobs") {
-        forget_drawn(&mut value, &object.uid().to_string());
+        strip_generated(&mut value, &object.uid().to_string());
     }
     let object = value;
-    Some(Wish { object, ended })
+    Some(DesiredObject { object, ended })
 }
 
 /// Removes what differs in an object that was created again: the name of a pod's token volume, and the uid in a Job's labels.
-fn forget_drawn(value: &mut Value, uid: &str) {
+fn strip_generated(value: &mut Value, uid: &str) {
     match value {
         Value::String(name) if name.starts_with(TOKEN_VOLUME) => name.truncate(TOKEN_VOLUME.len()),
         Value::String(text) if text == uid => text.clear(),
-        Value::Array(list) => list.iter_mut().for_each(|item| forget_drawn(item, uid)),
+        Value::Array(list) => list.iter_mut().for_each(|item| strip_generated(item, uid)),
         Value::Object(fields) => fields
             .values_mut()
-            .for_each(|field| forget_drawn(field, uid)),
+            .for_each(|field| strip_generated(field, uid)),
         _ => {}
     }
 }
@@ -272,16 +284,16 @@ fn has_controller(object: &Value) -> bool {
     owners.is_some_and(|owners| owners.iter().any(|owner| owner["controller"] == true))
 }
 
-/// The same objects, whole.
-pub fn same(then: &Desired, now: &Desired) -> Result<(), Violation> {
-    let made_again = |key: &Key| {
-        let mut rows = MADE_AGAIN.iter();
+/// Checks that the desired state after a restore (`now`) equals that at the restored revision (`then`).
+pub fn check_equal(then: &DesiredState, now: &DesiredState) -> Result<(), Violation> {
+    let is_recreated = |key: &Key| {
+        let mut rows = RECREATED.iter();
         rows.any(|(resource, name)| {
             *resource == &*key.resource && name.is_none_or(|name| name == &*key.name)
         })
     };
     let differs = |key: &&Key| match (then.get(*key), now.get(*key)) {
-        (None, now) => now.is_some_and(|now| !made_again(key) && !is_default_role(&now.object)),
+        (None, now) => now.is_some_and(|now| !is_recreated(key) && !is_default_role(&now.object)),
         (Some(then), None) => !then.ended,
         (Some(then), Some(now)) => then.object != now.object,
     };
@@ -289,14 +301,14 @@ pub fn same(then: &Desired, now: &Desired) -> Result<(), Violation> {
         None => Ok(()),
         Some(key) => Err(violated(format!(
             "{key} was {} but is {} after the restore",
-            shown(then.get(key)),
-            shown(now.get(key))
+            describe(then.get(key)),
+            describe(now.get(key))
         ))),
     }
 }
 
-fn shown(wish: Option<&Wish>) -> String {
-    wish.map_or_else(|| "absent".to_owned(), |wish| wish.object.to_string())
+fn describe(desired: Option<&DesiredObject>) -> String {
+    desired.map_or_else(|| "absent".to_owned(), |desired| desired.object.to_string())
 }
 
 #[cfg(test)]
@@ -308,7 +320,7 @@ mod tests {
     };
     use uuid::Uuid;
 
-    /// A cluster of this id, in which an object was made.
+    /// The store of a cluster with this id and one object.
     fn store(cluster: u128, resource: &str, object: &Value) -> Store {
         let directory = SimDisks::new(SimRng::new(1, 1)).directory();
         let store = Store::open(directory, "state", StoreConfig::default()).unwrap();
@@ -349,25 +361,25 @@ mod tests {
     }
 
     #[test]
-    fn what_was_observed_or_ran_somewhere_is_told() {
+    fn reports_restored_observed_state_and_bound_pods() {
         let owners = json!([{"controller": true, "uid": "1"}]);
         let metadata = json!({"name": "one", "namespace": "default"});
-        let free = json!({"metadata": metadata, "spec": {}});
+        let unbound = json!({"metadata": metadata, "spec": {}});
         let bound = json!({"metadata": metadata, "spec": {"nodeName": "node-1"}});
         let owned = json!({"metadata": {"name": "one", "ownerReferences": owners}, "spec": {}});
         let ended = json!({"metadata": metadata, "spec": {}, "status": {"phase": "Failed"}});
-        // Rows: (resource, object, whether it has its old uid, what is wrong)
-        for (resource, object, old_uid, wrong) in [
-            ("configmaps", &free, true, None),
-            ("configmaps", &free, false, Some("has another uid")),
+        // Rows: (resource, object, whether it has its old uid, expected violation)
+        for (resource, object, old_uid, problem) in [
+            ("configmaps", &unbound, true, None),
+            ("configmaps", &unbound, false, Some("has another uid")),
             (
                 "coordination.k8s.io/leases",
-                &free,
+                &unbound,
                 true,
                 Some("is observed state, which must not be restored"),
             ),
-            ("pods", &free, false, None),
-            ("pods", &free, true, Some("has its old uid")),
+            ("pods", &unbound, false, None),
+            ("pods", &unbound, true, Some("has its old uid")),
             ("pods", &bound, false, Some("is bound")),
             ("pods", &owned, false, Some("is owned by a controller")),
             ("pods", &ended, false, Some("had already finished")),
@@ -375,19 +387,22 @@ mod tests {
             let before = store(1, resource, object);
             let restored = store(if old_uid { 1 } else { 2 }, resource, object);
             let at = before.view().revision;
-            let told = nothing_observed(&before, at, &restored);
-            let told = told.err().map(|violation| violation.what);
-            let right = match (&told, wrong) {
+            let reported = check_no_observed_state(&before, at, &restored);
+            let reported = reported.err().map(|violation| violation.detail);
+            let valid = match (&reported, problem) {
                 (None, None) => true,
-                (Some(told), Some(wrong)) => told.contains(wrong),
+                (Some(reported), Some(problem)) => reported.contains(problem),
                 (None, Some(_)) | (Some(_), None) => false,
             };
-            assert!(right, "{resource} {object}, old uid {old_uid}: {told:?}");
+            assert!(
+                valid,
+                "{resource} {object}, old uid {old_uid}: {reported:?}"
+            );
         }
     }
 
     #[test]
-    fn what_is_of_now_may_be_other_than_it_was() {
+    fn fields_that_the_cluster_assigns_may_differ() {
         let metadata = json!({"name": "one", "namespace": "default"});
         let service = |address: &str| {
             let spec = json!({"clusterIP": address, "clusterIPs": [address]});
@@ -398,8 +413,8 @@ mod tests {
             let spec = json!({"nodeName": node, "volumes": [volume]});
             json!({"metadata": metadata, "spec": spec, "status": {"phase": phase}})
         };
-        // Rows: (resource, then, now, the same)
-        for (resource, then, now, right) in [
+        // Rows: (resource, original, restored, valid)
+        for (resource, then, now, valid) in [
             (
                 "services",
                 service("10.1.1.1"),
@@ -421,7 +436,7 @@ mod tests {
             ),
             ("pods", pod("Running", "a"), Some(pod("Failed", "b")), true),
             ("pods", pod("Running", "a"), None, false),
-            // Nobody runs it once more, and nobody takes away what is there.
+            // A finished pod need not be recreated, and need not be removed.
             ("pods", pod("Failed", "a"), None, true),
             ("pods", pod("Succeeded", "a"), None, true),
             (
@@ -434,40 +449,40 @@ mod tests {
             let before = store(1, resource, &then);
             let after = match &now {
                 Some(now) => store(2, resource, now),
-                // What is observed is none of what is compared.
+                // Events are not compared, so this store counts as empty.
                 None => store(2, "events", &then),
             };
             let desired = |store: &Store| {
                 desired_at(store, &Secrets::default(), store.view().revision).unwrap()
             };
-            let held = same(&desired(&before), &desired(&after));
-            assert_eq!(held.is_ok(), right, "{then} {now:?}: {held:?}");
+            let result = check_equal(&desired(&before), &desired(&after));
+            assert_eq!(result.is_ok(), valid, "{then} {now:?}: {result:?}");
         }
     }
 
-    fn objects(rows: &[(&str, &str, Value)]) -> Desired {
+    fn objects(rows: &[(&str, &str, Value)]) -> DesiredState {
         let row = |(resource, name, value): &(&str, &str, Value)| {
             let (object, ended) = (value.clone(), false);
             (
                 Key::new(*resource, "default", *name),
-                Wish { object, ended },
+                DesiredObject { object, ended },
             )
         };
         rows.iter().map(row).collect()
     }
 
     #[test]
-    fn one_that_is_there_or_not_or_other_than_it_was_is_told() {
+    fn reports_missing_extra_and_changed_objects() {
         let map = |value: &str| ("configmaps", "one", json!({"data": {"value": value}}));
         let labelled = json!({"metadata": {"labels": {"a": "b"}}, "data": {"value": "1"}});
-        let made = ("configmaps", "kube-root-ca.crt", json!({"data": {}}));
+        let root_ca = ("configmaps", "kube-root-ca.crt", json!({"data": {}}));
         let other = (
             "configmaps",
             "kube-root-ca.crt",
             json!({"data": {"a": "b"}}),
         );
-        // Rows: (then, now, the same)
-        for (then, now, right) in [
+        // Rows: (original, restored, valid)
+        for (then, now, valid) in [
             (vec![], vec![], true),
             (vec![map("1")], vec![map("1")], true),
             (vec![map("1")], vec![map("2")], false),
@@ -475,12 +490,12 @@ mod tests {
             (vec![], vec![map("1")], false),
             (vec![map("1")], vec![("configmaps", "one", labelled)], false),
             (vec![map("1")], vec![("secrets", "one", map("1").2)], false),
-            (vec![], vec![made.clone()], true),
-            (vec![made.clone()], vec![other], false),
-            (vec![made], vec![], false),
+            (vec![], vec![root_ca.clone()], true),
+            (vec![root_ca.clone()], vec![other], false),
+            (vec![root_ca], vec![], false),
         ] {
-            let held = same(&objects(&then), &objects(&now));
-            assert_eq!(held.is_ok(), right, "{then:?} {now:?}: {held:?}");
+            let result = check_equal(&objects(&then), &objects(&now));
+            assert_eq!(result.is_ok(), valid, "{then:?} {now:?}: {result:?}");
         }
     }
 }

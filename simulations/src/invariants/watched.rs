@@ -2,39 +2,39 @@
 //! Lists and reads of the past match history at their revision, and a watch expires only if its revision has been compacted.
 
 use super::Violation;
-use super::linearizable::Pasts;
+use super::linearizable::KeyHistories;
 use eventstore::Key;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
 pub const INVARIANT: &str = "watches match history";
 
-/// What changed, at which revision, and whether it was there from then on.
+/// (revision, key, whether the object exists afterwards)
 pub type Change = (u64, Key, bool);
 
-/// What an informer was told behind one revision, by as many watches as it took.
+/// The events that an informer received after one starting revision, across all resumed watches.
 #[derive(Clone, Debug)]
-pub struct Watched {
+pub struct WatchRecord {
     from: u64,
-    /// All up to this revision was told: the next watch begins there.
+    /// Every change up to this revision has been delivered. The next watch resumes here.
     pub upto: u64,
     pub changes: Vec<Change>,
-    /// It was told that what follows is kept no more.
+    /// The watch ended with 410 Gone.
     pub expired: bool,
 }
 
-/// What a read of all or of one object showed.
+/// The result of a list, or of a read of one object.
 #[derive(Clone, Debug)]
 pub struct Read {
     /// A list's own revision, or the one that `/at/…` named.
     pub at: u64,
-    /// None: all.
-    pub of: Option<Key>,
-    /// What there was, and at which revision it had changed last, as it was listed. None: that is kept no more.
+    /// The object that was read; `None` for a list.
+    pub object: Option<Key>,
+    /// The keys and versions in response order; `None` if the revision was compacted.
     pub found: Option<Vec<(Key, u64)>>,
 }
 
-impl Watched {
+impl WatchRecord {
     pub fn since(revision: u64) -> Self {
         Self {
             from: revision,
@@ -44,24 +44,25 @@ impl Watched {
         }
     }
 
-    pub fn change(&mut self, (revision, key, there): Change) -> Result<(), Violation> {
-        self.go_on(revision, self.upto + 1)?;
-        self.changes.push((revision, key, there));
+    /// Records a delivered change. Fails if it is a duplicate or out of order.
+    pub fn change(&mut self, (revision, key, exists): Change) -> Result<(), Violation> {
+        self.advance(revision, self.upto + 1)?;
+        self.changes.push((revision, key, exists));
         Ok(())
     }
 
-    /// Whoever goes on from this revision misses nothing.
+    /// Records a bookmark: a watch that resumes from this revision must miss nothing.
     pub fn bookmark(&mut self, revision: u64) -> Result<(), Violation> {
-        self.go_on(revision, self.upto)
+        self.advance(revision, self.upto)
     }
 
-    fn go_on(&mut self, to: u64, least: u64) -> Result<(), Violation> {
-        if to < least {
-            let what = format!(
+    fn advance(&mut self, to: u64, min: u64) -> Result<(), Violation> {
+        if to < min {
+            let detail = format!(
                 "a watch delivered revision {to} after it had already reached revision {}",
                 self.upto
             );
-            return Err(Violation::new(INVARIANT, what));
+            return Err(Violation::new(INVARIANT, detail));
         }
         self.upto = to;
         Ok(())
@@ -70,67 +71,74 @@ impl Watched {
     /// `history`: all changes by revision.
     fn check(&self, history: &BTreeMap<u64, (&Key, bool)>, horizon: u64) -> Result<(), Violation> {
         let (from, upto) = (self.from, self.upto);
-        let were = history.range((Excluded(from), Included(upto)));
-        let were: BTreeSet<_> = were.map(|(at, (key, there))| (*at, *key, *there)).collect();
-        let told = self.changes.iter();
-        let told: BTreeSet<_> = told.map(|(at, key, there)| (*at, key, *there)).collect();
-        if let Some(other) = were.symmetric_difference(&told).next() {
-            let wrong = match were.contains(other) {
+        let expected = history.range((Excluded(from), Included(upto)));
+        let expected: BTreeSet<_> = expected
+            .map(|(at, (key, exists))| (*at, *key, *exists))
+            .collect();
+        let delivered = self.changes.iter();
+        let delivered: BTreeSet<_> = delivered
+            .map(|(at, key, exists)| (*at, key, *exists))
+            .collect();
+        if let Some(other) = expected.symmetric_difference(&delivered).next() {
+            let problem = match expected.contains(other) {
                 true => "was not delivered",
                 false => "was delivered but is not in history",
             };
-            let what = format!("in a watch from revision {from} to {upto}, {other:?} {wrong}");
-            return Err(Violation::new(INVARIANT, what));
+            let detail = format!("in a watch from revision {from} to {upto}, {other:?} {problem}");
+            return Err(Violation::new(INVARIANT, detail));
         }
         if self.expired && upto >= horizon {
-            let what = format!(
+            let detail = format!(
                 "a watch from revision {upto} expired, but history starts at revision {horizon}"
             );
-            return Err(Violation::new(INVARIANT, what));
+            return Err(Violation::new(INVARIANT, detail));
         }
         Ok(())
     }
 }
 
 impl Read {
-    fn check(&self, pasts: &Pasts, horizon: u64) -> Result<(), Violation> {
-        let asked = |key: &Key| self.of.as_ref().is_none_or(|of| of == key);
-        let stood = pasts.iter().filter(|(key, _)| asked(key));
-        let stood = stood.filter_map(|(key, past)| {
-            let mut back = past.iter().rev();
-            let (revision, there) = back.find(|(revision, _)| *revision <= self.at)?;
-            there.then(|| (key.clone(), *revision))
+    fn check(&self, histories: &KeyHistories, horizon: u64) -> Result<(), Violation> {
+        let is_requested = |key: &Key| self.object.as_ref().is_none_or(|object| object == key);
+        let expected = histories.iter().filter(|(key, _)| is_requested(key));
+        let expected = expected.filter_map(|(key, key_history)| {
+            let mut newest_first = key_history.iter().rev();
+            let (revision, exists) = newest_first.find(|(revision, _)| *revision <= self.at)?;
+            exists.then(|| (key.clone(), *revision))
         });
-        let stood: Vec<_> = stood.collect();
-        let right = match &self.found {
-            Some(found) => *found == stood,
+        let expected: Vec<_> = expected.collect();
+        let valid = match &self.found {
+            Some(found) => *found == expected,
             None => self.at < horizon,
         };
-        if right {
+        if valid {
             return Ok(());
         }
-        let what = format!(
-            "{self:?} does not match history, which has {stood:?} and starts at revision {horizon}"
+        let detail = format!(
+            "{self:?} does not match history, which has {expected:?} and starts at revision {horizon}"
         );
-        Err(Violation::new(INVARIANT, what))
+        Err(Violation::new(INVARIANT, detail))
     }
 }
 
-/// `pasts`: of all keys of the resource that there ever were, to the end of the run. `horizon`: as of then.
+/// Checks all watches and reads. `histories` must cover every key of the resource that ever existed, and `horizon` is the one at the end of
+/// the run.
 pub fn check<'a>(
-    watched: impl IntoIterator<Item = &'a Watched>,
+    watched: impl IntoIterator<Item = &'a WatchRecord>,
     reads: &[Read],
-    pasts: &Pasts,
+    histories: &KeyHistories,
     horizon: u64,
 ) -> Result<(), Violation> {
-    let changes = pasts.iter().flat_map(|(key, past)| {
-        let changes = past.iter();
-        changes.map(move |(revision, there)| (*revision, (key, *there)))
+    let changes = histories.iter().flat_map(|(key, key_history)| {
+        let changes = key_history.iter();
+        changes.map(move |(revision, exists)| (*revision, (key, *exists)))
     });
     let history: BTreeMap<_, _> = changes.collect();
     let mut watched = watched.into_iter();
     watched.try_for_each(|watched| watched.check(&history, horizon))?;
-    reads.iter().try_for_each(|read| read.check(pasts, horizon))
+    reads
+        .iter()
+        .try_for_each(|read| read.check(histories, horizon))
 }
 
 #[cfg(test)]
@@ -141,85 +149,91 @@ mod tests {
         Key::new("configmaps", "default", name)
     }
 
-    /// `a` was made at 5, written at 7 and deleted at 9; `b` was made at 6.
-    fn pasts() -> Pasts {
+    /// `a` is created at 5, updated at 7 and deleted at 9. `b` is created at 6.
+    fn histories() -> KeyHistories {
         let a = vec![(5, true), (7, true), (9, false)];
         [(key("a"), a), (key("b"), vec![(6, true)])].into()
     }
 
-    /// What a watch says: of a change, or in a bookmark.
-    enum Said {
+    enum WatchEvent {
         Change(u64, &'static str, bool),
         Bookmark(u64),
     }
 
-    fn watch(from: u64, said: &[Said], expired: bool) -> Result<(), Violation> {
-        let mut watched = Watched::since(from);
-        for said in said {
-            match said {
-                Said::Change(at, name, there) => watched.change((*at, key(name), *there))?,
-                Said::Bookmark(at) => watched.bookmark(*at)?,
+    fn watch(from: u64, events: &[WatchEvent], expired: bool) -> Result<(), Violation> {
+        let mut watched = WatchRecord::since(from);
+        for event in events {
+            match event {
+                WatchEvent::Change(at, name, exists) => {
+                    watched.change((*at, key(name), *exists))?
+                }
+                WatchEvent::Bookmark(at) => watched.bookmark(*at)?,
             }
         }
         watched.expired = expired;
-        check([&watched], &[], &pasts(), 8)
+        check([&watched], &[], &histories(), 8)
     }
 
     #[test]
-    fn a_watch_tells_everything_once_and_in_order() {
-        use Said::{Bookmark, Change};
-        let (made, other) = (|| Change(5, "a", true), || Change(6, "b", true));
-        let (written, gone) = (|| Change(7, "a", true), || Change(9, "a", false));
-        // Rows: (from, what it said, whether it ended with 410 at horizon 8, right)
-        for (row, (from, said, expired, right)) in [
+    fn watch_delivers_every_change_once_and_in_order() {
+        use WatchEvent::{Bookmark, Change};
+        let (created, other) = (|| Change(5, "a", true), || Change(6, "b", true));
+        let (written, deleted) = (|| Change(7, "a", true), || Change(9, "a", false));
+        // Rows: (starting revision, events, whether the watch ended with 410 at horizon 8, valid)
+        for (row, (from, events, expired, valid)) in [
             (0, vec![], false, true),
-            (0, vec![made(), other(), written(), gone()], false, true),
-            (5, vec![other(), written()], false, true),
-            // It may have been cut off there.
-            (0, vec![made(), other()], false, true),
-            // Left out: the first, one between, the last before a bookmark.
-            (0, vec![other()], false, false),
-            (0, vec![made(), written()], false, false),
-            (0, vec![made(), Bookmark(6)], false, false),
             (
                 0,
-                vec![made(), other(), Bookmark(6), written()],
+                vec![created(), other(), written(), deleted()],
                 false,
                 true,
             ),
-            // Twice, or too late.
-            (0, vec![made(), made()], false, false),
-            (5, vec![made()], false, false),
-            (0, vec![other(), made()], false, false),
+            (5, vec![other(), written()], false, true),
+            // The connection may have broken here.
+            (0, vec![created(), other()], false, true),
+            // Missing: the first change, one in the middle, the last before a bookmark.
+            (0, vec![other()], false, false),
+            (0, vec![created(), written()], false, false),
+            (0, vec![created(), Bookmark(6)], false, false),
+            (
+                0,
+                vec![created(), other(), Bookmark(6), written()],
+                false,
+                true,
+            ),
+            // Duplicated or out of order.
+            (0, vec![created(), created()], false, false),
+            (5, vec![created()], false, false),
+            (0, vec![other(), created()], false, false),
             (5, vec![Bookmark(6), other()], false, false),
             (7, vec![Bookmark(6)], false, false),
-            // What never was: another object, gone instead of there, another revision.
+            // Not in history: the wrong object, the wrong event type, the wrong revision.
             (0, vec![Change(5, "b", true)], false, false),
             (0, vec![Change(5, "a", false)], false, false),
             (7, vec![Change(8, "a", true)], false, false),
             (5, vec![other()], true, true),
-            (7, vec![gone()], true, false),
+            (7, vec![deleted()], true, false),
         ]
         .into_iter()
         .enumerate()
         {
-            let held = watch(from, &said, expired);
-            assert_eq!(held.is_ok(), right, "row {row}: {held:?}");
+            let result = watch(from, &events, expired);
+            assert_eq!(result.is_ok(), valid, "row {row}: {result:?}");
         }
     }
 
-    /// At; of; what was found, with its revision; whether that is right.
+    /// (revision, object or `None` for a list, returned names and versions, valid)
     type Row<'a> = (u64, Option<&'a str>, Option<&'a [(&'a str, u64)]>, bool);
 
     /// The horizon is 8.
     #[test]
-    fn a_read_shows_what_there_was() {
+    fn read_matches_history_at_its_revision() {
         let rows: [Row; 14] = [
             (4, None, Some(&[]), true),
             (6, None, Some(&[("a", 5), ("b", 6)]), true),
             (8, None, Some(&[("a", 7), ("b", 6)]), true),
             (9, None, Some(&[("b", 6)]), true),
-            // One is missing, is there still, is too old, or they are not in order.
+            // A missing object, a deleted one, a stale version, the wrong order.
             (8, None, Some(&[("a", 7)]), false),
             (9, None, Some(&[("a", 7), ("b", 6)]), false),
             (8, None, Some(&[("a", 5), ("b", 6)]), false),
@@ -231,7 +245,7 @@ mod tests {
             (7, Some("a"), None, true),
             (8, None, None, false),
         ];
-        for (at, of, found, right) in rows {
+        for (at, object, found, valid) in rows {
             let found = found.map(|found| {
                 let found = found.iter();
                 found
@@ -240,11 +254,11 @@ mod tests {
             });
             let read = Read {
                 at,
-                of: of.map(key),
+                object: object.map(key),
                 found,
             };
-            let held = check([], std::slice::from_ref(&read), &pasts(), 8);
-            assert_eq!(held.is_ok(), right, "{read:?}: {held:?}");
+            let result = check([], std::slice::from_ref(&read), &histories(), 8);
+            assert_eq!(result.is_ok(), valid, "{read:?}: {result:?}");
         }
     }
 }

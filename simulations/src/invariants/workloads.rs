@@ -11,7 +11,7 @@ mod stateful_identity;
 #[cfg(test)]
 mod tests;
 
-use super::{OfHistory, Violation};
+use super::{HistoryInvariant, Violation};
 use eventstore::{Actor, Event, Intent, Key, Time};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ struct Author<'a> {
     time: Time,
 }
 
-impl OfHistory for Workloads {
+impl HistoryInvariant for Workloads {
     fn event(&mut self, event: &Event) -> Result<(), Violation> {
         let envelope = &event.envelope;
         if let Some((round, _)) = envelope.happened.round() {
@@ -123,9 +123,9 @@ impl Change<'_> {
         self.after.filter(|_| self.before.is_none())
     }
 
-    fn violates(&self, invariant: &'static str, what: &str) -> Result<(), Violation> {
-        let what = format!("revision {}: {} {what}", self.revision, self.key);
-        Err(Violation::new(invariant, what))
+    fn violates(&self, invariant: &'static str, detail: &str) -> Result<(), Violation> {
+        let detail = format!("revision {}: {} {detail}", self.revision, self.key);
+        Err(Violation::new(invariant, detail))
     }
 }
 

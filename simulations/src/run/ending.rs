@@ -1,14 +1,14 @@
 //! The end of a run, after the faults: waits for convergence, checks the whole history, and restores it in both ways.
 
-use super::{STEP, Watcher};
+use super::{Checker, STEP};
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::faults::Faults;
-use crate::invariants::linearizable::Pasts;
+use crate::invariants::linearizable::KeyHistories;
 use crate::invariants::{Violation, converged, linearizable, pruned, restored, watched};
 use crate::members::Operator;
-use crate::objects::MAPS;
-use crate::workload::{Answer, Told, ask};
+use crate::objects::CONFIG_MAPS;
+use crate::workload::{Answer, ClientLog, call};
 use eventstore::View;
 use history::archive::Archive;
 use http::Method;
@@ -18,88 +18,88 @@ use tokio::time::sleep;
 /// How long a healed cluster may take to converge.
 const CONVERGE_S: u64 = 180;
 
-/// Lets the operator end what is under way; then the servers that run are the members, as each of them knows.
-pub(super) async fn rest(
+/// Waits until the current membership change is complete, and every server lists exactly the running servers as voters.
+pub(super) async fn finish_membership_change(
     operator: &mut Operator,
     cluster: &mut SimCluster,
     faults: &mut Faults,
 ) -> Result<(), Violation> {
-    let mut why = "a membership change is still in progress".to_owned();
+    let mut reason = "a membership change is still in progress".to_owned();
     for _ in 0..CONVERGE_S {
         sleep(STEP).await;
         faults.heal(cluster).await;
-        if operator.rest(cluster).await? {
-            match amiss(cluster) {
-                Some(amiss) => why = amiss,
+        if operator.drain(cluster).await? {
+            match membership_mismatch(cluster) {
+                Some(mismatch) => reason = mismatch,
                 None => return Ok(()),
             }
         }
     }
-    Err(Violation::new("membership matches running servers", why))
+    Err(Violation::new("membership matches running servers", reason))
 }
 
-fn amiss(cluster: &SimCluster) -> Option<String> {
-    let mut there = cluster.names();
-    there.sort();
+fn membership_mismatch(cluster: &SimCluster) -> Option<String> {
+    let mut servers = cluster.names();
+    servers.sort();
     cluster.alive().find_map(|(_, server, parts)| {
         let members = parts.replica.status().members;
         let voters = members.iter().filter(|member| member.voter);
         let mut voters: Vec<_> = voters.map(|member| member.name.clone()).collect();
         voters.sort();
-        let what = format!(
-            "the servers are {there:?}, but {} lists the members {members:?}",
+        let detail = format!(
+            "the servers are {servers:?}, but {} lists the members {members:?}",
             server.name
         );
-        (voters != there || members.len() != there.len()).then_some(what)
+        (voters != servers || members.len() != servers.len()).then_some(detail)
     })
 }
 
-/// Waits until all servers stand at one revision with everything done, twice in a row.
+/// Waits until the cluster is converged in three consecutive steps.
 pub(super) async fn converge(
     cluster: &mut SimCluster,
     faults: &mut Faults,
-    watcher: &mut Watcher,
+    checker: &mut Checker,
 ) -> Result<View, Violation> {
-    let mut why = String::new();
-    let mut quiet = 0;
+    let mut reason = String::new();
+    let mut converged_steps = 0;
     for _ in 0..CONVERGE_S {
         sleep(STEP).await;
-        watcher.look(cluster)?;
+        checker.check_servers(cluster)?;
         faults.heal(cluster).await;
         let views: Vec<_> = cluster
             .alive()
             .map(|(_, server, parts)| (server.name.clone(), parts.replica.view()))
             .collect();
         match converged::missing(&views, cluster.members().count()) {
-            Some(missing) => (why, quiet) = (missing, 0),
-            None => quiet += 1,
+            Some(missing) => (reason, converged_steps) = (missing, 0),
+            None => converged_steps += 1,
         }
-        if quiet >= 3
+        if converged_steps >= 3
             && let Some((_, view)) = views.into_iter().next()
         {
             return Ok(view);
         }
     }
-    let standing = cluster.alive().map(|(_, server, parts)| {
+    let statuses = cluster.alive().map(|(_, server, parts)| {
         let status = parts.replica.status();
         format!(
             "{} {} in term {}, leader {:?}, revision {}, fault {:?}",
             server.name, status.role, status.term, status.leader, status.revision, status.fault
         )
     });
-    let standing: Vec<_> = standing.collect();
+    let statuses: Vec<_> = statuses.collect();
     Err(converged::violation(format!(
-        "not reached within {CONVERGE_S} s after the faults ended: {why}; {}",
-        standing.join("; ")
+        "not reached within {CONVERGE_S} s after the faults ended: {reason}; {}",
+        statuses.join("; ")
     )))
 }
 
-/// What was is made again: by a new cluster's state of the archive, as of some moment and of the end; and by a restore that anybody may ask
-/// for, to some moment and back.
-pub(super) async fn restore(
+/// Checks both kinds of restore: from the archive into a new cluster, at a random revision and at the last one; and through the API into
+/// the live cluster, to a random revision and back.
+pub(super) async fn check_restores(
     cluster: &mut SimCluster,
     faults: &mut Faults,
-    watcher: &mut Watcher,
+    checker: &mut Checker,
     archive: &Archive,
     rng: &SimRng,
 ) -> Result<(), Violation> {
@@ -108,10 +108,10 @@ pub(super) async fn restore(
     };
     let (name, store) = (server.name.clone(), parts.replica.store().clone());
     let secrets = &parts.api.registry().secrets().clone();
-    let failed = |what: String| Violation::new("restore matches history", what);
+    let failed = |detail: String| Violation::new("restore matches history", detail);
     let end = store.view().revision;
-    // Where history is pruned, far enough from the horizon that it stays behind.
-    let moment = || {
+    // If history is pruned, choose a revision that the advancing horizon will not reach.
+    let random_revision = || {
         let first = match store.horizon() {
             0 => 1,
             horizon => horizon.midpoint(end),
@@ -120,19 +120,19 @@ pub(super) async fn restore(
         at.map_err(|error| failed(error.to_string()))
     };
     restored::archive(archive, &store).await?;
-    for at in [moment()?, end] {
-        restored::through_the_archive(archive, &store, secrets, at, rng.clone()).await?;
+    for at in [random_revision()?, end] {
+        restored::check_archive_restore(archive, &store, secrets, at, rng.clone()).await?;
     }
-    // Each restore makes as much history as it finds changed, and the second undoes the first.
-    let at = moment()?;
+    // The second restore undoes the first. Both add revisions, so a hold keeps their targets from being pruned.
+    let at = random_revision()?;
     let hold = json!({"name": "undo", "at": at.to_string()});
-    operate(cluster, &name, "/reckon/v1/holds", &hold).await?;
+    post(cluster, &name, "/reckon/v1/holds", &hold).await?;
     for at in [at, end] {
         let then = restored::desired_at(&store, secrets, at)?;
-        let asked = json!({"at": at.to_string()});
-        operate(cluster, &name, "/reckon/v1/restore", &asked).await?;
-        let view = converge(cluster, faults, watcher).await?;
-        restored::same(
+        let body = json!({"at": at.to_string()});
+        post(cluster, &name, "/reckon/v1/restore", &body).await?;
+        let view = converge(cluster, faults, checker).await?;
+        restored::check_equal(
             &then,
             &restored::desired_at(&store, secrets, view.revision)?,
         )?;
@@ -140,16 +140,16 @@ pub(super) async fn restore(
     Ok(())
 }
 
-/// Asks a server for something that it has no reason to refuse.
-async fn operate(
+/// Sends an operator's POST request that must succeed.
+async fn post(
     cluster: &SimCluster,
     server: &str,
     path: &str,
     body: &Value,
 ) -> Result<(), Violation> {
-    let (fronts, net) = (&cluster.fronts, &cluster.net);
+    let (frontends, net) = (&cluster.frontends, &cluster.net);
     let body = Some(body);
-    match ask(fronts, net, "operator", server, Method::POST, path, body).await {
+    match call(frontends, net, "operator", server, Method::POST, path, body).await {
         Answer::Done(_) => Ok(()),
         answer => Err(Violation::new(
             "restore matches history",
@@ -158,27 +158,30 @@ async fn operate(
     }
 }
 
-/// Waits until all who watch were told of the last change.
-pub(super) async fn tell(told: &Told, view: &View) -> Result<(), Violation> {
-    let last = view.last_change(MAPS);
+/// Waits until all informers have received the last change.
+pub(super) async fn wait_for_informers(
+    client_log: &ClientLog,
+    view: &View,
+) -> Result<(), Violation> {
+    let last = view.last_change(CONFIG_MAPS);
     for _ in 0..CONVERGE_S {
-        if told.lock().all_know(last) {
+        if client_log.lock().informers_reached(last) {
             return Ok(());
         }
         sleep(STEP).await;
     }
-    let what = format!("not all informers received revision {last} within {CONVERGE_S} s");
-    Err(Violation::new(watched::INVARIANT, what))
+    let detail = format!("not all informers received revision {last} within {CONVERGE_S} s");
+    Err(Violation::new(watched::INVARIANT, detail))
 }
 
-/// Waits until every server has removed what is before the horizon.
-pub(super) async fn prune(cluster: &SimCluster) -> Result<(), Violation> {
-    let mut why = String::new();
+/// Waits until every server has pruned the history before the horizon.
+pub(super) async fn wait_for_pruning(cluster: &SimCluster) -> Result<(), Violation> {
+    let mut reason = String::new();
     for _ in 0..CONVERGE_S {
         let mut all = true;
         for (_, server, parts) in cluster.alive() {
-            if let Some(left) = pruned::left(parts.replica.store())? {
-                (all, why) = (false, format!("{}: {left}", server.name));
+            if let Some(pending) = pruned::pending(parts.replica.store())? {
+                (all, reason) = (false, format!("{}: {pending}", server.name));
             }
         }
         if all {
@@ -186,13 +189,14 @@ pub(super) async fn prune(cluster: &SimCluster) -> Result<(), Violation> {
         }
         sleep(STEP).await;
     }
-    Err(Violation::new("compaction completes", why))
+    Err(Violation::new("compaction completes", reason))
 }
 
+/// Verifies each server's digest chain and pruning, and checks all recorded responses against history.
 pub(super) fn check_history(
     cluster: &SimCluster,
-    watcher: &mut Watcher,
-    told: &Told,
+    checker: &mut Checker,
+    client_log: &ClientLog,
     view: &View,
 ) -> Result<(), Violation> {
     for (_, server, parts) in cluster.alive() {
@@ -207,15 +211,18 @@ pub(super) fn check_history(
         return Err(converged::violation("no server is running".to_owned()));
     };
     let store = parts.replica.store();
-    watcher.historian.check(store, view, told)?;
-    let told = told.lock();
-    let mut keys = told.named();
-    keys.extend(view.list(MAPS, None).map(|object| &object.key));
-    let mut pasts = Pasts::new();
+    checker.history_checker.check(store, view, client_log)?;
+    let client_log = client_log.lock();
+    let mut keys = client_log.seen_keys();
+    keys.extend(view.list(CONFIG_MAPS, None).map(|object| &object.key));
+    let mut histories = KeyHistories::new();
     for key in keys {
-        pasts.insert(key.clone(), watcher.historian.past(store, key)?);
+        histories.insert(
+            key.clone(),
+            checker.history_checker.key_history(store, key)?,
+        );
     }
-    linearizable::check(&told.operations, &pasts)?;
-    let watches = told.watched.values().flatten();
-    watched::check(watches, &told.reads, &pasts, store.horizon())
+    linearizable::check(&client_log.operations, &histories)?;
+    let watches = client_log.watched.values().flatten();
+    watched::check(watches, &client_log.reads, &histories, store.horizon())
 }

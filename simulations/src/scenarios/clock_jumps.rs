@@ -1,6 +1,6 @@
 //! The leader's or a follower's wall clock jumps by an hour in either direction. The log's clock does not, so no timeout fires early or late.
 
-use super::{Stage, done, play};
+use super::{Harness, done, run_scenario};
 use crate::fakes::EPOCH_MS;
 use crate::workload::prepare;
 use eventstore::{Actor, Body, Cause, Change, Event, EventKind, Intent, Key, Mutation};
@@ -19,9 +19,9 @@ const PODS: &str = "/api/v1/namespaces/default/pods";
 const EVENTS: &str = "/api/v1/namespaces/default/events";
 const MEMBERS: &str = "/reckon/v1/members";
 
-/// Name and uid of each pod.
-async fn pods(stage: &Stage) -> BTreeSet<String> {
-    let pods = done(stage.ask(0, Method::GET, PODS, None).await);
+/// The uids of all pods.
+async fn pods(harness: &Harness) -> BTreeSet<String> {
+    let pods = done(harness.call(0, Method::GET, PODS, None).await);
     let items = pods["items"].as_array().unwrap().iter();
     items
         .map(|pod| pod["metadata"]["uid"].to_string())
@@ -41,20 +41,21 @@ fn all_ready(nodes: &Value) -> bool {
     nodes.len() == NODES as usize && nodes.iter().all(ready)
 }
 
-/// Follows the history from a revision on: no session is lost in it, and stamps are about what the time really is.
-fn check_history(stage: &Stage, from: u64, began: Instant) -> u64 {
-    let store = stage.replica(0).store();
+/// Checks that no session was lost after revision `from`, and checks the timestamps. Returns the last revision checked.
+fn check_history(harness: &Harness, from: u64, began: Instant) -> u64 {
+    let store = harness.replica(0).store();
     let upto = store.view().revision;
     for event in store.events(from + 1..=upto, usize::MAX).unwrap() {
         let lost = matches!(event.envelope.happened, EventKind::SessionLost { .. });
         assert!(!lost, "a session is lost: {event:?}");
     }
-    check_stamps(stage, from, began)
+    check_timestamps(harness, from, began)
 }
 
-/// From a revision on they grow, and end at about what the time really is.
-fn check_stamps(stage: &Stage, from: u64, began: Instant) -> u64 {
-    let store = stage.replica(0).store();
+/// Checks that the timestamps after revision `from` never decrease, and that the log's clock is close to the true time. Returns the last
+/// revision checked.
+fn check_timestamps(harness: &Harness, from: u64, began: Instant) -> u64 {
+    let store = harness.replica(0).store();
     let upto = store.view().revision;
     let events = store.events(from + 1..=upto, usize::MAX).unwrap();
     let times: Vec<_> = events.iter().map(|event| event.envelope.time).collect();
@@ -63,138 +64,157 @@ fn check_stamps(stage: &Stage, from: u64, began: Instant) -> u64 {
     let stamped = times.last().map_or(real, |last| last.ms());
     assert!(
         stamped <= real + 5_000,
-        "stamped {} ms too late",
+        "the last timestamp is {} ms in the future",
         stamped - real
     );
-    let off = stage.replica(0).now().ms() - real;
-    assert!(off.abs() < 5_000, "the log's clock is {off} ms off");
+    let skew = harness.replica(0).now().ms() - real;
+    assert!(skew.abs() < 5_000, "the log's clock is {skew} ms off");
     upto
 }
 
 #[test]
-fn nothing_ends_early_or_late_by_it() {
-    play(async {
+fn clock_jump_does_not_affect_timeouts_or_timestamps() {
+    run_scenario(async {
         let began = Instant::now();
-        let stage = Stage::set(NODES, None).await;
+        let harness = Harness::start(NODES, None).await;
         prepare(
-            &stage.cluster.fronts,
-            &stage.cluster.net,
-            &stage.cluster.names(),
+            &harness.cluster.frontends,
+            &harness.cluster.net,
+            &harness.cluster.names(),
         )
         .await;
         let nodes = "/api/v1/nodes";
-        stage
-            .until("all nodes ready and all pods there", 60, async || {
-                let ready = all_ready(&done(stage.ask(0, Method::GET, nodes, None).await));
-                (ready && pods(&stage).await.len() == 6).then_some(())
-            })
+        harness
+            .until(
+                "all nodes to be ready and all pods to exist",
+                60,
+                async || {
+                    let ready = all_ready(&done(harness.call(0, Method::GET, nodes, None).await));
+                    (ready && pods(&harness).await.len() == 6).then_some(())
+                },
+            )
             .await;
-        let (before, mut read) = (pods(&stage).await, stage.replica(0).view().revision);
-        let sessions: Vec<_> = stage
+        let (before, mut checked) = (pods(&harness).await, harness.replica(0).view().revision);
+        let sessions: Vec<_> = harness
             .replica(0)
             .view()
             .sessions()
             .map(|(_, s)| s.epoch)
             .collect();
         let mut number = 0;
-        for off_ms in [HOUR_MS, -HOUR_MS] {
-            for leads in [true, false] {
-                let leader = stage.leader().unwrap();
-                let jumps = if leads { leader } else { stage.followers()[0] };
-                stage.cluster.servers[jumps].clock.set_off(off_ms);
-                // Long past the grace, with writes all the while.
+        for offset_ms in [HOUR_MS, -HOUR_MS] {
+            for on_leader in [true, false] {
+                let leader = harness.leader().unwrap();
+                let skewed = if on_leader {
+                    leader
+                } else {
+                    harness.followers()[0]
+                };
+                harness.cluster.servers[skewed].clock.set_offset(offset_ms);
+                // Keep writing for much longer than the node grace period.
                 for _ in 0..40 {
                     sleep(Duration::from_secs(1)).await;
                     number += 1;
-                    done(stage.create(jumps, &format!("map-{number}")).await);
+                    done(harness.create(skewed, &format!("map-{number}")).await);
                     let key = Key::new("configmaps", "default", format!("map-{number}"));
-                    let made = stage
-                        .replica(jumps)
+                    let created = harness
+                        .replica(skewed)
                         .view()
                         .get(&key)
                         .unwrap()
                         .stamps
                         .created;
                     let real = (EPOCH_MS + began.elapsed().as_millis() as i64) / 1_000;
-                    assert!((made.s() - real).abs() <= 3, "stamped {made}, it is {real}");
+                    assert!(
+                        (created.s() - real).abs() <= 3,
+                        "created at {created}, but the true time is {real}"
+                    );
                 }
-                // The clock that is off says so, and no other.
+                // Only the server with the wrong clock reports an offset and a warning.
                 for server in 0..3 {
-                    let off = stage
+                    let skew = harness
                         .replica(server)
                         .node()
                         .measured()
                         .clock_off_ms
                         .unwrap();
-                    let want = if server == jumps { off_ms } else { 0 };
+                    let want = if server == skewed { offset_ms } else { 0 };
                     assert!(
-                        (off - want).abs() < 3_000,
-                        "{server}: {off} ms off, not {want}"
+                        (skew - want).abs() < 3_000,
+                        "{server}: {skew} ms off, not {want}"
                     );
-                    let warned = stage.status(server).warnings;
-                    assert_eq!(warned.len(), usize::from(server == jumps), "{warned:?}");
+                    let warned = harness.status(server).warnings;
+                    assert_eq!(warned.len(), usize::from(server == skewed), "{warned:?}");
                 }
-                // Whoever leads next goes on where the other was, and be it with the clock that is off.
-                let next = if leads { stage.followers()[0] } else { jumps };
-                let id = stage.status(next).id;
-                let node = stage.replica(leader).node();
+                // The next leader continues the log's clock, even if its own wall clock is wrong.
+                let next = if on_leader {
+                    harness.followers()[0]
+                } else {
+                    skewed
+                };
+                let id = harness.status(next).id;
+                let node = harness.replica(leader).node();
                 node.transfer_leadership(Some(id)).await.unwrap();
                 sleep(Duration::from_secs(20)).await;
-                read = check_history(&stage, read, began);
-                stage.cluster.servers[jumps].clock.set_off(0);
+                checked = check_history(&harness, checked, began);
+                harness.cluster.servers[skewed].clock.set_offset(0);
                 sleep(Duration::from_secs(20)).await;
-                read = check_history(&stage, read, began);
+                checked = check_history(&harness, checked, began);
             }
         }
         assert!(all_ready(&done(
-            stage.ask(0, Method::GET, nodes, None).await
+            harness.call(0, Method::GET, nodes, None).await
         )));
-        assert_eq!(pods(&stage).await, before, "pods were replaced");
-        let after: Vec<_> = stage
+        assert_eq!(pods(&harness).await, before, "pods were replaced");
+        let after: Vec<_> = harness
             .replica(0)
             .view()
             .sessions()
             .map(|(_, s)| s.epoch)
             .collect();
-        assert_eq!(after, sessions, "sessions were opened anew");
+        assert_eq!(after, sessions, "sessions were reopened");
     });
 }
 
-/// An Event is kept for an hour, and a token to join with is good for ten minutes here.
+/// An Event is retained for an hour, and the join tokens here are valid for ten minutes.
 #[test]
-fn an_hour_ahead_ends_no_event_and_no_token() {
-    play(async {
-        let stage = Stage::set(0, None).await;
-        for (leads, name) in [(true, "server-4"), (false, "server-5")] {
+fn forward_jump_expires_no_event_or_join_token() {
+    run_scenario(async {
+        let harness = Harness::start(0, None).await;
+        for (on_leader, name) in [(true, "server-4"), (false, "server-5")] {
             let event =
                 json!({"metadata": {"name": name}, "involvedObject": {"namespace": "default"}});
-            done(stage.ask(0, Method::POST, EVENTS, Some(&event)).await);
+            done(harness.call(0, Method::POST, EVENTS, Some(&event)).await);
             let server =
                 json!({"name": name, "address": format!("{name}:6443"), "ttlSeconds": 600});
-            let invited = done(stage.ask(0, Method::POST, MEMBERS, Some(&server)).await);
+            let invited = done(harness.call(0, Method::POST, MEMBERS, Some(&server)).await);
 
-            let leader = stage.leader().unwrap();
-            let jumps = if leads { leader } else { stage.followers()[0] };
-            stage.cluster.servers[jumps].clock.set_off(HOUR_MS);
-            if !leads {
-                let id = stage.status(jumps).id;
-                let node = stage.replica(leader).node();
+            let leader = harness.leader().unwrap();
+            let skewed = if on_leader {
+                leader
+            } else {
+                harness.followers()[0]
+            };
+            harness.cluster.servers[skewed].clock.set_offset(HOUR_MS);
+            if !on_leader {
+                let id = harness.status(skewed).id;
+                let node = harness.replica(leader).node();
                 node.transfer_leadership(Some(id)).await.unwrap();
             }
             sleep(Duration::from_secs(40)).await;
-            assert_eq!(stage.leader(), Some(jumps));
+            assert_eq!(harness.leader(), Some(skewed));
             let path = format!("{EVENTS}/{name}");
-            done(stage.ask(jumps, Method::GET, &path, None).await);
+            done(harness.call(skewed, Method::GET, &path, None).await);
             let (path, token) = ("/reckon/v1/join", json!({"token": invited["token"]}));
-            let place = done(stage.ask(jumps, Method::POST, path, Some(&token)).await);
-            assert_eq!(place["name"], name);
-            stage.cluster.servers[jumps].clock.set_off(0);
+            let response = done(harness.call(skewed, Method::POST, path, Some(&token)).await);
+            assert_eq!(response["name"], name);
+            harness.cluster.servers[skewed].clock.set_offset(0);
         }
     });
 }
 
-/// Comes so long after the start, and reads nothing first, which only a leader's word would allow.
-async fn comes(replica: &Replica, after_ms: u64) -> Result<Arc<Event>, ProposeError> {
+/// Proposes a write after a delay. It bypasses the API, whose initial read would wait for a leader.
+async fn propose_after(replica: &Replica, after_ms: u64) -> Result<Arc<Event>, ProposeError> {
     sleep(Duration::from_millis(after_ms)).await;
     let actor = Actor::Server {
         name: replica.name().into(),
@@ -218,32 +238,36 @@ async fn comes(replica: &Replica, after_ms: u64) -> Result<Arc<Event>, ProposeEr
         .await
 }
 
-/// Nobody has heard a leader then, whose clock he could go on with, and agents and clients ask for writes at once.
+/// After a full outage no server has heard from a leader whose clock it could continue, and agents and clients write at once.
 #[test]
-fn a_wrong_clock_stamps_nothing_after_all_were_away() {
-    play(async {
+fn wrong_clock_is_not_used_after_a_full_outage() {
+    run_scenario(async {
         let began = Instant::now();
-        let mut stage = Stage::set(NODES, None).await;
-        let mut read = stage.replica(0).view().revision;
+        let mut harness = Harness::start(NODES, None).await;
+        let mut checked = harness.replica(0).view().revision;
         // The first server stands for election first.
-        for (off_ms, server) in [(HOUR_MS, 0), (-HOUR_MS, 0), (HOUR_MS, 1), (-HOUR_MS, 2)] {
-            (0..3).for_each(|server| stage.cluster.crash(server));
+        for (offset_ms, server) in [(HOUR_MS, 0), (-HOUR_MS, 0), (HOUR_MS, 1), (-HOUR_MS, 2)] {
+            (0..3).for_each(|server| harness.cluster.crash(server));
             sleep(Duration::from_secs(60)).await;
-            stage.cluster.servers[server].clock.set_off(off_ms);
+            harness.cluster.servers[server].clock.set_offset(offset_ms);
             for server in 0..3 {
-                stage.cluster.start(server).await.unwrap();
+                harness.cluster.start(server).await.unwrap();
             }
-            // Some while the first is elected, and has yet to hear from the others.
-            let coming = (0..300).map(|number| comes(stage.replica(number % 3), number as u64 / 3));
-            for result in join_all(coming).await {
+            // Some proposals arrive when the leader has just been elected and has not heard from the other servers yet.
+            let proposals = (0..300)
+                .map(|number| propose_after(harness.replica(number % 3), number as u64 / 3));
+            for result in join_all(proposals).await {
                 result.unwrap();
             }
             sleep(Duration::from_secs(20)).await;
             let real = EPOCH_MS + began.elapsed().as_millis() as i64;
-            let off = stage.replica(0).now().ms() - real;
-            assert!(off.abs() < 5_000, "{off_ms} of {server}: {off} ms off");
-            read = check_stamps(&stage, read, began);
-            stage.cluster.servers[server].clock.set_off(0);
+            let skew = harness.replica(0).now().ms() - real;
+            assert!(
+                skew.abs() < 5_000,
+                "with an offset of {offset_ms} ms on server {server}, the log's clock is {skew} ms off"
+            );
+            checked = check_timestamps(&harness, checked, began);
+            harness.cluster.servers[server].clock.set_offset(0);
         }
     });
 }

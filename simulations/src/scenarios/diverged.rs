@@ -1,6 +1,6 @@
 //! A server whose apply goes wrong detects that its history differs from the others', and stops serving.
 
-use super::{MAPS, Stage, done, play, refused};
+use super::{CONFIG_MAPS, Harness, done, refused, run_scenario};
 use crate::workload::Answer;
 use eventstore::{Command, Entry, Position, Time};
 use http::{Method, StatusCode};
@@ -10,104 +10,115 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Ten seconds between two comparisons, and what was asked for is as old again.
+/// Digests are compared every 10 s, and the compared revision may be another 10 s old.
 const FENCED_WITHIN_S: u64 = 25;
 const DIFFERING: &str = "reckon_digest_checks_total{result=\"differing\"} ";
 const UNCLEAR: &str = "reckon_digest_unclear ";
 
-/// From when it is told to, the apply of one server stamps users' changes a little later than it should.
-fn wrong_when(told: &Arc<AtomicBool>) -> Tamper {
-    let told = told.clone();
+/// Once `enabled` is set, the server applies object changes with a timestamp that is 1 ms late.
+fn diverge_when(enabled: &Arc<AtomicBool>) -> Tamper {
+    let enabled = enabled.clone();
     Arc::new(move |_: Position, entry: &mut Entry| {
         let changes = |proposal: &eventstore::Proposal| matches!(proposal.act, Command::Objects(_));
-        if told.load(Ordering::Relaxed) && entry.proposals.iter().any(changes) {
+        if enabled.load(Ordering::Relaxed) && entry.proposals.iter().any(changes) {
             entry.clock = Time::from_ms(entry.clock.ms() + 1);
         }
     })
 }
 
-/// What a server's page of metrics says of a sample.
-async fn metric(stage: &Stage, server: usize, sample: &str) -> u64 {
-    let page = done(stage.ask(server, Method::GET, "/metrics", None).await);
+/// The value of a sample in a server's `/metrics`.
+async fn metric(harness: &Harness, server: usize, sample: &str) -> u64 {
+    let page = done(harness.call(server, Method::GET, "/metrics", None).await);
     let mut lines = page.as_str().unwrap().lines();
     let value = lines.find_map(|line| line.strip_prefix(sample)?.trim().parse().ok());
     value.unwrap_or_else(|| panic!("{sample} is not in {page}"))
 }
 
-/// `leads`: whether the one that goes wrong leads.
-fn check(leads: bool) {
-    play(async {
-        let told = Arc::new(AtomicBool::new(false));
-        let mut stage = Stage::set(2, Some((2, wrong_when(&told)))).await;
-        let to = if leads { 2 } else { 0 };
-        let id = stage.status(to).id;
-        if stage.leader() != Some(to) {
-            let leader = stage.replica(stage.leader().unwrap());
+/// `on_leader`: whether the diverging server is the leader.
+fn check(on_leader: bool) {
+    run_scenario(async {
+        let enabled = Arc::new(AtomicBool::new(false));
+        let mut harness = Harness::start(2, Some((2, diverge_when(&enabled)))).await;
+        let to = if on_leader { 2 } else { 0 };
+        let id = harness.status(to).id;
+        if harness.leader() != Some(to) {
+            let leader = harness.replica(harness.leader().unwrap());
             leader.node().transfer_leadership(Some(id)).await.unwrap();
         }
         sleep(Duration::from_secs(30)).await;
         for server in 0..3 {
-            assert_eq!(stage.replica(server).fenced(), None, "nothing is wrong yet");
-            assert_eq!(metric(&stage, server, DIFFERING).await, 0);
+            assert_eq!(
+                harness.replica(server).fenced(),
+                None,
+                "fenced before any divergence"
+            );
+            assert_eq!(metric(&harness, server, DIFFERING).await, 0);
         }
 
-        told.store(true, Ordering::Relaxed);
-        done(stage.create(0, "the-first-that-differs").await);
-        let wrong_since = Instant::now();
-        // Ten minutes long, if nothing ends it.
-        let path = format!("{MAPS}?watch=1&timeoutSeconds=600");
-        let watching = stage.ask(2, Method::GET, &path, None);
-        let fenced = stage.until("it to be fenced", FENCED_WITHIN_S, async || {
-            stage.replica(2).fenced()
+        enabled.store(true, Ordering::Relaxed);
+        done(harness.create(0, "the-first-that-differs").await);
+        let diverged_at = Instant::now();
+        // This watch lasts ten minutes unless fencing ends it.
+        let path = format!("{CONFIG_MAPS}?watch=1&timeoutSeconds=600");
+        let watching = harness.call(2, Method::GET, &path, None);
+        let fenced = harness.until("the server to be fenced", FENCED_WITHIN_S, async || {
+            harness.replica(2).fenced()
         });
-        let (watched, why) = tokio::join!(watching, fenced);
-        assert!(matches!(watched, Answer::Done(_)), "the watch went on");
+        let (watched, reason) = tokio::join!(watching, fenced);
+        assert!(
+            matches!(watched, Answer::Done(_)),
+            "fencing did not end the watch"
+        );
         println!(
-            "fenced after {:.1} s: {why}",
-            wrong_since.elapsed().as_secs_f32()
+            "fenced after {:.1} s: {reason}",
+            diverged_at.elapsed().as_secs_f32()
         );
         for part in [
             "server-3 has diverged from a majority",
             " on server-1 and server-2. ",
             "reckon member remove server-3",
         ] {
-            assert!(why.contains(part), "{part:?} is not in {why:?}");
+            assert!(reason.contains(part), "{part:?} is not in {reason:?}");
         }
-        assert!(metric(&stage, 2, DIFFERING).await > 0);
-        assert_eq!(metric(&stage, 2, UNCLEAR).await, 0);
-        // It gives up leading, and the others take writes.
-        stage
-            .until("another to lead", 10, async || {
-                stage.leader().filter(|leader| *leader != 2)
+        assert!(metric(&harness, 2, DIFFERING).await > 0);
+        assert_eq!(metric(&harness, 2, UNCLEAR).await, 0);
+        // The fenced server gives up leadership, and the others accept writes.
+        harness
+            .until("another server to become leader", 10, async || {
+                harness.leader().filter(|leader| *leader != 2)
             })
             .await;
         for server in [0, 1] {
-            done(stage.create(server, &format!("after-{server}")).await);
-            assert_eq!(stage.replica(server).fenced(), None);
+            done(harness.create(server, &format!("after-{server}")).await);
+            assert_eq!(harness.replica(server).fenced(), None);
         }
-        // Neither reads nor writes, of the past neither, and the other servers' word for it is its own.
+        // It refuses all reads and writes, including reads of history, and gives the reason for the fencing.
         for (method, path) in [
-            (Method::GET, MAPS.to_owned()),
-            (Method::GET, format!("{MAPS}?resourceVersion=0")),
-            (Method::GET, format!("/at/1{MAPS}")),
+            (Method::GET, CONFIG_MAPS.to_owned()),
+            (Method::GET, format!("{CONFIG_MAPS}?resourceVersion=0")),
+            (Method::GET, format!("/at/1{CONFIG_MAPS}")),
             (Method::GET, "/reckon/v1/events".to_owned()),
-            (Method::DELETE, format!("{MAPS}/after-0")),
+            (Method::DELETE, format!("{CONFIG_MAPS}/after-0")),
         ] {
-            let (code, message) = refused(stage.ask(2, method, &path, None).await);
+            let (code, message) = refused(harness.call(2, method, &path, None).await);
             assert_eq!(code, StatusCode::SERVICE_UNAVAILABLE, "{path}: {message}");
-            assert_eq!(message, &*why, "{path}");
+            assert_eq!(message, &*reason, "{path}");
         }
-        let (code, _) = refused(stage.create(2, "never").await);
+        let (code, _) = refused(harness.create(2, "never").await);
         assert_eq!(code, StatusCode::SERVICE_UNAVAILABLE);
-        let status = done(stage.ask(2, Method::GET, "/reckon/v1/status", None).await);
+        let status = done(
+            harness
+                .call(2, Method::GET, "/reckon/v1/status", None)
+                .await,
+        );
         assert_eq!(
             (&status["fenced"], &status["fault"]),
-            (&true.into(), &(&*why).into())
+            (&true.into(), &(&*reason).into())
         );
-        // Its agents went to others.
-        stage
-            .until("its sessions to be elsewhere", 30, async || {
-                let view = stage.replica(0).view();
+        // Its agents move to other servers.
+        harness
+            .until("the sessions to move to other servers", 30, async || {
+                let view = harness.replica(0).view();
                 let elsewhere = |(_, session): (_, &eventstore::Session)| {
                     session.lost.is_none() && &*session.server != "server-3"
                 };
@@ -115,22 +126,24 @@ fn check(leads: bool) {
             })
             .await;
 
-        // It lasts, and it does not lead even where nobody else could.
-        stage.cluster.crash(2);
-        stage.cluster.start(2).await.unwrap();
-        assert_eq!(stage.replica(2).fenced().as_deref(), Some(&*why));
-        let leader = stage.leader().unwrap();
-        stage.cluster.crash(leader);
+        // Fencing survives a restart, and the fenced server does not become leader when the leader crashes.
+        harness.cluster.crash(2);
+        harness.cluster.start(2).await.unwrap();
+        assert_eq!(harness.replica(2).fenced().as_deref(), Some(&*reason));
+        let leader = harness.leader().unwrap();
+        harness.cluster.crash(leader);
         sleep(Duration::from_secs(20)).await;
-        assert_ne!(stage.leader(), Some(2), "{:?}", stage.status(2));
-        // Its vote and its log count all the same: with it there is a majority.
+        assert_ne!(harness.leader(), Some(2), "{:?}", harness.status(2));
+        // Its vote and its log still count towards the majority.
         let other = 1 - leader;
-        stage
-            .until("the other to lead", 10, async || {
-                (stage.leader() == Some(other)).then_some(())
-            })
+        harness
+            .until(
+                "the remaining healthy server to become leader",
+                10,
+                async || (harness.leader() == Some(other)).then_some(()),
+            )
             .await;
-        match stage.create(other, "with-its-vote").await {
+        match harness.create(other, "with-its-vote").await {
             Answer::Done(_) => {}
             answer => panic!("{answer}"),
         }
@@ -138,46 +151,48 @@ fn check(leads: bool) {
 }
 
 #[test]
-fn a_follower_that_differs_fences_itself() {
+fn diverged_follower_fences_itself() {
     check(false);
 }
 
 #[test]
-fn a_leader_that_differs_fences_itself_and_another_leads() {
+fn diverged_leader_fences_itself_and_is_replaced() {
     check(true);
 }
 
-/// One against one, the third being dead: it is said, and nobody is fenced.
+/// Two servers disagree while the third is down: both warn, and neither is fenced.
 #[test]
-fn without_a_majority_it_is_said_and_nothing_is_done() {
-    play(async {
-        let told = Arc::new(AtomicBool::new(false));
-        let mut stage = Stage::set(0, Some((2, wrong_when(&told)))).await;
-        stage.cluster.crash(1);
-        stage
-            .until("a leader of the two", 20, async || stage.leader())
+fn divergence_without_a_majority_only_warns() {
+    run_scenario(async {
+        let enabled = Arc::new(AtomicBool::new(false));
+        let mut harness = Harness::start(0, Some((2, diverge_when(&enabled)))).await;
+        harness.cluster.crash(1);
+        harness
+            .until("a leader", 20, async || harness.leader())
             .await;
-        told.store(true, Ordering::Relaxed);
-        done(stage.create(0, "differs").await);
+        enabled.store(true, Ordering::Relaxed);
+        done(harness.create(0, "differs").await);
         for server in [0, 2] {
-            let warning = stage
-                .until("it to be said", FENCED_WITHIN_S, async || {
-                    stage.status(server).warnings.first().cloned()
+            let warning = harness
+                .until("a divergence warning", FENCED_WITHIN_S, async || {
+                    harness.status(server).warnings.first().cloned()
                 })
                 .await;
             assert!(warning.contains("no majority agrees on one"), "{warning}");
-            assert_eq!(stage.replica(server).fenced(), None);
-            assert!(metric(&stage, server, DIFFERING).await > 0);
-            assert_eq!(metric(&stage, server, UNCLEAR).await, 1);
-            done(stage.create(server, &format!("still-{server}")).await);
+            assert_eq!(harness.replica(server).fenced(), None);
+            assert!(metric(&harness, server, DIFFERING).await > 0);
+            assert_eq!(metric(&harness, server, UNCLEAR).await, 1);
+            done(harness.create(server, &format!("still-{server}")).await);
         }
-        // The third comes back, and it is clear.
-        stage.cluster.start(1).await.unwrap();
-        stage
-            .until("the wrong one to be fenced", FENCED_WITHIN_S, async || {
-                stage.replica(2).fenced()
-            })
+        // The third server returns and breaks the tie.
+        harness.cluster.start(1).await.unwrap();
+        harness
+            .until(
+                "the diverged server to be fenced",
+                FENCED_WITHIN_S,
+                async || harness.replica(2).fenced(),
+            )
             .await;
-        assert_eq!(stage.replica(0).fenced(), None);
+        assert_eq!(harness.replica(0).fenced(), None);
     });
 }

@@ -1,47 +1,47 @@
 //! A follower crashes during a write to its slow disk, and still has every entry that it acknowledged. If it acknowledges before the
 //! sync, the durability invariant reports it.
 
-use super::{NODE_GRACE_S, SEED, Stage, done, play};
+use super::{Harness, NODE_GRACE_S, SEED, done, run_scenario};
 use crate::cluster::SimCluster;
 use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
-use crate::invariants::freed::Lives;
+use crate::invariants::leaks::Incarnations;
 use std::time::Duration;
 use tokio::time::sleep;
 
-const A_WRITE_TAKES: Duration = Duration::from_millis(20);
-/// Each dies a millisecond later.
+const WRITE_LATENCY: Duration = Duration::from_millis(20);
+/// Each round crashes the follower one millisecond later in the write.
 const ROUNDS: u64 = 20;
 
-/// What was found missing first.
-async fn forgotten(planted: Option<InjectedBug>) -> Option<Violation> {
-    let cluster = SimCluster::new(SEED, 3, planted, NODE_GRACE_S, Lives::default());
-    let mut stage = Stage::of(cluster, 0).await;
+/// Runs the rounds and returns the first durability violation.
+async fn first_violation(bug: Option<InjectedBug>) -> Option<Violation> {
+    let cluster = SimCluster::new(SEED, 3, bug, NODE_GRACE_S, Incarnations::default());
+    let mut harness = Harness::from_cluster(cluster, 0).await;
     for round in 0..ROUNDS {
-        let (leader, dies) = (stage.leader().unwrap(), stage.followers()[0]);
-        let runtime = stage.cluster.servers[dies].runtime.clone();
-        runtime.set_disk_takes(A_WRITE_TAKES);
-        done(stage.create(leader, &format!("map-{round}")).await);
+        let (leader, victim) = (harness.leader().unwrap(), harness.followers()[0]);
+        let runtime = harness.cluster.servers[victim].runtime.clone();
+        runtime.set_disk_latency(WRITE_LATENCY);
+        done(harness.create(leader, &format!("map-{round}")).await);
         sleep(Duration::from_millis(round)).await;
-        stage.cluster.crash(dies);
-        runtime.set_disk_takes(Duration::ZERO);
-        if stage.cluster.forgot.is_some() {
-            return stage.cluster.forgot.take();
+        harness.cluster.crash(victim);
+        runtime.set_disk_latency(Duration::ZERO);
+        if harness.cluster.durability_violation.is_some() {
+            return harness.cluster.durability_violation.take();
         }
-        stage.cluster.start(dies).await.unwrap();
+        harness.cluster.start(victim).await.unwrap();
         sleep(Duration::from_secs(1)).await;
     }
     None
 }
 
 #[test]
-fn what_was_told_is_there_but_where_it_was_told_early() {
-    play(async { assert_eq!(forgotten(None).await, None) });
-    play(async {
-        let forgotten = forgotten(Some(InjectedBug::ToldEarly)).await.unwrap();
+fn acknowledged_entries_survive_unless_acknowledged_before_the_sync() {
+    run_scenario(async { assert_eq!(first_violation(None).await, None) });
+    run_scenario(async {
+        let first_violation = first_violation(Some(InjectedBug::ToldEarly)).await.unwrap();
         assert_eq!(
-            forgotten.invariant, "acknowledged entries are durable",
-            "{forgotten}"
+            first_violation.invariant, "acknowledged entries are durable",
+            "{first_violation}"
         );
     });
 }

@@ -1,7 +1,7 @@
 //! A forwarded write is applied exactly once, whichever server is asked again, when the forwarding server or the leader is killed or
 //! isolated, or the caller gives up.
 
-use super::{MAPS, Stage, done, play};
+use super::{CONFIG_MAPS, Harness, done, run_scenario};
 use crate::workload::{Answer, request, send};
 use eventstore::{Event, EventKind};
 use http::{Method, StatusCode};
@@ -10,19 +10,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// It strikes so long after a write was sent, one round each: on the way to the follower, to the leader, and back.
-const STRIKES_AFTER_US: std::ops::Range<u64> = 0..30;
+/// Each round injects the fault `STEP_US` later after the write is sent, to hit it on the way to the follower, to the leader, and back.
+const ROUNDS: std::ops::Range<u64> = 0..30;
 const STEP_US: u64 = 100;
-/// Longer than a follower waits for one try to forward, which is 5 s: it asks again under the same id.
-const CUT_OFF: Duration = Duration::from_secs(7);
+/// Longer than the 5 s timeout of one forwarding attempt, so the follower retries with the same id.
+const OUTAGE: Duration = Duration::from_secs(7);
 
-fn strikes_after(round: u64) -> Duration {
+fn fault_delay(round: u64) -> Duration {
     Duration::from_micros(round * STEP_US)
 }
 
-/// The events that brought ConfigMaps to life whose names begin so.
-fn creations(stage: &Stage, prefix: &str) -> Vec<Arc<Event>> {
-    let store = stage.replica(0).store();
+/// The events that created ConfigMaps with this name prefix.
+fn creations(harness: &Harness, prefix: &str) -> Vec<Arc<Event>> {
+    let store = harness.replica(0).store();
     let upto = store.view().revision;
     let events = store.events(1..=upto, usize::MAX).unwrap();
     let creates = |event: &Arc<Event>| {
@@ -36,199 +36,211 @@ fn creations(stage: &Stage, prefix: &str) -> Vec<Arc<Event>> {
     events.into_iter().filter(creates).collect()
 }
 
-/// Creates a ConfigMap by a request that has a name, for its caller may never hear how the server calls it.
-fn create_called(
-    stage: &Stage,
+/// Creates a ConfigMap with an `Audit-ID` chosen by the client, which might never receive one that the server generates.
+fn create_with_audit_id(
+    harness: &Harness,
     server: usize,
-    called: &str,
+    audit_id: &str,
     map: &Value,
 ) -> impl Future<Output = Answer> + use<> {
-    let (fronts, net) = (stage.cluster.fronts.clone(), stage.cluster.net.clone());
-    let mut request = request(&fronts, Method::POST, MAPS, Some(map)).unwrap();
-    let called = called.parse().unwrap();
-    request.headers_mut().insert("audit-id", called);
-    let server = stage.name(server);
-    async move { send(&fronts, &net, "client-0", &server, request).await }
+    let (frontends, net) = (
+        harness.cluster.frontends.clone(),
+        harness.cluster.net.clone(),
+    );
+    let mut request = request(&frontends, Method::POST, CONFIG_MAPS, Some(map)).unwrap();
+    let audit_id = audit_id.parse().unwrap();
+    request.headers_mut().insert("audit-id", audit_id);
+    let server = harness.name(server);
+    async move { send(&frontends, &net, "client-0", &server, request).await }
 }
 
-/// Where it is told what came of a request.
-fn told(id: &str) -> String {
+/// The path that returns a request's outcome.
+fn outcome_path(id: &str) -> String {
     format!("/reckon/v1/history?id={id}")
 }
 
-/// What became of a request is told under its id, on every server.
-async fn check_told(stage: &Stage, created: &Event) {
-    let path = told(&created.envelope.id.uuid.to_string());
+/// Checks that every server reports the request's outcome under its id.
+async fn check_outcome(harness: &Harness, created: &Event) {
+    let path = outcome_path(&created.envelope.id.uuid.to_string());
     for server in 0..3 {
-        let told = done(stage.ask(server, Method::GET, &path, None).await);
-        assert_eq!(told["outcome"], "accepted", "{told}");
-        assert_eq!(told["revision"], json!(created.revision()), "{told}");
+        let outcome = done(harness.call(server, Method::GET, &path, None).await);
+        assert_eq!(outcome["outcome"], "accepted", "{outcome}");
+        assert_eq!(outcome["revision"], json!(created.revision()), "{outcome}");
     }
 }
 
-/// Its caller gives up, and asks again elsewhere. `of_leader`: it had asked the leader itself.
-fn check_given_up(of_leader: bool, killed: bool) {
-    play(async {
-        let mut stage = Stage::set(0, None).await;
-        let (mut answered, mut found_done) = (0, 0);
-        for round in STRIKES_AFTER_US {
+/// The client gives up and retries on another server. `via_leader`: the first attempt went to the leader. `killed`: the first server
+/// crashes.
+fn check_client_retry(via_leader: bool, killed: bool) {
+    run_scenario(async {
+        let mut harness = Harness::start(0, None).await;
+        let (mut acknowledged, mut applied) = (0, 0);
+        for round in ROUNDS {
             let name = format!("map-{round}");
             let map = json!({"metadata": {"name": name}});
-            let (follower, leader) = (stage.followers()[0], stage.leader().unwrap());
-            let (first, other) = match of_leader {
+            let (follower, leader) = (harness.followers()[0], harness.leader().unwrap());
+            let (first, other) = match via_leader {
                 true => (leader, follower),
                 false => (follower, leader),
             };
             let answer = tokio::select! {
                 biased;
-                answer = create_called(&stage, first, &name, &map) => Some(answer),
-                () = sleep(strikes_after(round)) => None,
+                answer = create_with_audit_id(&harness, first, &name, &map) => Some(answer),
+                () = sleep(fault_delay(round)) => None,
             };
-            answered += u64::from(matches!(answer, Some(Answer::Done(_))));
+            acknowledged += u64::from(matches!(answer, Some(Answer::Done(_))));
             if killed {
-                stage.cluster.crash(first);
+                harness.cluster.crash(first);
             }
             sleep(Duration::from_secs(1)).await;
-            // Asked by the name that it gave its request, and found so.
-            let told = stage.ask(other, Method::GET, &told(&name), None).await;
-            let is_told = match told {
-                Answer::Done(told) => told["outcome"] == "accepted",
+            // The outcome reported for the audit id must agree with whether the object exists.
+            let outcome = harness
+                .call(other, Method::GET, &outcome_path(&name), None)
+                .await;
+            let is_accepted = match outcome {
+                Answer::Done(outcome) => outcome["outcome"] == "accepted",
                 Answer::Refused(StatusCode::NOT_FOUND, _) => false,
                 answer => panic!("{answer}"),
             };
-            let is_found = match stage.create(other, &name).await {
+            let is_found = match harness.create(other, &name).await {
                 Answer::Done(_) => false,
                 Answer::Refused(StatusCode::CONFLICT, _) => true,
                 answer => panic!("{answer}"),
             };
-            assert_eq!(is_told, is_found, "{name}");
-            found_done += u64::from(is_found);
+            assert_eq!(is_accepted, is_found, "{name}");
+            applied += u64::from(is_found);
             if killed {
-                stage.cluster.start_at_last(first).await;
+                harness.cluster.start_with_retries(first).await;
             }
             sleep(Duration::from_secs(2)).await;
         }
-        println!("{answered} were answered before it struck, {found_done} were found done");
-        // It struck on both sides of the commit.
-        assert!(
-            found_done > answered && found_done < STRIKES_AFTER_US.end,
-            "{answered} answered, {found_done} done"
+        println!(
+            "{acknowledged} writes were acknowledged before the fault, {applied} were applied"
         );
-        for round in STRIKES_AFTER_US {
-            let created = creations(&stage, &format!("map-{round}"));
+        // The fault hit both before and after the commit.
+        assert!(
+            applied > acknowledged && applied < ROUNDS.end,
+            "{acknowledged} acknowledged, {applied} applied"
+        );
+        for round in ROUNDS {
+            let created = creations(&harness, &format!("map-{round}"));
             let exactly = |event: &&Arc<Event>| {
                 let name = format!("map-{round}");
                 event.objects.iter().any(|folded| *folded.key.name == *name)
             };
             let created: Vec<_> = created.iter().filter(exactly).collect();
             assert_eq!(created.len(), 1, "map-{round}");
-            check_told(&stage, created[0]).await;
+            check_outcome(&harness, created[0]).await;
         }
     });
 }
 
 #[test]
-fn killed_and_asked_again_elsewhere() {
-    check_given_up(false, true);
+fn client_retries_after_the_follower_crashes() {
+    check_client_retry(false, true);
 }
 
 #[test]
-fn killed_as_the_leader_and_asked_again_elsewhere() {
-    check_given_up(true, true);
+fn client_retries_after_the_leader_crashes() {
+    check_client_retry(true, true);
 }
 
-/// The connection to its caller is cut, and nothing else.
+/// Only the client's connection breaks.
 #[test]
-fn left_alone_and_asked_again_elsewhere() {
-    check_given_up(false, false);
+fn client_retries_after_its_connection_breaks() {
+    check_client_retry(false, false);
 }
 
-/// Who asks what came of a request that may still be done is not told that it never will be. Whether nothing had come of it yet.
-async fn is_not_known_yet(stage: &Stage, server: usize, id: &str) -> bool {
-    match stage.ask(server, Method::GET, &told(id), None).await {
-        Answer::Done(told) => {
-            assert_eq!(told["outcome"], "accepted", "{told}");
+/// Whether the request has no outcome yet. If so, the response must say that it may still be applied.
+async fn is_not_known_yet(harness: &Harness, server: usize, id: &str) -> bool {
+    match harness
+        .call(server, Method::GET, &outcome_path(id), None)
+        .await
+    {
+        Answer::Done(outcome) => {
+            assert_eq!(outcome["outcome"], "accepted", "{outcome}");
             false
         }
         Answer::Refused(StatusCode::NOT_FOUND, status) => {
-            let said = status["message"].as_str().unwrap();
+            let message = status["message"].as_str().unwrap();
             let until = "may still apply it up to 60 s after it was sent";
-            assert!(said.contains(until), "{said}");
+            assert!(message.contains(until), "{message}");
             true
         }
         answer => panic!("{answer}"),
     }
 }
 
-/// Its caller waits, while the follower that it asked is cut off, or the leader is killed.
-fn check_waited_for(leader_killed: bool) {
-    play(async {
-        let mut stage = Stage::set(0, None).await;
-        let mut not_yet = 0;
-        for round in STRIKES_AFTER_US {
-            // Each creation that is accepted makes another object: two would show.
+/// The client keeps waiting while its follower is partitioned or the leader is killed.
+fn check_follower_retry(leader_killed: bool) {
+    run_scenario(async {
+        let mut harness = Harness::start(0, None).await;
+        let mut pending = 0;
+        for round in ROUNDS {
+            // With `generateName`, a write that is applied twice creates two objects.
             let prefix = format!("made-{round}-");
             let map = json!({"metadata": {"generateName": prefix}});
-            let (followers, leader) = (stage.followers(), stage.leader().unwrap());
-            let asked = tokio::spawn(create_called(&stage, followers[0], &prefix, &map));
-            sleep(strikes_after(round)).await;
+            let (followers, leader) = (harness.followers(), harness.leader().unwrap());
+            let response =
+                tokio::spawn(create_with_audit_id(&harness, followers[0], &prefix, &map));
+            sleep(fault_delay(round)).await;
             if leader_killed {
-                stage.cluster.crash(leader);
+                harness.cluster.crash(leader);
             } else {
-                stage.cut_off(followers[0]);
-                not_yet += u64::from(is_not_known_yet(&stage, followers[1], &prefix).await);
+                harness.cut_off(followers[0]);
+                pending += u64::from(is_not_known_yet(&harness, followers[1], &prefix).await);
             }
-            sleep(CUT_OFF).await;
+            sleep(OUTAGE).await;
             if leader_killed {
-                stage.cluster.start_at_last(leader).await;
+                harness.cluster.start_with_retries(leader).await;
                 sleep(Duration::from_secs(2)).await;
             } else {
-                stage.cluster.net.heal();
+                harness.cluster.net.heal();
             }
-            let made = done(asked.await.unwrap());
-            let created = creations(&stage, &prefix);
+            let object = done(response.await.unwrap());
+            let created = creations(&harness, &prefix);
             assert_eq!(created.len(), 1, "{prefix}");
-            let revision = made["metadata"]["resourceVersion"].as_str().unwrap();
+            let revision = object["metadata"]["resourceVersion"].as_str().unwrap();
             assert_eq!(revision, created[0].revision().to_string());
-            check_told(&stage, &created[0]).await;
+            check_outcome(&harness, &created[0]).await;
         }
-        println!("{not_yet} were done after another server had been asked for them");
-        assert!(not_yet > 0 || leader_killed);
+        println!("{pending} writes were applied after another server had reported no outcome yet");
+        assert!(pending > 0 || leader_killed);
     });
 }
 
 #[test]
-fn cut_off_and_asking_again_itself() {
-    check_waited_for(false);
+fn follower_retries_after_a_partition() {
+    check_follower_retry(false);
 }
 
 #[test]
-fn asking_again_itself_after_the_leader_was_killed() {
-    check_waited_for(true);
+fn follower_retries_after_the_leader_crashes() {
+    check_follower_retry(true);
 }
 
-/// The leader has said that it has the write in its queue, and hands over before it has appended it.
+/// The leader confirms that it has queued the write, and transfers leadership before appending it.
 #[test]
-fn what_a_leader_that_leaves_had_queued_goes_to_the_next_at_once() {
-    play(async {
-        let stage = Stage::set(0, None).await;
+fn queued_writes_reach_the_new_leader_promptly_after_a_transfer() {
+    run_scenario(async {
+        let harness = Harness::start(0, None).await;
         for round in 0..40 {
-            let leader = stage.replica(stage.leader().unwrap()).node();
-            let follower = stage.followers()[round as usize % 2];
-            let handed = async {
+            let leader = harness.replica(harness.leader().unwrap()).node();
+            let follower = harness.followers()[round as usize % 2];
+            let transferred = async {
                 leader.transfer_leadership(None).await.unwrap();
                 Instant::now()
             };
             let written = async {
                 sleep(Duration::from_millis(round / 4)).await;
-                done(stage.create(follower, &format!("handed-{round}")).await);
+                done(harness.create(follower, &format!("handed-{round}")).await);
                 Instant::now()
             };
-            let (handed, written) = tokio::join!(handed, written);
-            let late = written.saturating_duration_since(handed);
+            let (transferred, written) = tokio::join!(transferred, written);
+            let late = written.saturating_duration_since(transferred);
             assert!(late <= Duration::from_millis(50), "{round}: {late:?}");
             sleep(Duration::from_secs(1)).await;
         }
-        assert_eq!(creations(&stage, "handed-").len(), 40);
+        assert_eq!(creations(&harness, "handed-").len(), 40);
     });
 }

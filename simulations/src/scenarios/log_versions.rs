@@ -1,8 +1,8 @@
 //! A cluster with one server of the previous release. The log format version stays at one that this server supports. If it is raised
 //! anyway, the server stops before applying that entry, says what to do, and resumes from its own data once upgraded.
 
-use super::regressions::joined;
-use super::{MAPS, Stage, cluster, done, play, refused};
+use super::regressions::invite_and_join;
+use super::{CONFIG_MAPS, Harness, cluster, done, refused, run_scenario};
 use crate::workload::ANSWER_TIMEOUT;
 use eventstore::{Actor, Cause, Command, EventKind, Intent, MAX_SUPPORTED_VERSION};
 use http::Method;
@@ -11,44 +11,46 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const OLD: u32 = MAX_SUPPORTED_VERSION - 1;
-/// Every program reads it.
-const FIRST: u32 = 1;
-/// The leader looks every 5 s whether the level can rise: several times.
-const LOOKS: Duration = Duration::from_secs(16);
+const OLD_VERSION: u32 = MAX_SUPPORTED_VERSION - 1;
+/// The version that every release supports.
+const FIRST_VERSION: u32 = 1;
+/// The leader checks every 5 s whether it can raise the version.
+const SEVERAL_VERSION_CHECKS: Duration = Duration::from_secs(16);
 
-/// Two upgraded servers, one of which leads, and the index of one that runs the release before.
-async fn mixed() -> (Stage, usize) {
+/// A cluster with two upgraded servers, one of them the leader, and the index of the server that runs the previous release.
+async fn mixed_cluster() -> (Harness, usize) {
     let mut servers = cluster(3);
-    servers.begin_old();
-    let mut stage = Stage::of(servers, 0).await;
-    let old = stage.followers()[0];
+    servers.use_previous_release();
+    let mut harness = Harness::from_cluster(servers, 0).await;
+    let old = harness.followers()[0];
     for index in (0..3).filter(|index| *index != old) {
-        stage.cluster.crash(index);
-        stage.cluster.upgrade(index);
-        stage.cluster.start_at_last(index).await;
-        stage.until("a leader", 20, async || stage.leader()).await;
-    }
-    while stage.leader() == Some(old) {
-        stage.cluster.crash(old);
-        stage
-            .until("another leader", 20, async || stage.leader())
+        harness.cluster.crash(index);
+        harness.cluster.upgrade(index);
+        harness.cluster.start_with_retries(index).await;
+        harness
+            .until("a leader", 20, async || harness.leader())
             .await;
-        stage.cluster.start_at_last(old).await;
     }
-    (stage, old)
+    while harness.leader() == Some(old) {
+        harness.cluster.crash(old);
+        harness
+            .until("another leader", 20, async || harness.leader())
+            .await;
+        harness.cluster.start_with_retries(old).await;
+    }
+    (harness, old)
 }
 
-fn check_level(stage: &Stage, level: u32, when: &str) {
-    for (_, server, parts) in stage.cluster.alive() {
-        let is = parts.replica.view().level;
-        assert_eq!(is, level, "{} {when}", server.name);
+fn check_version(harness: &Harness, version: u32, when: &str) {
+    for (_, server, parts) in harness.cluster.alive() {
+        let actual = parts.replica.view().level;
+        assert_eq!(actual, version, "{} {when}", server.name);
     }
 }
 
-/// Whoever leads raises the level without asking anybody.
-async fn raise(stage: &Stage) -> u64 {
-    let replica = stage.replica(stage.leader().unwrap());
+/// Raises the version without checking what the members support. Returns the event's revision.
+async fn force_version_raise(harness: &Harness) -> u64 {
+    let replica = harness.replica(harness.leader().unwrap());
     let draft = Draft {
         intent: Intent::Reconcile {
             what: "raise the level".into(),
@@ -64,82 +66,88 @@ async fn raise(stage: &Stage) -> u64 {
     proposed.await.unwrap().revision()
 }
 
-/// Why a server stopped.
-async fn stopped(stage: &Stage, index: usize) -> String {
-    stage
-        .until("it to stop", 30, async || {
-            stage.replica(index).node().status().failed.clone()
+/// Waits for a server's Raft node to fail, and returns the reason.
+async fn wait_for_failure(harness: &Harness, index: usize) -> String {
+    harness
+        .until("the server to stop", 30, async || {
+            harness.replica(index).node().status().failed.clone()
         })
         .await
 }
 
-async fn catches_up(stage: &Stage, index: usize) {
-    stage
-        .until("it to catch up", 60, async || {
-            let leader = stage.replica(stage.leader()?).view();
-            let its = stage.replica(index).view();
-            (its.digest == leader.digest && its.level == MAX_SUPPORTED_VERSION).then_some(())
+async fn wait_for_catch_up(harness: &Harness, index: usize) {
+    harness
+        .until("the server to catch up", 60, async || {
+            let leader = harness.replica(harness.leader()?).view();
+            let follower = harness.replica(index).view();
+            (follower.digest == leader.digest && follower.level == MAX_SUPPORTED_VERSION)
+                .then_some(())
         })
         .await;
-    let store = stage.replica(index).store().clone();
+    let store = harness.replica(index).store().clone();
     store.verify(1..=store.view().revision, |_| ()).unwrap();
 }
 
 #[test]
-fn the_level_waits_for_the_last_server() {
-    play(async {
-        let (mut stage, old) = mixed().await;
-        let leader = stage.leader().unwrap();
-        sleep(LOOKS).await;
-        check_level(&stage, OLD, "while an old server answers");
-        stage.cut_off(old);
-        sleep(LOOKS).await;
-        check_level(&stage, OLD, "while one is cut off");
-        stage.cluster.net.heal();
-        stage.cluster.crash(old);
-        sleep(LOOKS).await;
-        check_level(&stage, OLD, "while one is dead");
+fn version_is_raised_only_after_the_last_upgrade() {
+    run_scenario(async {
+        let (mut harness, old) = mixed_cluster().await;
+        let leader = harness.leader().unwrap();
+        sleep(SEVERAL_VERSION_CHECKS).await;
+        check_version(&harness, OLD_VERSION, "while an old server answers");
+        harness.cut_off(old);
+        sleep(SEVERAL_VERSION_CHECKS).await;
+        check_version(&harness, OLD_VERSION, "while the old server is partitioned");
+        harness.cluster.net.heal();
+        harness.cluster.crash(old);
+        sleep(SEVERAL_VERSION_CHECKS).await;
+        check_version(&harness, OLD_VERSION, "while the old server is down");
         assert_eq!(
-            stage.leader(),
+            harness.leader(),
             Some(leader),
-            "the same one looked all the while"
+            "the leader changed during the test"
         );
-        stage.cluster.upgrade(old);
-        stage.cluster.start_at_last(old).await;
-        rises(&stage).await;
+        harness.cluster.upgrade(old);
+        harness.cluster.start_with_retries(old).await;
+        wait_for_version_raise(&harness).await;
     });
 }
 
-async fn rises(stage: &Stage) {
-    stage
-        .until("the level to rise", LOOKS.as_secs(), async || {
-            let mut alive = stage.cluster.alive();
-            alive
-                .all(|(_, _, parts)| parts.replica.view().level == MAX_SUPPORTED_VERSION)
-                .then_some(())
-        })
+async fn wait_for_version_raise(harness: &Harness) {
+    harness
+        .until(
+            "the log format version to be raised",
+            SEVERAL_VERSION_CHECKS.as_secs(),
+            async || {
+                let mut alive = harness.cluster.alive();
+                alive
+                    .all(|(_, _, parts)| parts.replica.view().level == MAX_SUPPORTED_VERSION)
+                    .then_some(())
+            },
+        )
         .await;
 }
 
-/// A new cluster that a new server comes to lead: which of the servers are old, when the last of them comes (the others don't wait for
-/// it), the level that the cluster begins at, and within how long it does.
-type Begins = (&'static [usize], Duration, u32, Duration);
+/// The bootstrap of a cluster whose leader runs the current release: (servers of the previous release, start delay of the last server,
+/// expected initial version, time limit). The other servers start without waiting for the last.
+type BootstrapCase = (&'static [usize], Duration, u32, Duration);
 
-/// The last server, which may come late.
+/// The server that may start late.
 const LAST: usize = 2;
 const AT_ONCE: Duration = Duration::ZERO;
-/// While the founder still asks, and after it has given up.
+/// While the bootstrapping leader is still querying the members' versions.
 const A_LITTLE_LATE: Duration = Duration::from_secs(3);
+/// After the leader has stopped querying.
 const LATE: Duration = Duration::from_secs(15);
-/// An election, and no wait.
+/// Time for an election, without any wait for members.
 const SOON: Duration = Duration::from_secs(1);
-/// The founder asks for 5 s.
-const GIVEN_UP: Duration = Duration::from_secs(6);
+/// The bootstrapping leader queries the members for 5 s.
+const AFTER_QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 
-const BEGINS: &[Begins] = &[
+const BOOTSTRAP_CASES: &[BootstrapCase] = &[
     (&[], AT_ONCE, MAX_SUPPORTED_VERSION, SOON),
-    (&[LAST], AT_ONCE, OLD, SOON),
-    (&[1, LAST], AT_ONCE, OLD, SOON),
+    (&[LAST], AT_ONCE, OLD_VERSION, SOON),
+    (&[1, LAST], AT_ONCE, OLD_VERSION, SOON),
     (
         &[],
         A_LITTLE_LATE,
@@ -149,25 +157,25 @@ const BEGINS: &[Begins] = &[
     (
         &[LAST],
         A_LITTLE_LATE,
-        OLD,
+        OLD_VERSION,
         A_LITTLE_LATE.saturating_add(SOON),
     ),
-    // Nobody knows what comes.
-    (&[], LATE, FIRST, GIVEN_UP),
-    (&[LAST], LATE, FIRST, GIVEN_UP),
+    // The last server's version is unknown at bootstrap.
+    (&[], LATE, FIRST_VERSION, AFTER_QUERY_TIMEOUT),
+    (&[LAST], LATE, FIRST_VERSION, AFTER_QUERY_TIMEOUT),
 ];
 
 #[test]
-fn a_new_cluster_begins_at_a_level_that_all_read() {
-    for begins in BEGINS {
-        play(check_begins(begins));
+fn new_cluster_starts_at_a_version_that_all_members_support() {
+    for case in BOOTSTRAP_CASES {
+        run_scenario(check_bootstrap(case));
     }
 }
 
-async fn check_begins(begins: &Begins) {
-    let (old, late, level, within) = *begins;
+async fn check_bootstrap(case: &BootstrapCase) {
+    let (old, late, version, within) = *case;
     let mut cluster = cluster(3);
-    cluster.begin_old();
+    cluster.use_previous_release();
     for index in (0..3).filter(|index| !old.contains(index)) {
         cluster.upgrade(index);
     }
@@ -176,166 +184,183 @@ async fn check_begins(begins: &Begins) {
         cluster.start(index).await.unwrap();
     }
     let nodes = Vec::new();
-    let mut stage = Stage { cluster, nodes };
-    let mut began = None;
-    while began.is_none() || stage.cluster.alive().count() < 3 {
+    let mut harness = Harness { cluster, nodes };
+    let mut bootstrapped = None;
+    while bootstrapped.is_none() || harness.cluster.alive().count() < 3 {
         let elapsed = started.elapsed();
-        assert!(elapsed < LATE + LOOKS, "{begins:?}: not founded");
-        if elapsed >= late && stage.cluster.alive().count() < 3 {
-            stage.cluster.start(LAST).await.unwrap();
+        assert!(
+            elapsed < LATE + SEVERAL_VERSION_CHECKS,
+            "{case:?}: the cluster was not bootstrapped"
+        );
+        if elapsed >= late && harness.cluster.alive().count() < 3 {
+            harness.cluster.start(LAST).await.unwrap();
         }
-        if began.is_none() {
-            began = begun_at(&stage).map(|level| (level, elapsed));
+        if bootstrapped.is_none() {
+            bootstrapped = initial_version(&harness).map(|version| (version, elapsed));
         }
         sleep(Duration::from_millis(50)).await;
     }
-    let (at, after) = began.unwrap();
+    let (at, after) = bootstrapped.unwrap();
     assert!(
-        at == level && after <= within,
-        "{begins:?}: level {at} after {after:?}"
+        at == version && after <= within,
+        "{case:?}: version {at} after {after:?}"
     );
-    assert_eq!(stage.leader(), Some(0), "{begins:?}: a new one leads");
+    assert_eq!(
+        harness.leader(),
+        Some(0),
+        "{case:?}: the leader should run the current release"
+    );
 
-    sleep(LOOKS).await;
-    for (_, server, parts) in stage.cluster.alive() {
+    sleep(SEVERAL_VERSION_CHECKS).await;
+    for (_, server, parts) in harness.cluster.alive() {
         let failed = parts.replica.node().status().failed;
-        assert_eq!(failed, None, "{begins:?}: {}", server.name);
+        assert_eq!(failed, None, "{case:?}: {}", server.name);
     }
-    let all_read = if old.is_empty() {
+    let common_version = if old.is_empty() {
         MAX_SUPPORTED_VERSION
     } else {
-        OLD
+        OLD_VERSION
     };
-    check_level(&stage, all_read, "as all have come");
+    check_version(&harness, common_version, "after all servers have started");
     for index in old {
-        stage.cluster.crash(*index);
-        stage.cluster.upgrade(*index);
-        stage.cluster.start_at_last(*index).await;
+        harness.cluster.crash(*index);
+        harness.cluster.upgrade(*index);
+        harness.cluster.start_with_retries(*index).await;
     }
-    rises(&stage).await;
-    catches_up(&stage, LAST).await;
+    wait_for_version_raise(&harness).await;
+    wait_for_catch_up(&harness, LAST).await;
 }
 
-/// The level in the first event, as the leader has it.
-fn begun_at(stage: &Stage) -> Option<u32> {
-    let first = stage
-        .replica(stage.leader()?)
+/// The log format version in the leader's bootstrap event.
+fn initial_version(harness: &Harness) -> Option<u32> {
+    let first = harness
+        .replica(harness.leader()?)
         .store()
         .event_at(1)
         .unwrap()?;
     match first.envelope.happened {
         EventKind::Bootstrapped { level, .. } => Some(level),
-        ref other => panic!("the first event: {other:?}"),
+        ref other => panic!("unexpected first event: {other:?}"),
     }
 }
 
-fn check_upgrade_said(said: &str) {
+fn check_upgrade_message(message: &str) {
     let upgrade = format!(
-        "the log format version is {MAX_SUPPORTED_VERSION}, but this binary supports versions up to {OLD}: upgrade this server; its data is unchanged"
+        "the log format version is {MAX_SUPPORTED_VERSION}, but this binary supports versions up to {OLD_VERSION}: upgrade this server; its data is unchanged"
     );
-    assert!(said.contains(&upgrade), "{said}");
+    assert!(message.contains(&upgrade), "{message}");
 }
 
 #[test]
-fn a_running_server_stops_before_it_applies_a_level_too_high() {
-    play(async {
-        let (mut stage, old) = mixed().await;
-        let raised = raise(&stage).await;
-        check_upgrade_said(&stopped(&stage, old).await);
-        let view = stage.replica(old).view();
+fn server_stops_before_applying_an_unsupported_version() {
+    run_scenario(async {
+        let (mut harness, old) = mixed_cluster().await;
+        let raised = force_version_raise(&harness).await;
+        check_upgrade_message(&wait_for_failure(&harness, old).await);
+        let view = harness.replica(old).view();
         assert!(
-            view.level == OLD && view.revision < raised,
+            view.level == OLD_VERSION && view.revision < raised,
             "{} at {}",
             view.level,
             view.revision
         );
-        // The others go on, and so does this one when it is started again: it says the same.
-        done(stage.create(stage.leader().unwrap(), "meanwhile").await);
-        stage.cluster.crash(old);
-        stage.cluster.start_at_last(old).await;
-        check_upgrade_said(&stopped(&stage, old).await);
+        // The other servers continue. After a restart, the old server stops with the same message.
+        done(harness.create(harness.leader().unwrap(), "meanwhile").await);
+        harness.cluster.crash(old);
+        harness.cluster.start_with_retries(old).await;
+        check_upgrade_message(&wait_for_failure(&harness, old).await);
 
-        stage.cluster.crash(old);
-        stage.cluster.upgrade(old);
-        stage.cluster.start_at_last(old).await;
-        catches_up(&stage, old).await;
+        harness.cluster.crash(old);
+        harness.cluster.upgrade(old);
+        harness.cluster.start_with_retries(old).await;
+        wait_for_catch_up(&harness, old).await;
     });
 }
 
-/// It would stop at the first entry, and be half of the votes.
+/// As a voter it would stop at the first entry, and the cluster of two would lose its quorum.
 #[test]
-fn a_newcomer_that_can_not_read_the_log_gets_no_vote() {
-    play(async {
-        let mut stage = Stage::of(cluster(1), 0).await;
-        check_level(&stage, MAX_SUPPORTED_VERSION, "alone");
+fn learner_that_does_not_support_the_version_is_not_promoted() {
+    run_scenario(async {
+        let mut harness = Harness::from_cluster(cluster(1), 0).await;
+        check_version(&harness, MAX_SUPPORTED_VERSION, "as the only server");
         let name = "server-2";
-        let place = joined(&stage, 0, name).await;
-        let index = stage.cluster.engage(name.to_owned(), place);
-        // Of those that start from now on.
-        stage.cluster.begin_old();
-        stage.cluster.start(index).await.unwrap();
+        let identity = invite_and_join(&harness, 0, name).await;
+        let index = harness.cluster.add_joined(name.to_owned(), identity);
+        // This affects only the new server, because the first is already running.
+        harness.cluster.use_previous_release();
+        harness.cluster.start(index).await.unwrap();
         let path = format!("/reckon/v1/members/{name}/promote");
-        let says = format!(
-            "the log format version is {MAX_SUPPORTED_VERSION}, but {name} supports versions up to {OLD}: upgrade that server first"
+        let expected = format!(
+            "the log format version is {MAX_SUPPORTED_VERSION}, but {name} supports versions up to {OLD_VERSION}: upgrade that server first"
         );
-        stage
-            .until("its vote to be refused for that", 10, async || {
-                let answer = stage.ask(0, Method::POST, &path, Some(&json!({}))).await;
-                refused(answer).1.contains(&says).then_some(())
-            })
+        harness
+            .until(
+                "the promotion to be refused because of the version",
+                10,
+                async || {
+                    let answer = harness.call(0, Method::POST, &path, Some(&json!({}))).await;
+                    refused(answer).1.contains(&expected).then_some(())
+                },
+            )
             .await;
-        sleep(LOOKS).await;
-        done(stage.create(0, "meanwhile").await);
-        let votes = |stage: &Stage| {
-            let members = stage.status(0).members;
+        sleep(SEVERAL_VERSION_CHECKS).await;
+        done(harness.create(0, "meanwhile").await);
+        let is_voter = |harness: &Harness| {
+            let members = harness.status(0).members;
             let mut newcomer = members.iter().filter(|member| member.name == name);
             newcomer.any(|member| member.voter)
         };
-        assert!(!votes(&stage), "it votes");
+        assert!(!is_voter(&harness), "the outdated server was promoted");
 
-        stage.cluster.crash(index);
-        stage.cluster.upgrade(index);
-        stage.cluster.start_at_last(index).await;
-        stage
-            .until("it to vote", 30, async || votes(&stage).then_some(()))
+        harness.cluster.crash(index);
+        harness.cluster.upgrade(index);
+        harness.cluster.start_with_retries(index).await;
+        harness
+            .until("the upgraded server to become a voter", 30, async || {
+                is_voter(&harness).then_some(())
+            })
             .await;
     });
 }
 
-/// It was away for longer than the log reaches back, so that it meets the level in a snapshot.
+/// The old server is down for longer than the log is retained, so it first meets the new version in a snapshot.
 #[test]
-fn a_snapshot_of_a_level_too_high_is_not_taken() {
-    play(async {
-        let (mut stage, old) = mixed().await;
-        let has = stage.replica(old).node().status().applied;
-        let before = stage.replica(old).view();
-        stage.cluster.crash(old);
-        raise(&stage).await;
-        let leader = stage.leader().unwrap();
+fn snapshot_of_an_unsupported_version_is_not_installed() {
+    run_scenario(async {
+        let (mut harness, old) = mixed_cluster().await;
+        let last_applied = harness.replica(old).node().status().applied;
+        let before = harness.replica(old).view();
+        harness.cluster.crash(old);
+        force_version_raise(&harness).await;
+        let leader = harness.leader().unwrap();
         for number in 0..100 {
             let map = json!({
                 "metadata": {"name": format!("map-{number}")},
                 "data": {"text": "4 KiB".repeat(820)},
             });
-            done(stage.ask(leader, Method::POST, MAPS, Some(&map)).await);
+            done(
+                harness
+                    .call(leader, Method::POST, CONFIG_MAPS, Some(&map))
+                    .await,
+            );
         }
-        stage
-            .until("the log to be cut off behind it", 60, async || {
-                (stage.replica(leader).node().status().purged > has).then_some(())
+        harness
+            .until("the log to be purged past the old server", 60, async || {
+                (harness.replica(leader).node().status().purged > last_applied).then_some(())
             })
             .await;
-        stage.cluster.start_at_last(old).await;
-        check_upgrade_said(&stopped(&stage, old).await);
-        let view = stage.replica(old).view();
-        assert_eq!(view.level, OLD);
+        harness.cluster.start_with_retries(old).await;
+        check_upgrade_message(&wait_for_failure(&harness, old).await);
+        let view = harness.replica(old).view();
+        assert_eq!(view.level, OLD_VERSION);
         assert!(view.revision >= before.revision);
-        assert_eq!(stage.replica(old).snapshots_installed(), 0);
-        done(stage.create(leader, "meanwhile").await);
+        assert_eq!(harness.replica(old).snapshots_installed(), 0);
+        done(harness.create(leader, "meanwhile").await);
 
-        stage.cluster.crash(old);
-        stage.cluster.upgrade(old);
-        stage.cluster.start_at_last(old).await;
-        catches_up(&stage, old).await;
-        assert_eq!(stage.replica(old).snapshots_installed(), 1);
+        harness.cluster.crash(old);
+        harness.cluster.upgrade(old);
+        harness.cluster.start_with_retries(old).await;
+        wait_for_catch_up(&harness, old).await;
+        assert_eq!(harness.replica(old).snapshots_installed(), 1);
     });
 }

@@ -1,11 +1,11 @@
 //! Servers join, leave, take over leadership and are upgraded under continuous writes. No write is lost, and none waits longer than an
 //! election. Time is virtual, so the bounds do not depend on the machine's load.
 
-use super::{MAPS, SEED, Stage, cluster, done, play};
+use super::{CONFIG_MAPS, Harness, SEED, cluster, done, run_scenario};
 use crate::agents;
-use crate::cluster::{Fronts, SimCluster};
+use crate::cluster::{Frontends, SimCluster};
 use crate::fakes::SimNet;
-use crate::workload::{Answer, ask};
+use crate::workload::{Answer, call};
 use eventstore::MAX_SUPPORTED_VERSION;
 use futures::future::join;
 use http::{Method, StatusCode};
@@ -18,40 +18,44 @@ use tokio::time::{Instant, sleep};
 
 const MEMBERS: &str = "/reckon/v1/members";
 const WRITERS: usize = 3;
-/// Between two writes of one client; and before another server is asked.
+/// The pause between two writes of one client.
 const PAUSE: Duration = Duration::from_millis(60);
+/// The pause before a client retries on another server.
 const RETRY: Duration = Duration::from_millis(10);
 
-/// A leader that dies is missed after 350 ms of loyalty and 200 to 350 ms more, and then elected within some messages; and a client
-/// has to find that out.
+/// The longest gap in writes after a leader crash: the 350 ms leader lease, an election timeout of 200 to 350 ms, and a few messages for
+/// the election and the client's retry.
 const KILLED_GAP: Duration = Duration::from_millis(350 + 350 + 150);
-/// Where nobody dies, leadership is handed over and not missed: some messages, and the pause between two writes.
+/// The longest gap without a leader crash. A leadership transfer waits for no timeout, so this is a few messages plus `PAUSE`.
 const CLEAN_GAP: Duration = Duration::from_millis(100);
 
-/// Clients that write, each first to another server, and to the next one where that does not answer.
+/// Clients that write continuously. Each starts on a different server, and moves to the next when a request fails.
 struct Writers {
     tasks: Vec<JoinHandle<()>>,
-    /// Names of what was acknowledged, and when.
-    told: Arc<Mutex<Vec<(String, Instant)>>>,
+    /// The name and time of each acknowledged write.
+    acknowledged: Arc<Mutex<Vec<(String, Instant)>>>,
 }
 
 impl Writers {
     fn start(cluster: &SimCluster) -> Self {
-        let told = Arc::<Mutex<Vec<_>>>::default();
+        let acknowledged = Arc::<Mutex<Vec<_>>>::default();
         let writer = |number| {
-            let (fronts, net) = (cluster.fronts.clone(), cluster.net.clone());
-            tokio::spawn(write(number, fronts, net, told.clone()))
+            let (frontends, net) = (cluster.frontends.clone(), cluster.net.clone());
+            tokio::spawn(write(number, frontends, net, acknowledged.clone()))
         };
         Self {
             tasks: (0..WRITERS).map(writer).collect(),
-            told,
+            acknowledged,
         }
     }
 
-    /// Something was acknowledged since, and no two acknowledgements are further apart.
-    fn check_gap(&self, since: Instant, most: Duration, what: &str) {
-        let told = self.told.lock().unwrap();
-        let times = told.iter().map(|(_, at)| *at).filter(|at| *at >= since);
+    /// Checks that writes were acknowledged after `since`, with no gap longer than `max`.
+    fn check_gap(&self, since: Instant, max: Duration, what: &str) {
+        let acknowledged = self.acknowledged.lock().unwrap();
+        let times = acknowledged
+            .iter()
+            .map(|(_, at)| *at)
+            .filter(|at| *at >= since);
         let times: Vec<_> = [since]
             .into_iter()
             .chain(times)
@@ -67,21 +71,21 @@ impl Writers {
             times.len() - 2
         );
         assert!(times.len() > 2, "{what}: nothing was acknowledged");
-        assert!(gap <= most, "{what}: {gap:?} without an acknowledgement");
+        assert!(gap <= max, "{what}: {gap:?} without an acknowledgement");
     }
 
     fn end(self) -> Vec<String> {
         self.tasks.iter().for_each(JoinHandle::abort);
-        let told = self.told.lock().unwrap();
-        told.iter().map(|(name, _)| name.clone()).collect()
+        let acknowledged = self.acknowledged.lock().unwrap();
+        acknowledged.iter().map(|(name, _)| name.clone()).collect()
     }
 }
 
 async fn write(
     number: usize,
-    fronts: Fronts,
+    frontends: Frontends,
     net: SimNet,
-    told: Arc<Mutex<Vec<(String, Instant)>>>,
+    acknowledged: Arc<Mutex<Vec<(String, Instant)>>>,
 ) {
     let client = format!("client-{number}");
     let mut server = number;
@@ -89,34 +93,34 @@ async fn write(
         let name = format!("{client}-{count}");
         let map = json!({"metadata": {"name": name}});
         loop {
-            let members = fronts.members();
-            let asked = &members[server % members.len()];
-            match ask(
-                &fronts,
+            let members = frontends.members();
+            let target = &members[server % members.len()];
+            match call(
+                &frontends,
                 &net,
                 &client,
-                asked,
+                target,
                 Method::POST,
-                MAPS,
+                CONFIG_MAPS,
                 Some(&map),
             )
             .await
             {
-                // It was done before, and the answer lost.
+                // A conflict means that an earlier attempt succeeded and its response was lost.
                 Answer::Done(_) | Answer::Refused(StatusCode::CONFLICT, _) => break,
                 Answer::Refused(..) | Answer::Unknown => server += 1,
             }
             sleep(RETRY).await;
         }
-        told.lock().unwrap().push((name, Instant::now()));
+        acknowledged.lock().unwrap().push((name, Instant::now()));
         sleep(PAUSE).await;
     }
 }
 
-/// All that was acknowledged is there on each server.
-async fn check_present(stage: &Stage, names: &[String]) {
-    for (index, server, _) in stage.cluster.alive() {
-        let list = done(stage.ask(index, Method::GET, MAPS, None).await);
+/// Checks that every running server has all acknowledged writes.
+async fn check_present(harness: &Harness, names: &[String]) {
+    for (index, server, _) in harness.cluster.alive() {
+        let list = done(harness.call(index, Method::GET, CONFIG_MAPS, None).await);
         let items = list["items"].as_array().unwrap();
         let present = |name: &String| items.iter().any(|item| item["metadata"]["name"] == **name);
         let lost: Vec<_> = names.iter().filter(|name| !present(name)).collect();
@@ -124,15 +128,18 @@ async fn check_present(stage: &Stage, names: &[String]) {
     }
 }
 
-/// An index of a server that runs.
-fn any(stage: &Stage) -> usize {
-    stage
+/// The index of a running server, preferably the leader.
+fn any_server(harness: &Harness) -> usize {
+    harness
         .leader()
-        .unwrap_or_else(|| stage.cluster.alive().next().unwrap().0)
+        .unwrap_or_else(|| harness.cluster.alive().next().unwrap().0)
 }
 
-async fn role(stage: &Stage, name: &str) -> Option<Value> {
-    match stage.ask(any(stage), Method::GET, MEMBERS, None).await {
+async fn role(harness: &Harness, name: &str) -> Option<Value> {
+    match harness
+        .call(any_server(harness), Method::GET, MEMBERS, None)
+        .await
+    {
         Answer::Done(list) => {
             let members = list["members"].as_array()?.iter();
             members
@@ -144,29 +151,29 @@ async fn role(stage: &Stage, name: &str) -> Option<Value> {
     }
 }
 
-/// Adds a server, starts it, and waits until it votes.
-async fn add(stage: &mut Stage, name: &str) -> u64 {
-    add_as(stage, name, "voter").await
+/// Adds a server, starts it, and waits until it is a voter. Returns its member id.
+async fn add(harness: &mut Harness, name: &str) -> u64 {
+    add_as(harness, name, "voter").await
 }
 
-/// The same for one that is to be this.
-async fn add_as(stage: &mut Stage, name: &str, wanted: &str) -> u64 {
+/// Like [`add`], for the role `wanted`.
+async fn add_as(harness: &mut Harness, name: &str, wanted: &str) -> u64 {
     let promote = wanted == "voter";
-    let asked = json!({"name": name, "address": format!("{name}:6443"), "promote": promote});
+    let body = json!({"name": name, "address": format!("{name}:6443"), "promote": promote});
     done(
-        stage
-            .ask(any(stage), Method::POST, MEMBERS, Some(&asked))
+        harness
+            .call(any_server(harness), Method::POST, MEMBERS, Some(&body))
             .await,
     );
-    let (fronts, net) = (&stage.cluster.fronts, &stage.cluster.net);
-    let door = stage.name(any(stage));
+    let (frontends, net) = (&harness.cluster.frontends, &harness.cluster.net);
+    let via = harness.name(any_server(harness));
     let path = "/reckon/v1/join";
-    let place = done(
-        ask(
-            fronts,
+    let response = done(
+        call(
+            frontends,
             net,
             name,
-            &door,
+            &via,
             Method::POST,
             path,
             Some(&json!({})),
@@ -174,73 +181,75 @@ async fn add_as(stage: &mut Stage, name: &str, wanted: &str) -> u64 {
         .await,
     );
     let joined = Joined {
-        id: place["id"].as_u64().unwrap(),
-        cluster: place["cluster"].as_str().unwrap().to_owned(),
+        id: response["id"].as_u64().unwrap(),
+        cluster: response["cluster"].as_str().unwrap().to_owned(),
     };
     let id = joined.id;
-    let index = stage.cluster.engage(name.to_owned(), joined);
-    stage.cluster.start_at_last(index).await;
-    stage
-        .until("it to be what it is to be", 60, async || {
-            let role = role(stage, name).await?;
+    let index = harness.cluster.add_joined(name.to_owned(), joined);
+    harness.cluster.start_with_retries(index).await;
+    harness
+        .until("the server to reach its role", 60, async || {
+            let role = role(harness, name).await?;
             (role == wanted || role == "leader").then_some(())
         })
         .await;
     id
 }
 
-/// Removes a server, dead or alive, and ends it.
-async fn remove(stage: &mut Stage, name: &str) {
+/// Removes a member, running or not, and stops it permanently.
+async fn remove(harness: &mut Harness, name: &str) {
     let path = format!("{MEMBERS}/{name}/remove");
-    stage
-        .until("it to be removed", 60, async || {
-            let answer = stage
-                .ask(any(stage), Method::POST, &path, Some(&json!({})))
+    harness
+        .until("the member to be removed", 60, async || {
+            let answer = harness
+                .call(any_server(harness), Method::POST, &path, Some(&json!({})))
                 .await;
-            let gone = matches!(
+            let removed = matches!(
                 answer,
                 Answer::Done(_) | Answer::Refused(StatusCode::NOT_FOUND, _)
             );
-            gone.then_some(())
+            removed.then_some(())
         })
         .await;
-    let mut members = stage.cluster.members();
+    let mut members = harness.cluster.members();
     let index = members.find(|(_, server)| server.name == name).unwrap().0;
     drop(members);
-    stage.cluster.dismiss(index);
+    harness.cluster.decommission(index);
 }
 
 #[test]
-fn growing_and_shrinking_stops_nothing() {
-    play(async {
-        let mut stage = Stage::of(cluster(1), 0).await;
-        let writers = Writers::start(&stage.cluster);
+fn membership_changes_do_not_interrupt_writes() {
+    run_scenario(async {
+        let mut harness = Harness::from_cluster(cluster(1), 0).await;
+        let writers = Writers::start(&harness.cluster);
         for number in 2..=5 {
             let since = Instant::now();
-            add(&mut stage, &format!("server-{number}")).await;
+            add(&mut harness, &format!("server-{number}")).await;
             writers.check_gap(since, CLEAN_GAP, &format!("growing to {number}"));
         }
-        // One dies for good, and another takes its place: one that leads, and one that does not.
+        // Replace a permanently failed server: first a follower, then the leader.
         let mut ids = 6..;
-        for leads in [false, true] {
+        for is_leader in [false, true] {
             let since = Instant::now();
-            let leader = stage.leader().unwrap();
-            let members: Vec<_> = stage.cluster.members().map(|(index, _)| index).collect();
-            let dies = members
+            let leader = harness.leader().unwrap();
+            let members: Vec<_> = harness.cluster.members().map(|(index, _)| index).collect();
+            let victim = members
                 .into_iter()
-                .find(|index| (*index == leader) == leads);
-            let dies = dies.unwrap();
-            let name = stage.name(dies);
-            stage.cluster.crash(dies);
-            stage.until("a leader", 10, async || stage.leader()).await;
-            remove(&mut stage, &name).await;
-            let id = add(&mut stage, &name).await;
-            assert_eq!(Some(id), ids.next(), "an id of its own");
-            let most = if leads { KILLED_GAP } else { CLEAN_GAP };
+                .find(|index| (*index == leader) == is_leader);
+            let victim = victim.unwrap();
+            let name = harness.name(victim);
+            harness.cluster.crash(victim);
+            harness
+                .until("a leader", 10, async || harness.leader())
+                .await;
+            remove(&mut harness, &name).await;
+            let id = add(&mut harness, &name).await;
+            assert_eq!(Some(id), ids.next(), "the replacement should get a new id");
+            let max = if is_leader { KILLED_GAP } else { CLEAN_GAP };
             writers.check_gap(
                 since,
-                most,
-                &format!("replacing {name}, which led: {leads}"),
+                max,
+                &format!("replacing {name} (leader: {is_leader})"),
             );
         }
         // Leadership is moved on request.
@@ -248,139 +257,149 @@ fn growing_and_shrinking_stops_nothing() {
             let since = Instant::now();
             let path = format!("{MEMBERS}/transfer-leader");
             done(
-                stage
-                    .ask(any(&stage), Method::POST, &path, Some(&json!({})))
+                harness
+                    .call(any_server(&harness), Method::POST, &path, Some(&json!({})))
                     .await,
             );
             sleep(Duration::from_secs(1)).await;
-            writers.check_gap(since, CLEAN_GAP, "another leads");
+            writers.check_gap(since, CLEAN_GAP, "transferring leadership");
         }
-        // Down to one; the leader goes first, each time.
+        // Shrink to one server by removing the leader each time.
         for left in (1..=4).rev() {
             let since = Instant::now();
-            let name = stage.name(stage.leader().unwrap());
-            remove(&mut stage, &name).await;
+            let name = harness.name(harness.leader().unwrap());
+            remove(&mut harness, &name).await;
             sleep(Duration::from_secs(1)).await;
             writers.check_gap(since, CLEAN_GAP, &format!("shrinking to {left}"));
         }
         let names = writers.end();
-        check_present(&stage, &names).await;
+        check_present(&harness, &names).await;
     });
 }
 
-/// Each server ends, as it does when it is told to, or dies, and comes back as the next release.
+/// Each server in turn shuts down cleanly or is killed, and restarts with the next release.
 fn check_rolling(killed: bool) {
-    play(async {
+    run_scenario(async {
         let mut servers = cluster(3);
-        servers.begin_old();
-        let mut stage = Stage::of(servers, 0).await;
-        let writers = Writers::start(&stage.cluster);
+        servers.use_previous_release();
+        let mut harness = Harness::from_cluster(servers, 0).await;
+        let writers = Writers::start(&harness.cluster);
         sleep(Duration::from_secs(1)).await;
         for index in 0..3 {
             let since = Instant::now();
-            let (name, led) = (stage.name(index), stage.leader() == Some(index));
+            let (name, was_leader) = (harness.name(index), harness.leader() == Some(index));
             if !killed {
-                stage.replica(index).clone().stop().await.unwrap();
+                harness.replica(index).clone().stop().await.unwrap();
             }
-            stage.cluster.crash(index);
+            harness.cluster.crash(index);
             sleep(Duration::from_secs(2)).await;
-            stage.cluster.upgrade(index);
-            stage.cluster.start_at_last(index).await;
-            stage
-                .until("it to follow", 20, async || {
-                    let leader = stage.replica(stage.leader()?).view();
-                    (stage.replica(index).view().revision + 5 >= leader.revision).then_some(())
+            harness.cluster.upgrade(index);
+            harness.cluster.start_with_retries(index).await;
+            harness
+                .until("the server to catch up", 20, async || {
+                    let leader = harness.replica(harness.leader()?).view();
+                    (harness.replica(index).view().revision + 5 >= leader.revision).then_some(())
                 })
                 .await;
-            // A look at the levels is in it.
+            // Long enough to include one of the leader's version checks.
             sleep(Duration::from_secs(6)).await;
-            let most = if killed && led { KILLED_GAP } else { CLEAN_GAP };
-            writers.check_gap(since, most, &format!("upgrading {name}, which led: {led}"));
+            let max = if killed && was_leader {
+                KILLED_GAP
+            } else {
+                CLEAN_GAP
+            };
+            writers.check_gap(
+                since,
+                max,
+                &format!("upgrading {name} (leader: {was_leader})"),
+            );
         }
         let since = Instant::now();
-        stage
-            .until("the level to rise", 20, async || {
-                let mut alive = stage.cluster.alive();
+        harness
+            .until("the log format version to be raised", 20, async || {
+                let mut alive = harness.cluster.alive();
                 alive
                     .all(|(_, _, parts)| parts.replica.view().level == MAX_SUPPORTED_VERSION)
                     .then_some(())
             })
             .await;
         sleep(Duration::from_secs(1)).await;
-        writers.check_gap(since, CLEAN_GAP, "at the next level");
+        writers.check_gap(since, CLEAN_GAP, "raising the log format version");
         let names = writers.end();
-        check_present(&stage, &names).await;
+        check_present(&harness, &names).await;
     });
 }
 
 #[test]
-fn a_rolling_upgrade_stops_nothing() {
+fn rolling_upgrade_does_not_interrupt_writes() {
     check_rolling(false);
 }
 
 #[test]
-fn a_rolling_upgrade_by_killing_waits_for_an_election_at_most() {
+fn rolling_upgrade_with_crashes_delays_writes_by_one_election_at_most() {
     check_rolling(true);
 }
 
-/// Until it is in the log that a node's session is with this server.
-async fn until_held(stage: &Stage, node: &str, server: &str) {
-    let what = format!("{node} to be with {server}");
-    let held = async || {
-        let view = stage.replica(stage.leader()?).view();
+/// Waits until the log records the node's session on this server.
+async fn wait_for_session(harness: &Harness, node: &str, server: &str) {
+    let what = format!("{node} to connect to {server}");
+    let connected = async || {
+        let view = harness.replica(harness.leader()?).view();
         let session = view.session(node)?;
         (session.lost.is_none() && *session.server == *server).then_some(())
     };
-    stage.until(&what, 30, held).await;
+    harness.until(&what, 30, connected).await;
 }
 
-/// Its process goes on here, as where nobody has looked yet: it ends by itself, and its agents do not wait for that.
+/// The removed learner's process keeps running here. It detects its removal by itself, and its agents move without waiting for it to exit.
 #[test]
-fn a_learner_that_was_removed_keeps_no_agents() {
-    play(async {
-        let mut stage = Stage::of(cluster(3), 0).await;
-        add_as(&mut stage, "server-4", "learner").await;
+fn agents_leave_a_removed_learner() {
+    run_scenario(async {
+        let mut harness = Harness::from_cluster(cluster(3), 0).await;
+        add_as(&mut harness, "server-4", "learner").await;
         let (node, servers) = (agents::name(1), ["server-4", "server-1"].map(str::to_owned));
-        let net = stage.cluster.net.clone();
-        // It has no choice but the learner.
+        let net = harness.cluster.net.clone();
+        // Force the agent to connect to the learner.
         net.cut(std::slice::from_ref(&node), &servers[1..]);
-        let fronts = stage.cluster.fronts.clone();
+        let frontends = harness.cluster.frontends.clone();
         let now = Instant::now();
-        let agent = agents::start(1, SEED, servers.to_vec(), net.clone(), fronts, now);
-        stage.nodes.push(agent);
-        until_held(&stage, &node, "server-4").await;
+        let agent = agents::start(1, SEED, servers.to_vec(), net.clone(), frontends, now);
+        harness.nodes.push(agent);
+        wait_for_session(&harness, &node, "server-4").await;
         net.heal();
-        // Longer than a learner takes to ask, and to end: this one is a member.
+        // Longer than a learner takes to check its membership and stop. This one is still a member, so it keeps running.
         sleep(Duration::from_secs(10)).await;
-        assert_eq!(stage.status(3).fault, None);
-        until_held(&stage, &node, "server-4").await;
+        assert_eq!(harness.status(3).fault, None);
+        wait_for_session(&harness, &node, "server-4").await;
 
         let path = format!("{MEMBERS}/server-4/remove");
         done(
-            stage
-                .ask(any(&stage), Method::POST, &path, Some(&json!({})))
+            harness
+                .call(any_server(&harness), Method::POST, &path, Some(&json!({})))
                 .await,
         );
-        until_held(&stage, &node, "server-1").await;
-        let fault = async || stage.status(3).fault;
-        let fault = stage.until("it to be told", 10, fault).await;
+        wait_for_session(&harness, &node, "server-1").await;
+        let fault = async || harness.status(3).fault;
+        let fault = harness
+            .until("the learner to detect its removal", 10, fault)
+            .await;
         assert!(raft::is_removal(&fault), "{fault}");
     });
 }
 
-/// Each may go while the other stays. Whoever asks second is told, however close they are.
+/// Either voter may be removed, but not both. The second request is refused, however close together they are.
 #[test]
-fn of_the_last_two_that_vote_one_stays() {
-    // Somewhere among these each looks before the other has written.
+fn concurrent_removals_keep_the_last_voter() {
+    // With some of these delays, both requests read the membership before either has written.
     for late_ms in 0..8 {
-        play(async {
-            let stage = Stage::of(cluster(2), 0).await;
-            let leader = stage.leader().unwrap();
+        run_scenario(async {
+            let harness = Harness::from_cluster(cluster(2), 0).await;
+            let leader = harness.leader().unwrap();
             let remove = async |index: usize, late_ms| {
                 sleep(Duration::from_millis(late_ms)).await;
-                let path = format!("{MEMBERS}/{}/remove", stage.name(index));
-                stage
-                    .ask(index, Method::POST, &path, Some(&json!({})))
+                let path = format!("{MEMBERS}/{}/remove", harness.name(index));
+                harness
+                    .call(index, Method::POST, &path, Some(&json!({})))
                     .await
             };
             let both = join(remove(leader, late_ms), remove(1 - leader, 0));
@@ -388,8 +407,10 @@ fn of_the_last_two_that_vote_one_stays() {
             let last = "the only voter";
             let refused = [&one, &other].map(|answer| answer.to_string().contains(last));
             assert!(refused[0] != refused[1], "{late_ms} ms: {one}; {other}");
-            let left = stage.until("one to be left", 20, async || {
-                let list = stage.ask(any(&stage), Method::GET, MEMBERS, None).await;
+            let left = harness.until("one member to remain", 20, async || {
+                let list = harness
+                    .call(any_server(&harness), Method::GET, MEMBERS, None)
+                    .await;
                 let Answer::Done(list) = list else {
                     return None;
                 };

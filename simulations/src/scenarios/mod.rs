@@ -22,10 +22,10 @@ mod starts;
 
 use crate::agents;
 use crate::cluster::SimCluster;
-use crate::invariants::freed::Lives;
+use crate::invariants::leaks::Incarnations;
 use crate::invariants::panics;
 use crate::run::runtime;
-use crate::workload::{ANSWER_TIMEOUT, Answer, ask};
+use crate::workload::{ANSWER_TIMEOUT, Answer, call};
 use http::{Method, StatusCode};
 use replica::Tamper;
 use replica::config::HistoryRetention;
@@ -36,68 +36,68 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 const SEED: u64 = 1;
-const MAPS: &str = "/api/v1/namespaces/default/configmaps";
+const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const NODE_GRACE_S: u64 = 8;
 
-/// Three servers, some nodes, and a client whom every server hears.
-struct Stage {
+/// A running cluster with its nodes, and a client that can reach every server.
+struct Harness {
     cluster: SimCluster,
     nodes: Vec<JoinHandle<()>>,
 }
 
-/// Plays a scene on a runtime of its own, in which nobody panics.
-fn play<F: Future<Output = ()>>(scene: F) {
-    panics::watch();
+/// Runs a scenario on its own runtime, and fails if any task panicked.
+fn run_scenario<F: Future<Output = ()>>(scenario: F) {
+    panics::start_recording();
     let runtime = runtime(SEED);
-    runtime.block_on(scene);
+    runtime.block_on(scenario);
     runtime.shutdown_background();
     assert_eq!(panics::check(), Ok(()));
 }
 
-/// So many servers that are not started yet.
+/// A cluster whose servers are not started yet.
 fn cluster(servers: usize) -> SimCluster {
-    SimCluster::new(SEED, servers, None, NODE_GRACE_S, Lives::default())
+    SimCluster::new(SEED, servers, None, NODE_GRACE_S, Incarnations::default())
 }
 
-impl Stage {
-    /// Started, and writable. `tamper`: what is done to the apply of the server of this index.
-    async fn set(nodes: u32, tamper: Option<(usize, Tamper)>) -> Self {
+impl Harness {
+    /// Starts three servers and waits until they accept writes. `tamper` alters the entries that the server with this index applies.
+    async fn start(nodes: u32, tamper: Option<(usize, Tamper)>) -> Self {
         let mut cluster = cluster(3);
         if let Some((index, tamper)) = tamper {
             cluster.servers[index].tamper = Some(tamper);
         }
-        Self::of(cluster, nodes).await
+        Self::from_cluster(cluster, nodes).await
     }
 
-    /// Started, and writable, with history kept for a while only.
-    async fn keeping(retention: HistoryRetention) -> Self {
+    /// Starts three servers with limited history retention.
+    async fn with_retention(retention: HistoryRetention) -> Self {
         let mut cluster = cluster(3);
         cluster.retention = retention;
-        Self::of(cluster, 0).await
+        Self::from_cluster(cluster, 0).await
     }
 
-    /// Of servers that are not started yet.
-    async fn of(mut cluster: SimCluster, nodes: u32) -> Self {
+    /// Starts the cluster's servers and `nodes` agents, and waits until the default namespace is ready.
+    async fn from_cluster(mut cluster: SimCluster, nodes: u32) -> Self {
         let started = Instant::now();
         for index in 0..cluster.servers.len() {
             cluster.start(index).await.unwrap();
         }
         let names = cluster.names();
         let start = |index| {
-            let (net, fronts) = (cluster.net.clone(), cluster.fronts.clone());
-            agents::start(index, SEED, names.clone(), net, fronts, started)
+            let (net, frontends) = (cluster.net.clone(), cluster.frontends.clone());
+            agents::start(index, SEED, names.clone(), net, frontends, started)
         };
         let nodes = (1..=nodes).map(start).collect();
-        let stage = Self { cluster, nodes };
-        stage
+        let harness = Self { cluster, nodes };
+        harness
             .until("a namespace to write to", 60, async || {
-                stage.leader()?;
+                harness.leader()?;
                 let path = "/api/v1/namespaces/default/serviceaccounts/default";
-                let answer = stage.ask(0, Method::GET, path, None).await;
+                let answer = harness.call(0, Method::GET, path, None).await;
                 matches!(answer, Answer::Done(_)).then_some(())
             })
             .await;
-        stage
+        harness
     }
 
     fn replica(&self, index: usize) -> &Replica {
@@ -123,29 +123,35 @@ impl Stage {
         self.cluster.servers[index].name.clone()
     }
 
-    /// A server is cut off from the two others, and from nobody else.
+    /// Partitions a server from the other two. Clients and agents can still reach it.
     fn cut_off(&self, index: usize) {
         let others = (0..3).filter(|other| *other != index);
         let others: Vec<_> = others.map(|other| self.name(other)).collect();
         self.cluster.net.cut(&[self.name(index)], &others);
     }
 
-    async fn ask(&self, server: usize, method: Method, path: &str, body: Option<&Value>) -> Answer {
-        self.ask_as("client-0", server, method, path, body).await
-    }
-
-    async fn ask_as(
+    async fn call(
         &self,
-        who: &str,
         server: usize,
         method: Method,
         path: &str,
         body: Option<&Value>,
     ) -> Answer {
-        let (fronts, net) = (&self.cluster.fronts, &self.cluster.net);
+        self.call_as("client-0", server, method, path, body).await
+    }
+
+    async fn call_as(
+        &self,
+        user: &str,
+        server: usize,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Answer {
+        let (frontends, net) = (&self.cluster.frontends, &self.cluster.net);
         let name = self.name(server);
-        let asked = ask(fronts, net, who, &name, method, path, body);
-        timeout(ANSWER_TIMEOUT * 7, asked)
+        let response = call(frontends, net, user, &name, method, path, body);
+        timeout(ANSWER_TIMEOUT * 7, response)
             .await
             .unwrap_or(Answer::Unknown)
     }
@@ -153,50 +159,52 @@ impl Stage {
     /// Creates a ConfigMap through a server.
     async fn create(&self, server: usize, name: &str) -> Answer {
         let map = json!({"metadata": {"name": name}, "data": {"a": "b"}});
-        self.ask(server, Method::POST, MAPS, Some(&map)).await
+        self.call(server, Method::POST, CONFIG_MAPS, Some(&map))
+            .await
     }
 
     /// Kills the leader, and starts it again once a write through another server is done. Returns how long that write took.
     async fn fail_over(&mut self, name: &str) -> Duration {
         let (leader, other) = (self.leader().unwrap(), self.followers()[0]);
         self.cluster.crash(leader);
-        let died = Instant::now();
+        let crashed_at = Instant::now();
         done(self.create(other, name).await);
-        let took = died.elapsed();
+        let took = crashed_at.elapsed();
         self.cluster.start(leader).await.unwrap();
         done(self.create(leader, &format!("{name}-back")).await);
         took
     }
 
+    /// Polls until `poll` returns a value. Panics with the servers' statuses after `limit_s` virtual seconds.
     async fn until<T>(
         &self,
         what: &str,
         limit_s: u64,
-        mut look: impl AsyncFnMut() -> Option<T>,
+        mut poll: impl AsyncFnMut() -> Option<T>,
     ) -> T {
         let deadline = Instant::now() + Duration::from_secs(limit_s);
         loop {
-            if let Some(found) = look().await {
+            if let Some(found) = poll().await {
                 return found;
             }
             let alive = self.cluster.alive();
-            let standing: Vec<_> = alive.map(|(_, _, parts)| parts.replica.status()).collect();
+            let statuses: Vec<_> = alive.map(|(_, _, parts)| parts.replica.status()).collect();
             assert!(
                 Instant::now() < deadline,
-                "{what}: not within {limit_s} s; {standing:#?}"
+                "timed out after {limit_s} s waiting for {what}; {statuses:#?}"
             );
             sleep(Duration::from_millis(100)).await;
         }
     }
 }
 
-impl Drop for Stage {
+impl Drop for Harness {
     fn drop(&mut self) {
         self.nodes.iter().for_each(JoinHandle::abort);
     }
 }
 
-/// What was done.
+/// The body of a successful response. Panics on any other.
 #[track_caller]
 fn done(answer: Answer) -> Value {
     match answer {
@@ -205,7 +213,7 @@ fn done(answer: Answer) -> Value {
     }
 }
 
-/// What was refused, with which code and message.
+/// The status code and message of a rejection. Panics on any other response.
 #[track_caller]
 fn refused(answer: Answer) -> (StatusCode, String) {
     match answer {

@@ -1,6 +1,6 @@
 //! All nodes lose their connection one after another and then return: no pod is evicted. The pods of a single lost node are evicted.
 
-use super::{Stage, cluster, done, play};
+use super::{Harness, cluster, done, run_scenario};
 use crate::agents;
 use crate::objects::deployment;
 use http::Method;
@@ -12,68 +12,68 @@ use uuid::Uuid;
 const NODES: u32 = 3;
 
 /// The pods that are bound and not being deleted.
-fn pods(stage: &Stage) -> Vec<Uuid> {
-    let view = stage.replica(0).view();
+fn pods(harness: &Harness) -> Vec<Uuid> {
+    let view = harness.replica(0).view();
     let pods = view.list("pods", None).filter(|pod| !pod.is_terminating());
     pods.filter(|pod| pod.to_value()["spec"]["nodeName"].is_string())
         .map(|pod| pod.uid())
         .collect()
 }
 
-fn lost(stage: &Stage) -> usize {
-    let view = stage.replica(0).view();
+fn lost(harness: &Harness) -> usize {
+    let view = harness.replica(0).view();
     view.sessions()
         .filter(|(_, session)| session.lost.is_some())
         .count()
 }
 
 /// Only these nodes are cut off from now on.
-fn cut_off(stage: &Stage, nodes: impl Iterator<Item = u32>) {
+fn cut_off(harness: &Harness, nodes: impl Iterator<Item = u32>) {
     let nodes: Vec<String> = nodes.map(agents::name).collect();
-    stage.cluster.net.heal();
-    stage.cluster.net.cut(&nodes, &stage.cluster.names());
+    harness.cluster.net.heal();
+    harness.cluster.net.cut(&nodes, &harness.cluster.names());
 }
 
 #[test]
 fn losing_all_nodes_evicts_nothing() {
-    play(async {
-        let mut stage = Stage::of(cluster(3), NODES).await;
+    run_scenario(async {
+        let mut harness = Harness::from_cluster(cluster(3), NODES).await;
         sleep(Duration::from_secs(5)).await;
         let mut web = deployment("web");
         web["spec"]["replicas"] = json!(2 * NODES);
         let path = "/apis/apps/v1/namespaces/default/deployments";
-        done(stage.ask(0, Method::POST, path, Some(&web)).await);
+        done(harness.call(0, Method::POST, path, Some(&web)).await);
         sleep(Duration::from_secs(5)).await;
-        let before = pods(&stage);
+        let before = pods(&harness);
         assert_eq!(before.len(), 2 * NODES as usize);
 
         for last in 1..=NODES {
-            cut_off(&stage, 1..=last);
+            cut_off(&harness, 1..=last);
             sleep(Duration::from_secs(4)).await;
         }
         sleep(Duration::from_secs(300)).await;
-        stage.fail_over("during-the-outage").await;
+        harness.fail_over("during-the-outage").await;
         sleep(Duration::from_secs(300)).await;
         assert_eq!(
-            (lost(&stage), pods(&stage)),
+            (lost(&harness), pods(&harness)),
             (NODES as usize, before.clone())
         );
 
         for back in 1..=NODES {
-            cut_off(&stage, back + 1..=NODES);
-            let returned = async || (lost(&stage) == (NODES - back) as usize).then_some(());
-            stage.until("the node to return", 60, returned).await;
+            cut_off(&harness, back + 1..=NODES);
+            let returned = async || (lost(&harness) == (NODES - back) as usize).then_some(());
+            harness.until("the node to return", 60, returned).await;
             sleep(Duration::from_secs(12)).await;
         }
         sleep(Duration::from_secs(60)).await;
-        assert_eq!(pods(&stage), before);
+        assert_eq!(pods(&harness), before);
 
-        cut_off(&stage, 1..=1);
+        cut_off(&harness, 1..=1);
         let replaced = async || {
-            let now = pods(&stage);
+            let now = pods(&harness);
             (now.len() == before.len() && now != before).then_some(())
         };
-        stage
+        harness
             .until("the pods of one lost node to be replaced", 60, replaced)
             .await;
     });

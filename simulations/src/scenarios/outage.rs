@@ -1,59 +1,63 @@
 //! All servers lose power right after acknowledging writes, and the writes survive. With disks that skip syncs some are lost, and the
 //! invariant for acknowledged writes reports it.
 
-use super::{NODE_GRACE_S, Stage, done, play};
+use super::{Harness, NODE_GRACE_S, done, run_scenario};
 use crate::cluster::SimCluster;
 use crate::fakes::DiskFaults;
-use crate::history::Historian;
+use crate::history::HistoryChecker;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::Write;
-use crate::invariants::freed::Lives;
-use crate::workload::Told;
+use crate::invariants::leaks::Incarnations;
+use crate::workload::ClientLog;
 use eventstore::Key;
 
-/// Each disk keeps another part of what was not synced.
+/// With each seed, the disks keep different prefixes of their unsynced writes.
 const SEEDS: std::ops::Range<u64> = 1..6;
 const WRITES: u64 = 50;
 
-/// What the checks of the history say once the servers are back.
+/// Crashes all servers after some writes, restarts them, and checks the history.
 async fn after_an_outage(seed: u64, skips_sync: bool) -> Result<(), Violation> {
-    let cluster = SimCluster::new(seed, 3, None, NODE_GRACE_S, Lives::default());
-    let mut stage = Stage::of(cluster, 0).await;
-    for server in &stage.cluster.servers {
+    let cluster = SimCluster::new(seed, 3, None, NODE_GRACE_S, Incarnations::default());
+    let mut harness = Harness::from_cluster(cluster, 0).await;
+    for server in &harness.cluster.servers {
         server.disks.set_faults(DiskFaults {
             skips_sync,
             ..DiskFaults::default()
         });
     }
-    let told = Told::default();
+    let client_log = ClientLog::default();
     for number in 0..WRITES {
         let name = format!("map-{number}");
-        let made = done(stage.create(number as usize % 3, &name).await);
-        let revision = made["metadata"]["resourceVersion"].as_str().unwrap();
-        told.lock().acknowledged.writes.push(Write {
+        let created = done(harness.create(number as usize % 3, &name).await);
+        let revision = created["metadata"]["resourceVersion"].as_str().unwrap();
+        client_log.lock().acknowledged.writes.push(Write {
             key: Key::new("configmaps", "default", &*name),
             revision: revision.parse().unwrap(),
             marker: Some(name),
         });
     }
-    (0..3).for_each(|server| stage.cluster.crash(server));
+    (0..3).for_each(|server| harness.cluster.crash(server));
     for server in 0..3 {
-        stage.cluster.start(server).await.unwrap();
+        harness.cluster.start(server).await.unwrap();
     }
-    let leader = stage.until("a leader", 60, async || stage.leader()).await;
-    done(stage.create(leader, "after").await);
-    let store = stage.replica(leader).store();
-    Historian::default().check(store, &store.view(), &told)
+    let leader = harness
+        .until("a leader", 60, async || harness.leader())
+        .await;
+    done(harness.create(leader, "after").await);
+    let store = harness.replica(leader).store();
+    HistoryChecker::default().check(store, &store.view(), &client_log)
 }
 
 #[test]
-fn an_outage_loses_nothing_but_where_a_sync_is_skipped() {
+fn outage_loses_writes_only_if_syncs_are_skipped() {
     let mut lost = 0;
     for seed in SEEDS {
-        play(async { assert_eq!(after_an_outage(seed, false).await, Ok(()), "seed {seed}") });
-        let mut found = Ok(());
-        play(async { found = after_an_outage(seed, true).await });
-        if let Err(violation) = found {
+        run_scenario(async {
+            assert_eq!(after_an_outage(seed, false).await, Ok(()), "seed {seed}")
+        });
+        let mut result = Ok(());
+        run_scenario(async { result = after_an_outage(seed, true).await });
+        if let Err(violation) = result {
             assert_eq!(
                 violation.invariant, "no acknowledged write lost",
                 "{violation}"

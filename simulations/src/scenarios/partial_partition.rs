@@ -1,43 +1,49 @@
 //! A partial partition: some pairs of servers cannot communicate, but the cluster is not split into two sides.
 
-use super::{Stage, cluster, done, play};
+use super::{Harness, cluster, done, run_scenario};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The one follower that still hears it would vote for no other, and without that one the rest are no majority either.
+/// The leader must step down: the one follower that still hears it votes for no other candidate, and the rest have no majority without it.
 #[test]
-fn a_leader_that_reaches_only_a_minority_makes_way() {
-    play(async {
-        let mut stage = Stage::of(cluster(5), 0).await;
-        let leader = stage.leader().unwrap();
-        let [_loyal, one, other, dead] = stage.followers()[..] else {
-            panic!("five servers")
+fn leader_that_reaches_only_a_minority_steps_down() {
+    run_scenario(async {
+        let mut harness = Harness::from_cluster(cluster(5), 0).await;
+        let leader = harness.leader().unwrap();
+        let [_reachable, one, other, dead] = harness.followers()[..] else {
+            panic!("expected four followers")
         };
-        stage.cluster.crash(dead);
-        let beyond = [stage.name(one), stage.name(other)];
-        stage.cluster.net.cut(&[stage.name(leader)], &beyond);
+        harness.cluster.crash(dead);
+        let unreachable = [harness.name(one), harness.name(other)];
+        harness
+            .cluster
+            .net
+            .cut(&[harness.name(leader)], &unreachable);
         let cut = Instant::now();
-        done(stage.create(one, "meanwhile").await);
+        done(harness.create(one, "meanwhile").await);
         let took = cut.elapsed();
         assert!(took <= Duration::from_secs(12), "{took:?}");
-        assert_ne!(stage.leader(), Some(leader));
+        assert_ne!(harness.leader(), Some(leader));
     });
 }
 
 #[test]
 fn a_leader_that_reaches_a_majority_stays() {
-    play(async {
-        let stage = Stage::of(cluster(5), 0).await;
-        let leader = stage.leader().unwrap();
-        let term = stage.status(leader).term;
-        let [near, _, one, other] = stage.followers()[..] else {
-            panic!("five servers")
+    run_scenario(async {
+        let harness = Harness::from_cluster(cluster(5), 0).await;
+        let leader = harness.leader().unwrap();
+        let term = harness.status(leader).term;
+        let [reachable, _, one, other] = harness.followers()[..] else {
+            panic!("expected four followers")
         };
-        let beyond = [stage.name(one), stage.name(other)];
-        stage.cluster.net.cut(&[stage.name(leader)], &beyond);
+        let unreachable = [harness.name(one), harness.name(other)];
+        harness
+            .cluster
+            .net
+            .cut(&[harness.name(leader)], &unreachable);
         sleep(Duration::from_secs(60)).await;
-        done(stage.create(near, "meanwhile").await);
-        assert_eq!(stage.leader(), Some(leader));
-        assert_eq!(stage.status(leader).term, term);
+        done(harness.create(reachable, "meanwhile").await);
+        assert_eq!(harness.leader(), Some(leader));
+        assert_eq!(harness.status(leader).term, term);
     });
 }

@@ -1,6 +1,6 @@
 //! A write waits for slow disks longer than its caller does. A query for its outcome must not answer that there is none.
 
-use super::{Stage, play, refused};
+use super::{Harness, refused, run_scenario};
 use crate::workload::Answer;
 use eventstore::{Actor, Cause, Command, Intent};
 use futures::future::join_all;
@@ -9,12 +9,12 @@ use replica::{Draft, ProposeError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Each write of log or state. Heartbeats are answered behind it, soon enough for a read.
-const A_WRITE_TAKES: Duration = Duration::from_millis(250);
-const CALLER_WAITS: Duration = Duration::from_millis(50);
-/// It is asked as often as that, all the while until it is done.
-const ASKED_EVERY: Duration = Duration::from_millis(20);
-const ASKED: u32 = 50;
+/// The latency of each log or state write. Heartbeat responses queue behind it, but still arrive in time for a read.
+const WRITE_LATENCY: Duration = Duration::from_millis(250);
+const CALLER_TIMEOUT: Duration = Duration::from_millis(50);
+/// The outcome is queried at this interval for as long as the write is pending.
+const QUERY_INTERVAL: Duration = Duration::from_millis(20);
+const QUERIES: u32 = 50;
 
 fn draft(intent: Intent, act: Command) -> Draft {
     Draft {
@@ -25,12 +25,12 @@ fn draft(intent: Intent, act: Command) -> Draft {
 }
 
 fn check(rejected_before: bool) {
-    play(async {
-        let stage = Stage::set(0, None).await;
-        // Behind the writes of a new cluster, the proposal would still be queued when its caller leaves, and be dropped.
+    run_scenario(async {
+        let harness = Harness::start(0, None).await;
+        // Let the bootstrap writes finish. Otherwise the proposal would still be queued when its caller times out, and be dropped.
         sleep(Duration::from_secs(5)).await;
-        let leader = stage.leader().unwrap();
-        let replica = stage.replica(leader);
+        let leader = harness.leader().unwrap();
+        let replica = harness.replica(leader);
         let name = "test".into();
         let mut request = replica.request(Actor::Server { name }, Cause::default());
         let path = format!("/reckon/v1/history?id={}", request.audit_id);
@@ -42,52 +42,52 @@ fn check(rejected_before: bool) {
             assert!(matches!(proposed, Err(ProposeError::Rejected(_))));
         }
 
-        for server in &stage.cluster.servers {
-            server.runtime.set_disk_takes(A_WRITE_TAKES);
+        for server in &harness.cluster.servers {
+            server.runtime.set_disk_latency(WRITE_LATENCY);
         }
         let (name, revision) = ("audit".into(), 1);
         let draft = draft(Intent::Hold, Command::Hold { name, revision });
-        let deadline = Instant::now() + CALLER_WAITS;
+        let deadline = Instant::now() + CALLER_TIMEOUT;
         let proposed = replica.propose(&mut request, draft, deadline).await;
         assert!(matches!(proposed, Err(ProposeError::Unknown(_))));
-        let asked = (0..ASKED).map(async |number| {
-            sleep(ASKED_EVERY * number).await;
-            stage.ask(leader, Method::GET, &path, None).await
+        let queries = (0..QUERIES).map(async |number| {
+            sleep(QUERY_INTERVAL * number).await;
+            harness.call(leader, Method::GET, &path, None).await
         });
         let mut accepted = 0;
-        for answer in join_all(asked).await {
+        for answer in join_all(queries).await {
             match answer {
-                Answer::Done(told) => {
-                    assert_eq!(told["outcome"], "accepted", "{told}");
+                Answer::Done(body) => {
+                    assert_eq!(body["outcome"], "accepted", "{body}");
                     accepted += 1;
                 }
-                Answer::Refused(code, told) => {
-                    assert_eq!(code, StatusCode::SERVICE_UNAVAILABLE, "{told}");
+                Answer::Refused(code, body) => {
+                    assert_eq!(code, StatusCode::SERVICE_UNAVAILABLE, "{body}");
                 }
                 Answer::Unknown => {}
             }
         }
         assert!(accepted > 0);
 
-        // What never was is denied, and leaves no event.
-        for server in &stage.cluster.servers {
-            server.runtime.set_disk_takes(Duration::ZERO);
+        // A query for an unknown id returns 404 and writes no event.
+        for server in &harness.cluster.servers {
+            server.runtime.set_disk_latency(Duration::ZERO);
         }
         sleep(Duration::from_secs(5)).await;
         let before = replica.view().revision;
-        let never = format!("/reckon/v1/history?id={}", uuid::Uuid::from_u128(7));
-        let (code, message) = refused(stage.ask(leader, Method::GET, &never, None).await);
+        let unknown_id = format!("/reckon/v1/history?id={}", uuid::Uuid::from_u128(7));
+        let (code, message) = refused(harness.call(leader, Method::GET, &unknown_id, None).await);
         assert_eq!(code, StatusCode::NOT_FOUND, "{message}");
         assert_eq!(replica.view().revision, before);
     });
 }
 
 #[test]
-fn a_write_that_may_still_be_done_is_not_denied() {
+fn pending_write_is_not_reported_as_missing() {
     check(false);
 }
 
 #[test]
-fn a_try_that_was_rejected_hides_no_later_one() {
+fn rejected_attempt_does_not_hide_a_pending_retry() {
     check(true);
 }

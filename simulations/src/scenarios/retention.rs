@@ -1,6 +1,6 @@
 //! Retention follows the log's clock: a jump of the leader's or a follower's wall clock neither shortens nor extends it.
 
-use super::{MAPS, Stage, done, play, refused};
+use super::{CONFIG_MAPS, Harness, done, refused, run_scenario};
 use crate::fakes::EPOCH_MS;
 use http::{Method, StatusCode};
 use replica::config::{HistoryRetention, Retain};
@@ -9,24 +9,24 @@ use tokio::time::{Instant, sleep};
 
 const AGE_S: u64 = 600;
 const HOUR_MS: i64 = 3_600_000;
-/// How far the log's clock may be from what the time really is.
-const CLOCK_OFF_S: u64 = 5;
-/// A horizon moves by a hundred revisions at the least, here one a second, and is looked at every ten seconds.
-const LATE_MAX_S: u64 = 130;
+/// The allowed difference between the log's clock and the true time.
+const MAX_SKEW_S: u64 = 5;
+/// The horizon advances by at least 100 revisions, which take 100 s here, and is checked every 10 s.
+const MAX_COMPACTION_DELAY_S: u64 = 130;
 
-/// A write's revision, and how long after the beginning it was.
+/// A write's revision, and its time since the start.
 type Written = (u64, Duration);
 
-/// What is so young is there, what is so old is not; says where the horizon is.
-fn check_horizon(stage: &Stage, written: &[Written], began: Instant) -> u64 {
+/// Checks that every server retains the recent writes and has compacted the expired ones. Returns the lowest horizon.
+fn check_horizon(harness: &Harness, written: &[Written], began: Instant) -> u64 {
     let now = began.elapsed();
     let mut horizons = Vec::new();
     for server in 0..3 {
-        let horizon = stage.replica(server).store().horizon();
+        let horizon = harness.replica(server).store().horizon();
         for (revision, at) in written {
             let age_s = (now - *at).as_secs();
-            let young = age_s + CLOCK_OFF_S < AGE_S;
-            let old = age_s > AGE_S + LATE_MAX_S;
+            let young = age_s + MAX_SKEW_S < AGE_S;
+            let old = age_s > AGE_S + MAX_COMPACTION_DELAY_S;
             assert!(
                 !(young && *revision < horizon || old && *revision >= horizon),
                 "server {server}'s horizon is {horizon}, and revision {revision} is {age_s} s old"
@@ -37,36 +37,36 @@ fn check_horizon(stage: &Stage, written: &[Written], began: Instant) -> u64 {
     horizons.into_iter().min().unwrap()
 }
 
-/// Reads behind the horizon are refused everywhere, with where it is.
-async fn check_refused(stage: &Stage, first: u64) {
+/// Checks that every server refuses a read before the horizon, and names the horizon in the error.
+async fn check_refused(harness: &Harness, first: u64) {
     for server in 0..3 {
-        let path = format!("/at/{first}{MAPS}/first");
-        let (code, message) = refused(stage.ask(server, Method::GET, &path, None).await);
-        let horizon = stage.replica(server).store().horizon();
+        let path = format!("/at/{first}{CONFIG_MAPS}/first");
+        let (code, message) = refused(harness.call(server, Method::GET, &path, None).await);
+        let horizon = harness.replica(server).store().horizon();
         assert_eq!(code, StatusCode::GONE);
         assert!(
             message.contains(&format!("horizon {horizon}")),
-            "{message}, it is {horizon}"
+            "expected horizon {horizon} in: {message}"
         );
     }
 }
 
 #[test]
-fn ages_go_by_the_logs_clock() {
-    play(async {
+fn retention_age_follows_the_log_clock() {
+    run_scenario(async {
         let began = Instant::now();
-        let stage = Stage::keeping(HistoryRetention {
+        let harness = Harness::with_retention(HistoryRetention {
             all: Retain::AgeS(AGE_S),
             ..HistoryRetention::default()
         })
         .await;
-        let made = done(stage.create(0, "first").await);
-        let version = made["metadata"]["resourceVersion"].as_str().unwrap();
+        let created = done(harness.create(0, "first").await);
+        let version = created["metadata"]["resourceVersion"].as_str().unwrap();
         let first: u64 = version.parse().unwrap();
         let mut written = vec![(first, began.elapsed())];
         let (mut jumped, mut horizons) = (Vec::new(), Vec::new());
         for second in 0..1_800_u64 {
-            // (when, by how much, whose): before anything is old enough, and while it goes.
+            // (second, offset, on the leader): both before any history expires and while it is being compacted.
             let jumps = [
                 (60, HOUR_MS, true),
                 (180, HOUR_MS, false),
@@ -74,41 +74,50 @@ fn ages_go_by_the_logs_clock() {
                 (900, HOUR_MS, true),
                 (1_100, -HOUR_MS, false),
             ];
-            if let Some((_, off_ms, leads)) = jumps.into_iter().find(|(at, ..)| *at == second) {
-                let leader = stage.leader().unwrap();
-                let index = if leads { leader } else { stage.followers()[0] };
-                stage.cluster.servers[index].clock.set_off(off_ms);
+            if let Some((_, offset_ms, on_leader)) =
+                jumps.into_iter().find(|(at, ..)| *at == second)
+            {
+                let leader = harness.leader().unwrap();
+                let index = if on_leader {
+                    leader
+                } else {
+                    harness.followers()[0]
+                };
+                harness.cluster.servers[index].clock.set_offset(offset_ms);
                 jumped.push(index);
             }
-            // Half a minute later it leads, if it did not, or another does.
+            // After 30 s, transfer leadership to the skewed server, or away from it if it is the leader.
             if jumps.iter().any(|(at, ..)| at + 30 == second) {
-                let (leader, jumped) = (stage.leader().unwrap(), *jumped.last().unwrap());
+                let (leader, jumped) = (harness.leader().unwrap(), *jumped.last().unwrap());
                 let next = if leader == jumped {
-                    stage.followers()[0]
+                    harness.followers()[0]
                 } else {
                     jumped
                 };
-                let node = stage.replica(leader).node();
-                let next = Some(stage.status(next).id);
+                let node = harness.replica(leader).node();
+                let next = Some(harness.status(next).id);
                 node.transfer_leadership(next).await.unwrap();
             }
-            // A minute later it is right again.
+            // After 60 s, correct the clock.
             if jumps.iter().any(|(at, ..)| at + 60 == second) {
-                let jumped = &stage.cluster.servers[*jumped.last().unwrap()];
-                jumped.clock.set_off(0);
+                let jumped = &harness.cluster.servers[*jumped.last().unwrap()];
+                jumped.clock.set_offset(0);
             }
             sleep(Duration::from_secs(1)).await;
             let at = began.elapsed();
-            let made = done(stage.create(0, &format!("map-{second}")).await);
-            let version = made["metadata"]["resourceVersion"].as_str().unwrap();
+            let created = done(harness.create(0, &format!("map-{second}")).await);
+            let version = created["metadata"]["resourceVersion"].as_str().unwrap();
             written.push((version.parse().unwrap(), at));
-            horizons.push(check_horizon(&stage, &written, began));
+            horizons.push(check_horizon(&harness, &written, began));
         }
         assert_eq!(jumped.len(), 5);
-        let off = stage.replica(0).now().ms() - EPOCH_MS - began.elapsed().as_millis() as i64;
-        assert!(off.abs() < CLOCK_OFF_S as i64 * 1_000, "{off} ms off");
+        let skew = harness.replica(0).now().ms() - EPOCH_MS - began.elapsed().as_millis() as i64;
+        assert!(skew.abs() < MAX_SKEW_S as i64 * 1_000, "{skew} ms off");
         horizons.dedup();
-        assert!(horizons.len() > 8, "it moved to {horizons:?}");
-        check_refused(&stage, first).await;
+        assert!(
+            horizons.len() > 8,
+            "the horizon advanced too rarely: {horizons:?}"
+        );
+        check_refused(&harness, first).await;
     });
 }

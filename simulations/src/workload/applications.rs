@@ -5,7 +5,7 @@
 mod objects;
 
 use super::Answer;
-use super::asks::Asks;
+use super::requester::Requester;
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::objects::AUTOSCALED;
@@ -25,20 +25,20 @@ const NAMES: u64 = 4;
 
 pub struct Applications {
     rng: SimRng,
-    asks: Asks,
+    requester: Requester,
 }
 
 impl Applications {
     pub fn new(rng: SimRng, cluster: &SimCluster) -> Self {
-        let asks = Asks::new(rng.clone(), cluster);
-        Self { rng, asks }
+        let requester = Requester::new(rng.clone(), cluster);
+        Self { rng, requester }
     }
 
     /// Runs until it is aborted.
     pub async fn run(self) {
         for (collection, object) in objects::initial() {
             loop {
-                match self.ask(Method::POST, &collection, &object).await {
+                match self.call(Method::POST, &collection, &object).await {
                     Answer::Done(_) | Answer::Refused(StatusCode::CONFLICT, _) => break,
                     Answer::Refused(StatusCode::UNPROCESSABLE_ENTITY, status) => {
                         panic!("the workload has an invalid object: {status}")
@@ -62,16 +62,16 @@ impl Applications {
     }
 
     async fn scale(&self) {
-        let (collection, name, least) = match self.rng.below(3) {
+        let (collection, name, min) = match self.rng.below(3) {
             0 => (path("apps/v1", APPS, "statefulsets"), "db", 0),
             1 => (path("", APPS, "replicationcontrollers"), "cache", 0),
             _ => (path("apps/v1", APPS, "deployments"), "api", 2),
         };
-        let patch = json!({"spec": {"replicas": least + self.rng.below(4)}});
+        let patch = json!({"spec": {"replicas": min + self.rng.below(4)}});
         self.patch(&collection, name, &patch).await;
     }
 
-    /// A new template. That of the autoscaled Deployment also changes its load.
+    /// Changes a workload's pod template. For the autoscaled Deployment, this also changes its load.
     async fn roll_out(&self) {
         let workloads = [
             ("statefulsets", "db"),
@@ -93,7 +93,7 @@ impl Applications {
             let eviction =
                 json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}});
             let path = format!("{}/{name}/eviction", path("", APPS, "pods"));
-            self.ask(Method::POST, &path, &eviction).await
+            self.call(Method::POST, &path, &eviction).await
         };
         join_all(pods.iter().map(evict)).await;
     }
@@ -109,12 +109,12 @@ impl Applications {
         let jobs = path("batch/v1", namespace, "jobs");
         let name = format!("job-{}", self.rng.below(NAMES));
         let old = format!("{jobs}/{name}?propagationPolicy=Background");
-        self.ask(Method::DELETE, &old, &Value::Null).await;
+        self.call(Method::DELETE, &old, &Value::Null).await;
         let job = json!({"metadata": {"name": name}, "spec": spec});
-        self.ask(Method::POST, &jobs, &job).await;
+        self.call(Method::POST, &jobs, &job).await;
     }
 
-    /// Deletes what it made before, and then creates more than the quota allows, all at once.
+    /// Deletes the objects of the previous call, and then concurrently creates more than the quota allows.
     async fn fill_quota(&self) {
         let (resource, object) = match self.rng.below(2) {
             0 => ("pods", objects::short_lived("bare")),
@@ -125,11 +125,11 @@ impl Applications {
         };
         let collection = path("", LIMITED, resource);
         let earlier = format!("{collection}?labelSelector=app%3Dbare");
-        self.ask(Method::DELETE, &earlier, &Value::Null).await;
+        self.call(Method::DELETE, &earlier, &Value::Null).await;
         let create = async |number| {
             let mut object = object.clone();
             object["metadata"]["name"] = json!(format!("bare-{number}"));
-            self.ask(Method::POST, &collection, &object).await
+            self.call(Method::POST, &collection, &object).await
         };
         join_all((0..NAMES).map(create)).await;
     }
@@ -137,13 +137,13 @@ impl Applications {
     async fn delete_pod(&self) {
         if let Some(name) = self.rng.pick(&self.pods("").await) {
             let pod = format!("{}/{name}", path("", APPS, "pods"));
-            self.ask(Method::DELETE, &pod, &Value::Null).await;
+            self.call(Method::DELETE, &pod, &Value::Null).await;
         }
     }
 
     async fn pods(&self, query: &str) -> Vec<String> {
         let pods = path("", APPS, "pods") + query;
-        let Answer::Done(list) = self.ask(Method::GET, &pods, &Value::Null).await else {
+        let Answer::Done(list) = self.call(Method::GET, &pods, &Value::Null).await else {
             return Vec::new();
         };
         let name = |pod: &Value| text(&pod["metadata"]["name"]).to_owned();
@@ -151,11 +151,11 @@ impl Applications {
     }
 
     async fn patch(&self, collection: &str, name: &str, patch: &Value) {
-        self.ask(Method::PATCH, &format!("{collection}/{name}"), patch)
+        self.call(Method::PATCH, &format!("{collection}/{name}"), patch)
             .await;
     }
 
-    async fn ask(&self, method: Method, path: &str, body: &Value) -> Answer {
-        self.asks.once(USER, method, path, body).await
+    async fn call(&self, method: Method, path: &str, body: &Value) -> Answer {
+        self.requester.once(USER, method, path, body).await
     }
 }

@@ -1,70 +1,69 @@
 //! A client that writes, reads and increments counters through any server, and records each response for the invariants.
 //! A request without a response has an unknown outcome.
 
-use super::{ANSWER_TIMEOUT, Answer, COUNTERS, DEPLOYMENTS, Told, ask};
-use crate::cluster::Fronts;
+use super::{ANSWER_TIMEOUT, Answer, COUNTERS, ClientLog, DEPLOYMENTS, call};
+use crate::cluster::Frontends;
 use crate::fakes::{SimNet, SimRng};
 use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::Write;
 use crate::invariants::linearizable::{self, Operation};
 use crate::objects::{
-    NAMESPACE, config_map, counter_name, deployment_name, key, maps, other, revision,
+    NAMESPACE, config_map, config_map_path, counter_name, deployment_name, key, minimal_object,
+    revision,
 };
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// What a client counts it writes on the beat, as cron jobs do: several at the same moment, through different servers, is what
-/// conflicts are made of.
-const BEAT: Duration = Duration::from_secs(1);
+/// Increments are aligned to this interval, like cron jobs, so that clients write simultaneously through different servers and conflict.
+const TICK: Duration = Duration::from_secs(1);
 const REPLICAS_MAX: u64 = 6;
-/// Kinds of the core group, and how many of each there are at most.
+/// Further resources of the core group, and the maximum number of objects of each.
 const OTHER_KINDS: [&str; 4] = ["secrets", "services", "serviceaccounts", "pods"];
 const OTHERS: u64 = 2;
 
-/// One caller.
 pub struct Client {
     name: String,
-    fronts: Fronts,
+    frontends: Frontends,
     net: SimNet,
     rng: SimRng,
-    told: Told,
-    planted: Option<InjectedBug>,
-    /// The same for all clients.
+    client_log: ClientLog,
+    bug: Option<InjectedBug>,
+    /// The origin of the ticks, which is the same for all clients.
     started: Instant,
     number: u64,
     own: Vec<String>,
     /// Names that it has deleted.
-    gone: Vec<String>,
+    deleted: Vec<String>,
 }
 
 impl Client {
     pub fn new(
         index: u64,
         seed: u64,
-        fronts: Fronts,
+        frontends: Frontends,
         net: SimNet,
-        told: Told,
-        planted: Option<InjectedBug>,
+        client_log: ClientLog,
+        bug: Option<InjectedBug>,
     ) -> Self {
         let rng = SimRng::new(seed, 300 + index);
         Self {
             name: format!("client-{index}"),
-            fronts,
+            frontends,
             net,
             rng,
-            told,
-            planted,
+            client_log,
+            bug,
             started: Instant::now(),
             number: 0,
             own: Vec::new(),
-            gone: Vec::new(),
+            deleted: Vec::new(),
         }
     }
 
-    /// Until it is aborted.
+    /// Runs until it is aborted.
     pub async fn run(mut self, pause_ms: (u64, u64)) {
         loop {
             let pause = self.rng.between(pause_ms.0, pause_ms.1);
@@ -73,11 +72,11 @@ impl Client {
                 0..=2 => self.create().await,
                 3 | 4 => self.update().await,
                 5 => self.delete().await,
-                6 | 7 => self.count().await,
+                6 | 7 => self.increment().await,
                 8 => self.scale().await,
-                9 | 10 => self.look().await,
+                9 | 10 => self.read().await,
                 11 => self.kill_pod().await,
-                _ => self.other_kinds().await,
+                _ => self.write_other_kind().await,
             }
         }
     }
@@ -112,52 +111,52 @@ impl Client {
         let name = self
             .own
             .remove(self.rng.below(self.own.len() as u64) as usize);
-        self.gone.push(name.clone());
+        self.deleted.push(name.clone());
         if let Answer::Done(_) = self.write_own(Method::DELETE, &name, None).await {
-            self.acknowledge(&name, Write::FOR_GOOD, None);
+            self.acknowledge(&name, Write::END_OF_RUN, None);
         }
     }
 
-    /// Writes an object that nobody else writes, naming no version. None: deletes it.
+    /// Writes, without a precondition, an object that no other client writes. `object` is `None` for a deletion.
     async fn write_own(&self, method: Method, name: &str, object: Option<&Value>) -> Answer {
-        use linearizable::Told;
-        let path = maps(if method == Method::POST { "" } else { name });
-        let asked = Instant::now();
-        // Unknown until it is known: the run may end before the answer.
-        let place = self.was_told(asked, name, Told::Unknown);
-        let answer = self.ask(method, &path, object).await;
-        self.note(&answer);
-        let told = match &answer {
-            Answer::Done(_) if object.is_none() => Told::Deleted,
-            Answer::Done(object) => Told::Wrote {
+        use linearizable::Outcome;
+        let path = config_map_path(if method == Method::POST { "" } else { name });
+        let invoked = Instant::now();
+        // Record the outcome as unknown first, because the run may end before the response.
+        let index = self.record(invoked, name, Outcome::Unknown);
+        let answer = self.call(method, &path, object).await;
+        self.count_write(&answer);
+        let outcome = match &answer {
+            Answer::Done(_) if object.is_none() => Outcome::Deleted,
+            Answer::Done(object) => Outcome::Wrote {
                 revision: revision(object),
-                over: None,
+                precondition: None,
             },
-            Answer::Refused(..) => Told::Refused,
-            Answer::Unknown => Told::Unknown,
+            Answer::Refused(..) => Outcome::Refused,
+            Answer::Unknown => Outcome::Unknown,
         };
         if let Answer::Refused(StatusCode::NOT_FOUND, _) = answer {
-            self.was_told(asked, name, Told::Absent);
+            self.record(invoked, name, Outcome::Absent);
         }
-        let mut books = self.told.lock();
+        let mut records = self.client_log.lock();
         if let Answer::Refused(StatusCode::CONFLICT, status) = &answer {
-            let what = format!(
+            let detail = format!(
                 "{name}, which only {} writes, was rejected: {}",
                 self.name, status["message"]
             );
-            books
-                .wrong
-                .get_or_insert(Violation::new("applied at most once", what));
+            records
+                .violation
+                .get_or_insert(Violation::new("applied at most once", detail));
         }
-        let operation = &mut books.operations[place];
-        (operation.answered, operation.told) = (Instant::now(), told);
+        let operation = &mut records.operations[index];
+        (operation.completed, operation.outcome) = (Instant::now(), outcome);
         answer
     }
 
-    /// Reads a counter and, on the beat, writes it back one higher, naming the version that was read: of two who read the same, one is
-    /// refused.
-    async fn count(&mut self) {
-        use linearizable::Told;
+    /// Reads a counter and increments it at the next tick, conditional on the version read. If two clients read the same version, one gets
+    /// a conflict.
+    async fn increment(&mut self) {
+        use linearizable::Outcome;
         let name = counter_name(self.rng.below(COUNTERS));
         let Some(mut counter) = self.get(&name).await else {
             return;
@@ -168,28 +167,30 @@ impl Client {
             .and_then(|value| value.parse().ok())
             .unwrap_or(0);
         counter["data"]["value"] = json!((value + 1).to_string());
-        let beats = self.started.elapsed().as_secs() as u32 + 1;
-        sleep_until(self.started + BEAT * beats).await;
-        // Unknown until it is known: the run may end before the answer.
-        self.told.lock().counter(&name).unknown += 1;
-        let asked = Instant::now();
-        let answer = self.ask(Method::PUT, &maps(&name), Some(&counter)).await;
-        tracing::debug!(client = self.name, name, read = value, %answer, "count");
-        self.note(&answer);
-        let told = match &answer {
-            Answer::Done(object) => Some(Told::Wrote {
+        let ticks = self.started.elapsed().as_secs() as u32 + 1;
+        sleep_until(self.started + TICK * ticks).await;
+        // Record the outcome as unknown first, because the run may end before the response.
+        self.client_log.lock().counter(&name).unknown += 1;
+        let invoked = Instant::now();
+        let answer = self
+            .call(Method::PUT, &config_map_path(&name), Some(&counter))
+            .await;
+        tracing::debug!(client = self.name, name, read = value, %answer, "attempted an increment");
+        self.count_write(&answer);
+        let outcome = match &answer {
+            Answer::Done(object) => Some(Outcome::Wrote {
                 revision: revision(object),
-                over: Some(version),
+                precondition: Some(version),
             }),
-            Answer::Refused(StatusCode::NOT_FOUND, _) => Some(Told::Absent),
-            Answer::Refused(StatusCode::CONFLICT, _) => Some(Told::Moved(version)),
+            Answer::Refused(StatusCode::NOT_FOUND, _) => Some(Outcome::Absent),
+            Answer::Refused(StatusCode::CONFLICT, _) => Some(Outcome::Conflict(version)),
             Answer::Refused(..) | Answer::Unknown => None,
         };
-        if let Some(told) = told {
-            self.was_told(asked, &name, told);
+        if let Some(outcome) = outcome {
+            self.record(invoked, &name, outcome);
         }
-        let mut told = self.told.lock();
-        let counter = told.counter(&name);
+        let mut client_log = self.client_log.lock();
+        let counter = client_log.counter(&name);
         match answer {
             Answer::Done(object) => {
                 counter.acknowledged += 1;
@@ -201,12 +202,12 @@ impl Client {
         }
     }
 
-    /// Looks at something that others may be writing, that it wrote itself, or that is gone.
-    async fn look(&mut self) {
+    /// Reads a shared counter, one of this client's objects, or one that it has deleted.
+    async fn read(&mut self) {
         let name = match self.rng.below(4) {
             0 | 1 => Some(counter_name(self.rng.below(COUNTERS))),
             2 => self.rng.pick(&self.own).cloned(),
-            _ => self.rng.pick(&self.gone).cloned(),
+            _ => self.rng.pick(&self.deleted).cloned(),
         };
         if let Some(name) = name {
             self.get(&name).await;
@@ -214,30 +215,30 @@ impl Client {
     }
 
     async fn get(&mut self, name: &str) -> Option<Value> {
-        let asked = Instant::now();
-        match self.ask(Method::GET, &maps(name), None).await {
+        let invoked = Instant::now();
+        match self.call(Method::GET, &config_map_path(name), None).await {
             Answer::Done(object) => {
-                let found = linearizable::Told::Found(revision(&object));
-                self.was_told(asked, name, found);
+                let found = linearizable::Outcome::Found(revision(&object));
+                self.record(invoked, name, found);
                 Some(object)
             }
             Answer::Refused(StatusCode::NOT_FOUND, _) => {
-                self.was_told(asked, name, linearizable::Told::Absent);
+                self.record(invoked, name, linearizable::Outcome::Absent);
                 None
             }
             Answer::Refused(..) | Answer::Unknown => None,
         }
     }
 
-    /// Gives its place among the operations.
-    fn was_told(&self, asked: Instant, name: &str, told: linearizable::Told) -> usize {
-        let operations = &mut self.told.lock().operations;
+    /// Records an operation and returns its index.
+    fn record(&self, invoked: Instant, name: &str, outcome: linearizable::Outcome) -> usize {
+        let operations = &mut self.client_log.lock().operations;
         operations.push(Operation {
             client: self.name.clone(),
-            asked,
-            answered: Instant::now(),
+            invoked,
+            completed: Instant::now(),
             key: key(name),
-            told,
+            outcome,
         });
         operations.len() - 1
     }
@@ -253,13 +254,13 @@ impl Client {
             let version = format!("{}-{}", self.name, self.number);
             patch["spec"]["template"] = json!({"metadata": {"annotations": {"version": version}}});
         }
-        let answer = self.ask(Method::PATCH, &path, Some(&patch)).await;
-        self.note(&answer);
+        let answer = self.call(Method::PATCH, &path, Some(&patch)).await;
+        self.count_write(&answer);
     }
 
     async fn kill_pod(&mut self) {
         let path = format!("/api/v1/namespaces/{NAMESPACE}/pods");
-        let Answer::Done(pods) = self.ask(Method::GET, &path, None).await else {
+        let Answer::Done(pods) = self.call(Method::GET, &path, None).await else {
             return;
         };
         let names: Vec<_> = pods["items"]
@@ -272,78 +273,79 @@ impl Client {
             return;
         };
         let answer = self
-            .ask(Method::DELETE, &format!("{path}/{name}"), None)
+            .call(Method::DELETE, &format!("{path}/{name}"), None)
             .await;
-        self.note(&answer);
+        self.count_write(&answer);
     }
 
-    /// Makes, changes or deletes one of a few that all clients share, of kinds that nothing else is asked of: so that there is
-    /// something of them to be restored.
-    async fn other_kinds(&mut self) {
+    /// Creates, patches or deletes one of a few shared objects of other kinds, so that restores cover those kinds too.
+    async fn write_other_kind(&mut self) {
         let kind = self.rng.below(OTHER_KINDS.len() as u64) as usize;
         let name = format!("other-{}", self.rng.below(OTHERS));
         let collection = format!("/api/v1/namespaces/{NAMESPACE}/{}", OTHER_KINDS[kind]);
         let path = format!("{collection}/{name}");
         let answer = match self.rng.below(4) {
             0 | 1 => {
-                let object = other(OTHER_KINDS[kind], &name);
-                self.ask(Method::POST, &collection, Some(&object)).await
+                let object = minimal_object(OTHER_KINDS[kind], &name);
+                self.call(Method::POST, &collection, Some(&object)).await
             }
             2 => {
                 self.number += 1;
                 let label = format!("{}-{}", self.name, self.number);
                 let patch = json!({"metadata": {"labels": {"changed": label}}});
-                self.ask(Method::PATCH, &path, Some(&patch)).await
+                self.call(Method::PATCH, &path, Some(&patch)).await
             }
-            _ => self.ask(Method::DELETE, &path, None).await,
+            _ => self.call(Method::DELETE, &path, None).await,
         };
-        self.note(&answer);
+        self.count_write(&answer);
     }
 
-    fn note(&self, answer: &Answer) {
-        let mut told = self.told.lock();
+    fn count_write(&self, answer: &Answer) {
+        let mut client_log = self.client_log.lock();
         match answer {
-            Answer::Done(_) => told.writes += 1,
-            Answer::Refused(..) => told.refused += 1,
-            Answer::Unknown => told.unknown += 1,
+            Answer::Done(_) => client_log.writes += 1,
+            Answer::Refused(..) => client_log.refused += 1,
+            Answer::Unknown => client_log.unknown += 1,
         }
     }
 
     fn acknowledge(&self, name: &str, revision: u64, marker: Option<String>) {
-        self.told.lock().acknowledged.writes.push(Write {
+        self.client_log.lock().acknowledged.writes.push(Write {
             key: key(name),
             revision,
             marker,
         });
     }
 
-    async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Answer {
-        let servers = self.fronts.members();
+    async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Answer {
+        let servers = self.frontends.members();
         let Some(server) = self.rng.pick(&servers) else {
             return Answer::Unknown;
         };
-        let what = format!("{method} {path}");
-        let (fronts, net) = (&self.fronts, &self.net);
-        let asked = async {
-            if self.planted == Some(InjectedBug::HastyRefusal)
-                && let Some(refused) = self.refused_hastily(server, &method, path, body).await
+        let request_line = format!("{method} {path}");
+        let (frontends, net) = (&self.frontends, &self.net);
+        let response = async {
+            if self.bug == Some(InjectedBug::HastyRefusal)
+                && let Some(refused) = self
+                    .reject_from_stale_state(server, &method, path, body)
+                    .await
             {
                 return refused;
             }
-            ask(fronts, net, &self.name, server, method, path, body).await
+            call(frontends, net, &self.name, server, method, path, body).await
         };
-        let answer = timeout(ANSWER_TIMEOUT, asked).await;
+        let answer = timeout(ANSWER_TIMEOUT, response).await;
         let answer = answer.unwrap_or(Answer::Unknown);
-        if let Some(code) = unpromised(&answer) {
-            let what = format!("{server} answered {what} with {code}: {answer}");
-            let wrong = Violation::new("rejections are justified", what);
-            self.told.lock().wrong.get_or_insert(wrong);
+        if let Some(code) = unexpected_status(&answer) {
+            let detail = format!("{server} answered {request_line} with {code}: {answer}");
+            let violation = Violation::new("rejections are justified", detail);
+            self.client_log.lock().violation.get_or_insert(violation);
         }
         answer
     }
 
-    /// A planted bug: the refusal of a write by what the server has, which may be behind the others.
-    async fn refused_hastily(
+    /// Injects [`InjectedBug::HastyRefusal`]: rejects a write based on the server's local, possibly stale state.
+    async fn reject_from_stale_state(
         &self,
         server: &str,
         method: &Method,
@@ -354,22 +356,22 @@ impl Client {
             return None;
         }
         let path = format!("{path}?resourceVersion=0");
-        let (fronts, net) = (&self.fronts, &self.net);
-        match ask(fronts, net, &self.name, server, Method::GET, &path, None).await {
+        let (frontends, net) = (&self.frontends, &self.net);
+        match call(frontends, net, &self.name, server, Method::GET, &path, None).await {
             refused @ Answer::Refused(StatusCode::NOT_FOUND, _) => Some(refused),
             Answer::Done(object) => {
-                let named = body.map_or(0, revision);
-                let moved = named != 0 && named != revision(&object);
-                moved.then_some(Answer::Refused(StatusCode::CONFLICT, Value::Null))
+                let precondition = body.map_or(0, revision);
+                let conflicts = precondition != 0 && precondition != revision(&object);
+                conflicts.then_some(Answer::Refused(StatusCode::CONFLICT, Value::Null))
             }
             Answer::Refused(..) | Answer::Unknown => None,
         }
     }
 }
 
-/// What a refusal of a right request may be: of what is not there or is there already, for want of room, of patience or of a leader. Each
-/// says that nothing was done.
-const REFUSALS: [StatusCode; 5] = [
+/// The statuses with which a valid request may be rejected: a missing or conflicting object, overload, no leader, or low disk space. Each
+/// guarantees that the request had no effect.
+const EXPECTED_REJECTIONS: [StatusCode; 5] = [
     StatusCode::NOT_FOUND,
     StatusCode::CONFLICT,
     StatusCode::TOO_MANY_REQUESTS,
@@ -377,10 +379,10 @@ const REFUSALS: [StatusCode; 5] = [
     StatusCode::INSUFFICIENT_STORAGE,
 ];
 
-/// The code of a refusal that is none of those.
-fn unpromised(answer: &Answer) -> Option<StatusCode> {
+/// The status of a rejection that is not in [`EXPECTED_REJECTIONS`].
+fn unexpected_status(answer: &Answer) -> Option<StatusCode> {
     match answer {
-        Answer::Refused(code, _) if !REFUSALS.contains(code) => Some(*code),
+        Answer::Refused(code, _) if !EXPECTED_REJECTIONS.contains(code) => Some(*code),
         Answer::Refused(..) | Answer::Done(_) | Answer::Unknown => None,
     }
 }

@@ -2,14 +2,14 @@
 //!
 //! Between watches it sometimes lists the present or the past, or watches from an old revision, which the server must read from disk.
 
-use super::{ANSWER_TIMEOUT, Answer, Told, ask, begin, request};
-use crate::cluster::Fronts;
-use crate::fakes::{Fate, SimNet, SimRng};
+use super::{ANSWER_TIMEOUT, Answer, ClientLog, call, deliver, request};
+use crate::cluster::Frontends;
+use crate::fakes::{Delivery, SimNet, SimRng};
 use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
 use crate::invariants::linearizable::{self, Operation};
-use crate::invariants::watched::{self, Read, Watched};
-use crate::objects::{MAPS, NAMESPACE, revision};
+use crate::invariants::watched::{self, Read, WatchRecord};
+use crate::objects::{CONFIG_MAPS, NAMESPACE, revision};
 use eventstore::Key;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
@@ -18,47 +18,47 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 const PATH: &str = "/api/v1/configmaps";
-/// Between two watches.
+/// The range of the pause between two watches.
 const PAUSE_MS: (u64, u64) = (50, 1_000);
-/// Most are short, so that many begin where another ended; a server sends bookmarks to those that last for more than a minute.
+/// Watch timeouts. Most are short, to exercise resumption. The long one gets bookmarks, which servers send after a minute.
 const WATCH_S: [u64; 4] = [5, 5, 5, 70];
-/// Which line a planted bug leaves out.
-const LOST_LINE: u64 = 20;
+/// The number of the watch event that [`InjectedBug::LostEvent`] drops.
+const DROPPED_EVENT: u64 = 20;
 
 pub struct Informer {
     name: String,
-    fronts: Fronts,
+    frontends: Frontends,
     net: SimNet,
     rng: SimRng,
-    told: Told,
-    planted: Option<InjectedBug>,
-    /// Lines of watches.
-    heard: u64,
+    client_log: ClientLog,
+    bug: Option<InjectedBug>,
+    /// The number of watch events received.
+    received: u64,
 }
 
 impl Informer {
     pub fn new(
         index: u64,
         seed: u64,
-        fronts: Fronts,
+        frontends: Frontends,
         net: SimNet,
-        told: Told,
-        planted: Option<InjectedBug>,
+        client_log: ClientLog,
+        bug: Option<InjectedBug>,
     ) -> Self {
         let name = format!("informer-{index}");
-        told.lock().watched.insert(name.clone(), Vec::new());
+        client_log.lock().watched.insert(name.clone(), Vec::new());
         Self {
             name,
-            fronts,
+            frontends,
             net,
             rng: SimRng::new(seed, 400 + index),
-            told,
-            planted,
-            heard: 0,
+            client_log,
+            bug,
+            received: 0,
         }
     }
 
-    /// Until it is aborted.
+    /// Runs until it is aborted.
     pub async fn run(mut self) {
         loop {
             let pause = self.rng.between(PAUSE_MS.0, PAUSE_MS.1);
@@ -67,105 +67,112 @@ impl Informer {
                 0 => {
                     self.list().await;
                 }
-                1 | 2 => self.look_back().await,
+                1 | 2 => self.read_history().await,
                 3 => {
-                    if let Some((revision, _)) = self.seen() {
-                        self.follow(revision);
+                    if let Some((revision, _)) = self.random_change() {
+                        self.restart_from(revision);
                     }
                 }
                 _ => {}
             }
-            let goes_on = self.current(|watched| (!watched.expired).then_some(watched.upto));
-            if let Some(revision) = goes_on.flatten() {
+            let resume_at = self.current(|watched| (!watched.expired).then_some(watched.upto));
+            if let Some(revision) = resume_at.flatten() {
                 self.watch(revision).await;
             } else if let Some(revision) = self.list().await {
-                self.follow(revision);
+                self.restart_from(revision);
             }
         }
     }
 
-    /// What it is told from now on is what follows a revision.
-    fn follow(&self, revision: u64) {
-        let mut told = self.told.lock();
-        let watched = told.watched.entry(self.name.clone()).or_default();
-        watched.push(Watched::since(revision));
+    /// Starts a new record, so that the next watch begins after `revision`.
+    fn restart_from(&self, revision: u64) {
+        let mut client_log = self.client_log.lock();
+        let watched = client_log.watched.entry(self.name.clone()).or_default();
+        watched.push(WatchRecord::since(revision));
     }
 
-    fn current<T>(&self, look: impl FnOnce(&mut Watched) -> T) -> Option<T> {
-        let mut told = self.told.lock();
-        told.watched.get_mut(&self.name)?.last_mut().map(look)
+    fn current<T>(&self, access: impl FnOnce(&mut WatchRecord) -> T) -> Option<T> {
+        let mut client_log = self.client_log.lock();
+        client_log
+            .watched
+            .get_mut(&self.name)?
+            .last_mut()
+            .map(access)
     }
 
-    /// One of the changes that it was told of.
-    fn seen(&self) -> Option<(u64, Key)> {
+    /// A random change from the current record.
+    fn random_change(&self) -> Option<(u64, Key)> {
         let change = self.current(|watched| self.rng.pick(&watched.changes).cloned());
         let (revision, key, _) = change.flatten()?;
         Some((revision, key))
     }
 
-    /// All there is; gives the revision that it is as of.
+    /// Lists all ConfigMaps, and returns the list's revision.
     async fn list(&self) -> Option<u64> {
-        let asked = Instant::now();
-        let Answer::Done(list) = self.ask(PATH).await else {
+        let invoked = Instant::now();
+        let Answer::Done(list) = self.call(PATH).await else {
             return None;
         };
         let at = revision(&list);
-        let mut told = self.told.lock();
-        told.operations.push(Operation {
+        let mut client_log = self.client_log.lock();
+        client_log.operations.push(Operation {
             client: self.name.clone(),
-            asked,
-            answered: Instant::now(),
-            key: Key::new(MAPS, "", ""),
-            told: linearizable::Told::Listed(at),
+            invoked,
+            completed: Instant::now(),
+            key: Key::new(CONFIG_MAPS, "", ""),
+            outcome: linearizable::Outcome::Listed(at),
         });
         let found = Some(items(&list));
-        told.reads.push(Read {
+        client_log.reads.push(Read {
             at,
-            of: None,
+            object: None,
             found,
         });
         Some(at)
     }
 
-    /// What it was told of, or all there was, as of then.
-    async fn look_back(&self) {
-        // A client's change is an event of its own; inside a longer one a read is of the event's end.
-        let clients = |(_, key): &(u64, Key)| key.namespace == NAMESPACE;
-        let Some((at, key)) = self.seen().filter(clients) else {
+    /// Reads one object, or lists all, at the revision of a change received earlier.
+    async fn read_history(&self) {
+        // Use only clients' changes, which are one event each. A read at a revision inside a larger event sees the end of that event.
+        let is_from_client = |(_, key): &(u64, Key)| key.namespace == NAMESPACE;
+        let Some((at, key)) = self.random_change().filter(is_from_client) else {
             return;
         };
-        let of = self.rng.happens(500_000).then_some(key);
-        let path = match &of {
+        let object = self.rng.happens(500_000).then_some(key);
+        let path = match &object {
             Some(Key {
                 namespace, name, ..
-            }) => format!("/at/{at}/api/v1/namespaces/{namespace}/{MAPS}/{name}"),
+            }) => format!("/at/{at}/api/v1/namespaces/{namespace}/{CONFIG_MAPS}/{name}"),
             None => format!("/at/{at}{PATH}"),
         };
-        let found = match self.ask(&path).await {
-            Answer::Done(object) if of.is_some() => Some(vec![version(&object)]),
+        let found = match self.call(&path).await {
+            Answer::Done(body) if object.is_some() => Some(vec![version(&body)]),
             Answer::Done(list) => Some(items(&list)),
             Answer::Refused(StatusCode::NOT_FOUND, _) => Some(Vec::new()),
             Answer::Refused(StatusCode::GONE, _) => None,
-            // This server can't say: it is not as far, or its disk has lost it.
+            // This server is lagging or failed to read its disk.
             Answer::Refused(..) | Answer::Unknown => return,
         };
-        self.told.lock().reads.push(Read { at, of, found });
+        self.client_log
+            .lock()
+            .reads
+            .push(Read { at, object, found });
     }
 
-    async fn ask(&self, path: &str) -> Answer {
-        let servers = self.fronts.members();
+    async fn call(&self, path: &str) -> Answer {
+        let servers = self.frontends.members();
         let Some(server) = self.rng.pick(&servers) else {
             return Answer::Unknown;
         };
-        let (fronts, net) = (&self.fronts, &self.net);
-        let asked = ask(fronts, net, &self.name, server, Method::GET, path, None);
-        let answer = timeout(ANSWER_TIMEOUT, asked).await;
+        let (frontends, net) = (&self.frontends, &self.net);
+        let response = call(frontends, net, &self.name, server, Method::GET, path, None);
+        let answer = timeout(ANSWER_TIMEOUT, response).await;
         answer.unwrap_or(Answer::Unknown)
     }
 
-    /// One watch, until it ends, its connection breaks or its server dies.
+    /// Runs one watch until it ends, its connection breaks or its server crashes.
     async fn watch(&mut self, from: u64) {
-        let servers = self.fronts.members();
+        let servers = self.frontends.members();
         let (Some(server), Some(watch_s)) = (self.rng.pick(&servers), self.rng.pick(&WATCH_S))
         else {
             return;
@@ -173,17 +180,17 @@ impl Informer {
         let path = format!(
             "{PATH}?watch=1&allowWatchBookmarks=1&resourceVersion={from}&timeoutSeconds={watch_s}"
         );
-        let Some(request) = request(&self.fronts, Method::GET, &path, None) else {
+        let Some(request) = request(&self.frontends, Method::GET, &path, None) else {
             return;
         };
-        let begun = begin(&self.fronts, &self.net, &self.name, server, request);
-        let Ok(Ok((answered, mut dead))) = timeout(ANSWER_TIMEOUT, begun).await else {
+        let delivered = deliver(&self.frontends, &self.net, &self.name, server, request);
+        let Ok(Ok((response, mut dead))) = timeout(ANSWER_TIMEOUT, delivered).await else {
             return;
         };
-        if !answered.status().is_success() {
+        if !response.status().is_success() {
             return;
         }
-        let mut body = answered.into_body();
+        let mut body = response.into_body();
         loop {
             let frame = tokio::select! {
                 biased;
@@ -193,33 +200,33 @@ impl Informer {
             let Some(Ok(frame)) = frame else {
                 return;
             };
-            // One that is lost breaks the connection.
-            match self.net.fate(server, &self.name) {
-                Fate::Arrives(after) => sleep(after).await,
-                Fate::Lost | Fate::Cut => return,
+            // A lost frame breaks the connection.
+            match self.net.delivery(server, &self.name) {
+                Delivery::Arrives(after) => sleep(after).await,
+                Delivery::Lost | Delivery::Partitioned => return,
             }
             let lines = frame.into_data().unwrap_or_default();
             for line in lines.split(|byte| *byte == b'\n') {
                 if !line.is_empty() {
-                    self.hear(line);
+                    self.handle_event(line);
                 }
             }
         }
     }
 
-    fn hear(&mut self, line: &[u8]) {
-        self.heard += 1;
-        if self.planted == Some(InjectedBug::LostEvent) && self.heard == LOST_LINE {
+    fn handle_event(&mut self, line: &[u8]) {
+        self.received += 1;
+        if self.bug == Some(InjectedBug::LostEvent) && self.received == DROPPED_EVENT {
             return;
         }
         let line: Value = serde_json::from_slice(line).unwrap_or_default();
-        let (what, object) = (line["type"].as_str().unwrap_or_default(), &line["object"]);
+        let (event_type, object) = (line["type"].as_str().unwrap_or_default(), &line["object"]);
         let (key, revision) = version(object);
-        let heard = self.current(|watched| match what {
+        let result = self.current(|watched| match event_type {
             "ADDED" | "MODIFIED" => watched.change((revision, key, true)),
             "DELETED" => watched.change((revision, key, false)),
             "BOOKMARK" => watched.bookmark(revision),
-            // The watch ends with it. Of anything but 410 another server may know better.
+            // An error ends the watch. Unless it is 410, the watch can resume on another server.
             "ERROR" => {
                 watched.expired = object["code"] == 410;
                 Ok(())
@@ -229,16 +236,16 @@ impl Informer {
                 format!("unexpected watch event: {line}"),
             )),
         });
-        if let Some(Err(wrong)) = heard {
-            self.told.lock().wrong.get_or_insert(wrong);
+        if let Some(Err(violation)) = result {
+            self.client_log.lock().violation.get_or_insert(violation);
         }
     }
 }
 
-/// What an object is, and at which revision it had changed last.
+/// An object's key and `resourceVersion`.
 fn version(object: &Value) -> (Key, u64) {
     let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default();
-    let key = Key::new(MAPS, text("namespace"), text("name"));
+    let key = Key::new(CONFIG_MAPS, text("namespace"), text("name"));
     (key, revision(object))
 }
 

@@ -2,29 +2,29 @@
 
 use simulations::{InjectedBug, Options, run};
 
-/// Seeds that a bug may stay hidden from.
+/// A bug must be caught within this many seeds.
 const SEEDS_MAX: u64 = 12;
 
-/// `first`: a seed that shows it early, as of when this was written (`how_soon`, below); any other would do.
-fn check(planted: InjectedBug, first: u64, caught_by: &[&str]) {
+/// Tries seeds from `first` on. Any value works, but one that triggers the bug early saves time; see [`print_detection_steps`].
+fn check(bug: InjectedBug, first: u64, caught_by: &[&str]) {
     for seed in first..first + SEEDS_MAX {
         let Err(failure) = run(&Options {
-            planted: Some(planted),
+            bug: Some(bug),
             ..Options::new(seed)
         }) else {
             continue;
         };
-        println!("{planted:?}: {failure}");
+        println!("{bug:?}: {failure}");
         assert!(
             caught_by.contains(&failure.violation.invariant),
-            "{planted:?} was caught by another check: {failure}"
+            "{bug:?} was caught by another check: {failure}"
         );
         return;
     }
-    panic!("{planted:?} was not caught over {SEEDS_MAX} seeds");
+    panic!("{bug:?} was not caught over {SEEDS_MAX} seeds");
 }
 
-/// By whichever check meets it first. That the one for acknowledged writes does, `scenarios/outage.rs` shows.
+/// Several invariants may catch this bug first. `scenarios/outage.rs` shows that the one for acknowledged writes does.
 #[test]
 fn a_skipped_sync_is_caught() {
     check(
@@ -58,7 +58,7 @@ fn an_unchecked_expectation_is_caught() {
 }
 
 #[test]
-fn a_counter_that_is_written_over_is_caught() {
+fn a_lost_increment_is_caught() {
     check(InjectedBug::UncheckedCounter, 1, &["linearizable"]);
 }
 
@@ -68,7 +68,7 @@ fn an_unfenced_session_is_caught() {
 }
 
 #[test]
-fn a_forgotten_outcome_is_caught() {
+fn a_proposal_applied_twice_is_caught() {
     check(InjectedBug::ForgottenOutcome, 8, &["applied at most once"]);
 }
 
@@ -92,17 +92,17 @@ fn a_stale_read_is_caught() {
 }
 
 #[test]
-fn a_refusal_by_what_was_before_is_caught() {
+fn a_rejection_from_stale_state_is_caught() {
     check(InjectedBug::HastyRefusal, 1, &["linearizable"]);
 }
 
 #[test]
-fn an_event_that_a_watch_leaves_out_is_caught() {
+fn a_dropped_watch_event_is_caught() {
     check(InjectedBug::LostEvent, 1, &["watches match history"]);
 }
 
 #[test]
-fn a_restore_that_forgets_is_caught() {
+fn an_incomplete_restore_is_caught() {
     check(
         InjectedBug::ForgetfulRestore,
         1,
@@ -110,9 +110,9 @@ fn a_restore_that_forgets_is_caught() {
     );
 }
 
-/// Of a cluster that begins with the release before, which every third seed's does.
+/// Needs a cluster that starts with the previous release, as with every third seed.
 #[test]
-fn a_level_raised_early_is_caught() {
+fn a_log_version_raised_early_is_caught() {
     check(
         InjectedBug::EarlyLevel,
         3,
@@ -120,9 +120,9 @@ fn a_level_raised_early_is_caught() {
     );
 }
 
-/// Of servers that die within a write of their log. `scenarios/early_ack.rs` has them do so on purpose.
+/// Needs a crash during a log write. `scenarios/early_ack.rs` causes such crashes deliberately.
 #[test]
-fn a_write_told_before_it_is_synced_is_caught() {
+fn an_acknowledgement_before_the_sync_is_caught() {
     check(
         InjectedBug::ToldEarly,
         2,
@@ -135,15 +135,15 @@ fn a_write_told_before_it_is_synced_is_caught() {
     );
 }
 
-/// Each server is started again, and what it applies then is right.
+/// The servers restart and then apply correctly, so only the panic itself reveals the bug.
 #[test]
-fn a_panic_that_passes_is_caught() {
+fn a_transient_panic_is_caught() {
     check(InjectedBug::PassingPanic, 1, &["no panics"]);
 }
 
-/// Of a cluster whose history is pruned, which every fourth seed's is.
+/// Needs a cluster that prunes history, as with every fourth seed.
 #[test]
-fn a_hold_that_does_not_hold_is_caught() {
+fn pruning_past_a_hold_is_caught() {
     check(InjectedBug::LooseHold, 4, &["held history is retained"]);
 }
 
@@ -152,19 +152,19 @@ fn an_input_that_a_round_does_not_record_is_caught() {
     check(InjectedBug::UnrecordedClock, 1, &["rounds replay"]);
 }
 
-/// Not a check: prints at which step each of some seeds shows each bug, or the one that `RECKON_PLANTED` names.
+/// A tool: prints the step at which each seed catches each bug, or only the bug that `RECKON_PLANTED` names.
 #[test]
-#[ignore = "only tells which seeds show a bug early"]
-fn how_soon() {
+#[ignore = "only prints which seeds catch each bug early"]
+fn print_detection_steps() {
     let named = std::env::var("RECKON_PLANTED").ok();
-    for planted in InjectedBug::ALL {
-        let name = format!("{planted:?}");
+    for bug in InjectedBug::ALL {
+        let name = format!("{bug:?}");
         if named.as_ref().is_some_and(|named| *named != name) {
             continue;
         }
         for seed in 1..=SEEDS_MAX {
             let run = run(&Options {
-                planted: Some(planted),
+                bug: Some(bug),
                 ..Options::new(seed)
             });
             let step = run.err().map(|failure| failure.step);

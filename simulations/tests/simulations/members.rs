@@ -1,16 +1,16 @@
-//! A cluster grows from one server to three, to five, and back to one, while clients write and faults strike; nothing is lost.
+//! A cluster grows from one server to five and shrinks back, under client writes and faults, without losing a write.
 //!
-//! `full_a_hundred_seeds_hold` does the same between three and five with every other kind of fault.
+//! `full_a_hundred_seeds_pass` covers the sizes from three to five with every kind of fault.
 
 use simulations::{Options, run};
 
 const SEEDS: std::ops::Range<u64> = 1..4;
-/// Virtual seconds: enough to go up and down.
+/// Enough virtual seconds to grow and shrink once.
 const STEPS: u64 = 900;
 
 #[test]
-fn one_to_three_to_five_and_back_lose_nothing() {
-    let (mut added, mut removed, mut moved) = (0, 0, 0);
+fn growing_to_five_servers_and_back_loses_no_write() {
+    let (mut added, mut removed, mut transfers) = (0, 0, 0);
     for seed in SEEDS {
         let options = Options {
             servers: 1,
@@ -23,11 +23,11 @@ fn one_to_three_to_five_and_back_lose_nothing() {
         assert!(report.writes > 0, "{report:?}");
         added += report.faults.members_added;
         removed += report.faults.members_removed;
-        moved += report.faults.leader_transfers;
+        transfers += report.faults.leader_transfers;
     }
     let seeds = SEEDS.end - SEEDS.start;
     assert!(
-        added >= 4 * seeds && removed >= 4 * seeds && moved > 0,
-        "{added} added, {removed} removed, {moved} moved"
+        added >= 4 * seeds && removed >= 4 * seeds && transfers > 0,
+        "{added} added, {removed} removed, {transfers} leadership transfers"
     );
 }

@@ -1,65 +1,65 @@
-//! Seeds that once found something, by what they found.
+//! Seeds that have found bugs.
 //!
-//! `seeds.rs` runs all of them too, as they are drawn now. Here their clients write as often as they did then; where that was no more than
-//! now, twice as often and for half as long. What is drawn has changed since, so each cause has a test of its own besides:
-//! `scenarios/regressions.rs` has them or says where they are.
+//! `seeds.rs` runs them with the default options. Here the clients write at the rate that found the bug or, if that is no higher than the
+//! default, twice as fast for half as long. A seed's run changes with the simulation, so each bug also has a dedicated test, which
+//! `scenarios/regressions.rs` contains or names.
 
 use simulations::{Options, run};
 
-const OFTEN_MS: (u64, u64) = (200, 2_000);
+const SHORT_PAUSE_MS: (u64, u64) = (200, 2_000);
 
-/// (what was wrong, seed, steps, the clients' pause)
-const FOUND: &[(&str, u64, u64, (u64, u64))] = &[
+/// (bug, seed, steps, the clients' pause)
+const REGRESSIONS: &[(&str, u64, u64, (u64, u64))] = &[
     (
-        "a session that was just opened was taken for one that nobody vouches for, and its node stayed lost",
+        "a newly opened session was treated as unreported, and its node stayed lost",
         1,
         600,
-        OFTEN_MS,
+        SHORT_PAUSE_MS,
     ),
     (
-        "a server that had missed a joining said of the joined one, which was to be removed, that it was no member",
+        "a server that had missed a join answered the new member's removal with 'not a member'",
         46,
         600,
-        OFTEN_MS,
+        SHORT_PAUSE_MS,
     ),
     (
-        "a restore on a living cluster did not end: what it put back, a controller counted on",
+        "a restore of a live cluster never finished, because a controller kept incrementing a restored counter",
         7,
         600,
-        OFTEN_MS,
+        SHORT_PAUSE_MS,
     ),
     (
-        "one that a lost leader had taken in, uncommitted, was taken for one that a recovery had left behind, and forgotten",
+        "a learner whose addition a lost leader had not committed was mistaken for a leftover of a recovery, and dropped",
         43,
         600,
         (400, 5_000),
     ),
     (
-        "a message of proposals that came a second time was read again: a counter stood above its increments",
+        "a duplicated batch of forwarded proposals was processed twice, so a counter exceeded its increments",
         78,
         300,
-        OFTEN_MS,
+        SHORT_PAUSE_MS,
     ),
     (
-        "a server went on beside the others: raft had ended, or its log could not be written, and nobody was told",
+        "a server kept running after its Raft node or a log write had failed, because the failure was not reported",
         96,
         300,
-        OFTEN_MS,
+        SHORT_PAUSE_MS,
     ),
     (
-        "a message that begins the transfer of a snapshot came again, and took away the database that the snapshot had become",
+        "a duplicate of a snapshot transfer's first message deleted the installed database",
         77,
         300,
-        OFTEN_MS,
+        SHORT_PAUSE_MS,
     ),
     (
-        "a restore wrote what was being deleted at its moment into what has its name now",
+        "a restore wrote an object that was terminating at the restored revision over a newer one of the same name",
         10,
         300,
-        OFTEN_MS,
+        SHORT_PAUSE_MS,
     ),
     (
-        "a server that was told to stop before it had applied anything took its state for damaged at the next start",
+        "a server that shut down before applying any entry treated its state as corrupt on restart",
         97,
         410,
         Options::PAUSE_MS,
@@ -67,15 +67,15 @@ const FOUND: &[(&str, u64, u64, (u64, u64))] = &[
 ];
 
 #[test]
-fn full_what_seeds_found_stays_mended() {
-    for (what, seed, steps, pause_ms) in FOUND {
+fn full_regression_seeds_pass() {
+    for (bug, seed, steps, pause_ms) in REGRESSIONS {
         let options = Options {
             steps: *steps,
             pause_ms: *pause_ms,
             ..Options::new(*seed)
         };
         if let Err(failure) = run(&options) {
-            panic!("{what}: {failure}");
+            panic!("{bug}: {failure}");
         }
     }
 }

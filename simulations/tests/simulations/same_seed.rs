@@ -1,4 +1,4 @@
-//! The same seed twice gives the same history, bit for bit, and another seed another one.
+//! Determinism: the same seed gives the same history, bit for bit, and different seeds give different histories.
 
 use simulations::{Options, run};
 

@@ -1,5 +1,5 @@
-//! Seeds hold, each ten virtual minutes with hundreds of writes and several lost leaders. Over a hundred of them every kind of fault
-//! occurs. `RECKON_SEEDS=from..to` runs other seeds in place of the hundred.
+//! Random runs violate no invariant. Each lasts ten virtual minutes, with hundreds of writes and several leader losses, and a hundred seeds
+//! cover every kind of fault. `RECKON_SEEDS=from..to` replaces those hundred.
 
 use simulations::{FaultCounts, Options, Report, run};
 use std::io::{Write, stderr};
@@ -14,32 +14,32 @@ const LEADER_LOSSES_MIN: u64 = 3;
 const VIRTUAL_S_MIN: u64 = 600;
 
 fn seeds() -> std::ops::Range<u64> {
-    let Some(named) = std::env::var_os("RECKON_SEEDS") else {
+    let Some(value) = std::env::var_os("RECKON_SEEDS") else {
         return SEEDS;
     };
-    let ends = named.to_str().and_then(|named| named.split_once(".."));
+    let ends = value.to_str().and_then(|value| value.split_once(".."));
     let seeds = ends.and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
     let seeds = seeds.filter(|seeds| !seeds.is_empty());
-    seeds.unwrap_or_else(|| panic!("RECKON_SEEDS is {named:?}: it takes a range such as {SEEDS:?}"))
+    seeds.unwrap_or_else(|| panic!("RECKON_SEEDS is {value:?}: expected a range such as {SEEDS:?}"))
 }
 
 #[test]
-fn eight_seeds_hold() {
-    hold(FEW_SEEDS);
+fn eight_seeds_pass() {
+    run_seeds(FEW_SEEDS);
 }
 
 #[test]
-fn full_a_hundred_seeds_hold() {
-    for (kind, count) in hold(seeds()).rows() {
+fn full_a_hundred_seeds_pass() {
+    for (kind, count) in run_seeds(seeds()).rows() {
         assert!(count > 0, "over all seeds there were no {kind}");
     }
 }
 
 /// Runs the seeds on all cores, and returns how often each kind of fault occurred.
-fn hold(seeds: std::ops::Range<u64>) -> FaultCounts {
+fn run_seeds(seeds: std::ops::Range<u64>) -> FaultCounts {
     let next = AtomicU64::new(seeds.start);
     let reports: Mutex<Vec<Report>> = Mutex::default();
-    // They take every core for minutes: what runs beside them goes first.
+    // The runs use every core for minutes, so give concurrent tests priority.
     rustix::process::nice(15).unwrap();
     let threads = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
@@ -53,7 +53,7 @@ fn hold(seeds: std::ops::Range<u64>) -> FaultCounts {
                     match run(&Options::new(seed)) {
                         Ok(report) => reports.lock().unwrap().push(report),
                         Err(failure) => {
-                            // The others need not be run to know that it fails.
+                            // One failure fails the test, so skip the remaining seeds.
                             next.store(seeds.end, Ordering::Relaxed);
                             panic!(
                                 "{failure}\nto reproduce: reckon simulate --seed {seed} --steps {}",
@@ -81,7 +81,7 @@ fn hold(seeds: std::ops::Range<u64>) -> FaultCounts {
         reports.iter().map(|report| report.virtual_s).sum::<u64>() as f64 / 3_600.0,
         reports.iter().map(|report| report.writes).sum::<u64>(),
     );
-    // Of what `println` says `cargo test` shows nothing where a test passes.
+    // `cargo test` hides the `println!` output of a passing test.
     let mut output = stderr();
     writeln!(
         output,

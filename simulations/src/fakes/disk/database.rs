@@ -5,7 +5,7 @@ use imbl::OrdMap;
 use seams::{Batch, DiskError, Operation, Order, Pairs, Range, Reader, Statistics};
 use std::collections::VecDeque;
 
-/// Batches that a crash may undo; older ones count as having reached the disk by themselves, as a page cache's do.
+/// The most batches that a crash can undo. Older ones count as written back by the page cache.
 const UNSYNCED_MAX: usize = 2_048;
 
 /// A persistent map, so that a view of it costs nothing.
@@ -14,18 +14,18 @@ pub type Map = OrdMap<Bytes, Bytes>;
 #[derive(Clone, Default)]
 pub struct Database {
     pub current: Map,
-    /// What undoes each batch since the last sync, oldest first.
+    /// The undo record of each batch since the last sync, oldest first.
     pub unsynced: VecDeque<Undo>,
     pub statistics: Statistics,
-    /// As a file, since it was last asked for: a snapshot is read piece by piece.
+    /// The cached result of [`Self::packed`], because a snapshot is read in many chunks.
     packed: Option<Bytes>,
 }
 
-/// Keys and what they held before, in the order in which they were written.
+/// Keys and their previous values, in write order.
 pub type Undo = Vec<(Bytes, Option<Bytes>)>;
 
 impl Database {
-    /// What was synced, and nothing else.
+    /// A database with these contents, all of them synced.
     pub fn of(current: Map) -> Self {
         Self {
             current,
@@ -33,12 +33,13 @@ impl Database {
         }
     }
 
-    /// What it is as a file.
+    /// The contents encoded as one file.
     pub fn packed(&mut self) -> Bytes {
         let packed = self.packed.get_or_insert_with(|| pack(&self.current));
         packed.clone()
     }
 
+    /// Applies a batch without syncing it. Puts of the keys that `skips` selects are dropped.
     pub fn write(&mut self, batch: Batch, skips: impl Fn(&[u8]) -> bool) {
         self.packed = None;
         let mut undo = Undo::with_capacity(batch.operations().len());
@@ -54,9 +55,9 @@ impl Database {
                     undo.push((key, before));
                 }
                 Operation::DeleteRange { from, to } | Operation::Forget { from, to } => {
-                    let gone = self.current.range(from..to);
-                    let gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
-                    for key in gone {
+                    let deleted = self.current.range(from..to);
+                    let deleted: Vec<_> = deleted.map(|(key, _)| key.clone()).collect();
+                    for key in deleted {
                         let before = self.current.remove(&key);
                         undo.push((key, before));
                     }
@@ -88,7 +89,7 @@ impl Database {
     }
 }
 
-/// A version that stands still.
+/// An immutable snapshot of a database.
 pub struct View(pub Map);
 
 impl Reader for View {
@@ -105,7 +106,7 @@ impl Reader for View {
     }
 }
 
-/// Pairs of a range, a few at a time, from a version that stands still.
+/// Iterates lazily over a range of an immutable map.
 pub fn pairs(map: Map, range: &Range, order: Order) -> Pairs<'static> {
     let (mut from, mut to) = (
         Bytes::from(range.from.clone()),
@@ -140,34 +141,36 @@ pub fn pairs(map: Map, range: &Range, order: Order) -> Pairs<'static> {
     }))
 }
 
-/// Lengths and bytes, one pair after another, and a sum behind them.
+/// Encodes each key and value with a length prefix, and appends a checksum.
 fn pack(map: &Map) -> Bytes {
     let pairs = map.iter();
     let pairs: usize = pairs.map(|(key, value)| 8 + key.len() + value.len()).sum();
-    let mut bytes = Vec::with_capacity(pairs + SUM_BYTES);
+    let mut bytes = Vec::with_capacity(pairs + CHECKSUM_BYTES);
     for (key, value) in map {
         for part in [key, value] {
             bytes.extend_from_slice(&(part.len() as u32).to_le_bytes());
             bytes.extend_from_slice(part);
         }
     }
-    bytes.extend_from_slice(&sum(&bytes).to_le_bytes());
+    bytes.extend_from_slice(&checksum(&bytes).to_le_bytes());
     bytes.into()
 }
 
-const SUM_BYTES: usize = 8;
+const CHECKSUM_BYTES: usize = 8;
 
-/// FNV-1a: one wrong bit is noticed, as RocksDB's checksums would.
-fn sum(bytes: &[u8]) -> u64 {
-    let step = |sum: u64, byte: &u8| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+/// FNV-1a. It detects a flipped bit, as RocksDB's checksums do.
+fn checksum(bytes: &[u8]) -> u64 {
+    let step =
+        |checksum: u64, byte: &u8| (checksum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
+/// Decodes the output of [`Database::packed`]. Fails if it is truncated or its checksum does not match.
 pub fn unpack(name: &str, bytes: &[u8]) -> Result<Map, DiskError> {
-    let Some((mut bytes, stored)) = bytes.split_last_chunk::<SUM_BYTES>() else {
+    let Some((mut bytes, stored)) = bytes.split_last_chunk::<CHECKSUM_BYTES>() else {
         return Err(DiskError::corrupt(name, "file is truncated"));
     };
-    if sum(bytes) != u64::from_le_bytes(*stored) {
+    if checksum(bytes) != u64::from_le_bytes(*stored) {
         return Err(DiskError::corrupt(name, "checksum mismatch"));
     }
     let mut part = || -> Option<Bytes> {

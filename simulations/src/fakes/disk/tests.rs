@@ -1,14 +1,16 @@
+//! Tests of the fake disk: the seam's contract, crashes and injected faults.
+
 use super::*;
 
 #[test]
-fn keeps_the_contract() {
+fn satisfies_the_disk_and_directory_contracts() {
     let disks = SimDisks::new(SimRng::new(1, 1));
     seams::contract::disk(&*disks.directory());
     seams::contract::directory(&*disks.directory());
 }
 
 #[test]
-fn a_crash_keeps_a_prefix_from_the_last_sync_on() {
+fn crash_keeps_synced_batches_and_a_prefix_of_the_rest() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..50 {
         let disks = SimDisks::new(SimRng::new(seed, 1));
@@ -42,7 +44,7 @@ fn a_crash_keeps_a_prefix_from_the_last_sync_on() {
 }
 
 #[test]
-fn a_full_disk_takes_nothing_and_keeps_what_it_has() {
+fn full_disk_rejects_writes_and_keeps_its_data() {
     let disks = SimDisks::new(SimRng::new(1, 1));
     let directory = disks.directory();
     let open = || directory.open("d", &DiskOptions::with_wal()).unwrap();
@@ -77,37 +79,37 @@ fn a_full_disk_takes_nothing_and_keeps_what_it_has() {
 }
 
 #[test]
-fn a_wrong_bit_of_a_file_that_was_read_is_noticed() {
+fn flipped_bit_in_a_copied_file_is_detected() {
     let disks = SimDisks::new(SimRng::new(1, 1));
     let directory = disks.directory();
     let disk = directory.open("d", &DiskOptions::with_wal()).unwrap();
     let mut batch = Batch::new();
     batch.put(&b"key"[..], &b"value"[..]);
     disk.write(batch, Synced::Yes).unwrap();
-    for (pieces_wrong, fine) in [(0, true), (1_000_000, false)] {
+    for (corrupt_chunk_rate, opens) in [(0, true), (1_000_000, false)] {
         disks.set_faults(DiskFaults {
-            pieces_wrong,
+            corrupt_chunk_rate,
             ..DiskFaults::default()
         });
-        let piece = directory.read_at("d", FILE, 0, usize::MAX).unwrap();
-        directory.append_at("copy", FILE, 0, &piece).unwrap();
+        let chunk = directory.read_at("d", FILE, 0, usize::MAX).unwrap();
+        directory.append_at("copy", FILE, 0, &chunk).unwrap();
         directory.sync("copy").unwrap();
         let opened = directory.open("copy", &DiskOptions::with_wal());
-        assert_eq!(opened.is_ok(), fine);
+        assert_eq!(opened.is_ok(), opens);
         directory.remove("copy").unwrap();
     }
-    assert_eq!(disks.counts().wrong_pieces, 1);
+    assert_eq!(disks.counts().corrupt_chunks, 1);
 }
 
 #[test]
-fn a_crash_undoes_whatever_was_written() {
+fn crash_rolls_back_every_kind_of_operation() {
     let contents = |disk: &dyn Disk| disk.scan(&Range::all(), Order::Ascending, 99).unwrap();
     for seed in 0..50 {
         let rng = SimRng::new(seed, 7);
         let disks = SimDisks::new(SimRng::new(seed, 1));
         let open = || disks.directory().open("d", &DiskOptions::with_wal());
         let disk = open().unwrap();
-        // What may come back: the contents at the last sync, and after each batch since.
+        // The valid states after a crash: the contents at the last sync, and after each later batch.
         let mut versions = vec![contents(&*disk)];
         for _ in 0..20 {
             let mut batch = Batch::new();
@@ -120,18 +122,18 @@ fn a_crash_undoes_whatever_was_written() {
                 }
             }
             let synced = rng.happens(200_000);
-            let how = if synced { Synced::Yes } else { Synced::No };
-            disk.write(batch, how).unwrap();
+            let mode = if synced { Synced::Yes } else { Synced::No };
+            disk.write(batch, mode).unwrap();
             if synced {
                 versions.clear();
             }
             versions.push(contents(&*disk));
         }
         disks.crash();
-        let back = contents(&*open().unwrap());
+        let recovered = contents(&*open().unwrap());
         assert!(
-            versions.contains(&back),
-            "seed {seed}: {back:?} of {versions:?}"
+            versions.contains(&recovered),
+            "seed {seed}: {recovered:?} of {versions:?}"
         );
     }
 }

@@ -10,7 +10,7 @@ const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
 #[derive(Default)]
 pub(super) struct Affinity {
-    /// Pods that were removed after the world of the last round, with the revision of that. The round could still rely on them.
+    /// Pods removed after the revision that the last round read, each with the revision of its removal. That round may still rely on them.
     removed: Vec<(u64, Value)>,
 }
 
@@ -44,8 +44,8 @@ impl Affinity {
                 terms(a, "podAntiAffinity").any(|term| meets(objects, term, a, b))
             };
             if repels(pod, other) || repels(other, pod) {
-                let what = format!("is bound beside {}", other["metadata"]["name"]);
-                return change.violates(NAME, &what);
+                let detail = format!("is bound beside {}", other["metadata"]["name"]);
+                return change.violates(NAME, &detail);
             }
         }
         for term in terms(pod, "podAffinity") {

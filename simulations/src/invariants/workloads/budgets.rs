@@ -14,14 +14,14 @@ pub(super) fn check(objects: &Objects, change: &Change) -> Result<(), Violation>
     };
     let namespace = &change.key.namespace;
     for budget in objects.list(BUDGETS, namespace) {
-        let (selector, least) = (&budget["spec"]["selector"], &budget["spec"]["minAvailable"]);
+        let (selector, min) = (&budget["spec"]["selector"], &budget["spec"]["minAvailable"]);
         let pods = objects.list(PODS, namespace);
         let left = pods
             .filter(|pod| is_ready(pod) && selects(selector, pod))
             .count() as u64;
-        if selects(selector, pod) && least.as_u64().is_some_and(|least| left < least) {
-            let what = format!("was evicted, which leaves {left} of {least} required pods");
-            return change.violates("budgets hold", &what);
+        if selects(selector, pod) && min.as_u64().is_some_and(|min| left < min) {
+            let detail = format!("was evicted, which leaves {left} of {min} required pods");
+            return change.violates("budgets hold", &detail);
         }
     }
     Ok(())

@@ -24,8 +24,8 @@ impl CronOnce {
         let annotations = &job["metadata"]["annotations"];
         let scheduled = text(&annotations["batch.kubernetes.io/cronjob-scheduled-timestamp"]);
         let Some(time) = Time::parse(scheduled).filter(|time| *time <= change.by.time) else {
-            let what = format!("was created at {} for {scheduled:?}", change.by.time);
-            return change.violates(NAME, &what);
+            let detail = format!("was created at {} for {scheduled:?}", change.by.time);
+            return change.violates(NAME, &detail);
         };
         match self.last.insert(uid.to_owned(), time) {
             Some(last) if last >= time => {

@@ -37,8 +37,8 @@ impl JobCompletions {
         let job = jobs.find(|job| text(&job["metadata"]["uid"]) == uid);
         let completions = job.and_then(|job| job["spec"]["completions"].as_u64());
         if completions.is_some_and(|completions| taken.len() as u64 > completions) {
-            let what = format!("makes {} pods that run or have succeeded", taken.len());
-            return change.violates(NAME, &what);
+            let detail = format!("makes {} pods that run or have succeeded", taken.len());
+            return change.violates(NAME, &detail);
         }
         if !index(pod).is_null() && taken.iter().filter(|one| **one == index(pod)).count() > 1 {
             return change.violates(NAME, &format!("repeats the index {}", index(pod)));

@@ -15,8 +15,8 @@ pub(super) fn check(objects: &Objects, change: &Change) -> Result<(), Violation>
         let objects = objects.list(resource, namespace);
         let used = objects.filter(|object| is_active(object)).count();
         if used > hard {
-            let what = format!("makes {used} {resource}, but the quota is {hard}");
-            return change.violates("quotas hold", &what);
+            let detail = format!("makes {used} {resource}, but the quota is {hard}");
+            return change.violates("quotas hold", &detail);
         }
     }
     Ok(())

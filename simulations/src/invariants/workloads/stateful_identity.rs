@@ -24,8 +24,8 @@ pub(super) fn check(objects: &Objects, change: &Change) -> Result<(), Violation>
         && !has_ended(pod)
         && !matches!(change.by.actor, Actor::Agent { .. })
     {
-        let what = format!("was removed by {:?} while it may run", change.by.actor);
-        return change.violates(NAME, &what);
+        let detail = format!("was removed by {:?} while it may run", change.by.actor);
+        return change.violates(NAME, &detail);
     }
     Ok(())
 }

@@ -106,7 +106,7 @@ fn stateful_set() -> Value {
     spec
 }
 
-/// Its pods keep apart, and each needs a pod of the DaemonSet beside it.
+/// Its pods have anti-affinity to each other, and affinity to the DaemonSet's pods.
 fn replication_controller() -> Value {
     let term = |app| json!({REQUIRED: [{"topologyKey": HOSTNAME, "labelSelector": selector(app)}]});
     let mut template = template("cache");

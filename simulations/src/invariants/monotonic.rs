@@ -1,33 +1,33 @@
 //! No revision is reused or skipped, and event times never decrease, whatever the wall clocks do. Each event starts one revision after
 //! the previous one and has one revision per change, or one if it has no changes. A run contains no gap from a restored backup.
 
-use super::{OfHistory, Violation};
+use super::{HistoryInvariant, Violation};
 use eventstore::{Event, Time};
 
 #[derive(Default)]
-pub struct TimeGoesOn {
+pub struct Monotonic {
     /// The last revision, and its time.
     before: Option<(u64, Time)>,
 }
 
-impl OfHistory for TimeGoesOn {
+impl HistoryInvariant for Monotonic {
     fn event(&mut self, event: &Event) -> Result<(), Violation> {
         let (first, last, time) = (
             event.envelope.first,
             event.envelope.last,
             event.envelope.time,
         );
-        let owns = event.objects.len().max(1) as u64;
-        let (revision, stamped) = self
+        let expected_revisions = event.objects.len().max(1) as u64;
+        let (revision, previous_time) = self
             .before
             .replace((last, time))
             .unwrap_or((0, Time::default()));
-        if first != revision + 1 || last + 1 != first + owns || time < stamped {
-            let (time, stamped) = (time.milli(), stamped.milli());
-            let what = format!(
-                "an event with revisions {first} to {last} ({owns} expected) and time {time} follows revision {revision} with time {stamped}"
+        if first != revision + 1 || last + 1 != first + expected_revisions || time < previous_time {
+            let (time, previous_time) = (time.milli(), previous_time.milli());
+            let detail = format!(
+                "an event with revisions {first} to {last} ({expected_revisions} expected) and time {time} follows revision {revision} with time {previous_time}"
             );
-            return Err(Violation::new("monotonic revisions and time", what));
+            return Err(Violation::new("monotonic revisions and time", detail));
         }
         Ok(())
     }
@@ -41,7 +41,7 @@ mod tests {
     };
     use uuid::Uuid;
 
-    /// Its revisions, how many objects it changed, and the second at which it was stamped.
+    /// (first revision, last revision, number of changed objects, timestamp in seconds)
     type Row = (u64, u64, usize, i64);
 
     fn event((first, last, objects, second): Row) -> Event {
@@ -74,31 +74,31 @@ mod tests {
 
     #[test]
     fn each_event_follows_the_one_before() {
-        // What was written, and whether it may be.
+        // Rows: (events, valid)
         let rows: [(&[Row], bool); 11] = [
             (&[], true),
             (&[(1, 1, 0, 5), (2, 2, 1, 5), (3, 5, 3, 6)], true),
-            // The first revision of all is 1.
+            // The first revision must be 1.
             (&[(2, 2, 1, 5)], false),
             (&[(0, 0, 1, 5)], false),
-            // Reused: the same event again, or another under the last one's number.
+            // Reused: a duplicate event, or one that overlaps the previous event.
             (&[(1, 1, 1, 5), (1, 1, 1, 5)], false),
             (&[(1, 2, 2, 5), (2, 2, 1, 5)], false),
             // Skipped: between two events, and within one.
             (&[(1, 1, 1, 5), (3, 3, 1, 5)], false),
             (&[(1, 1, 1, 5), (2, 4, 2, 5)], false),
             (&[(1, 1, 1, 5), (2, 3, 0, 5)], false),
-            // Two changes under one number.
+            // Two changes share one revision.
             (&[(1, 1, 1, 5), (2, 2, 2, 5)], false),
             // The clock went back.
             (&[(1, 1, 1, 5), (2, 2, 1, 4)], false),
         ];
-        for (events, right) in rows {
-            let mut checked = TimeGoesOn::default();
-            let held = events
+        for (events, valid) in rows {
+            let mut invariant = Monotonic::default();
+            let result = events
                 .iter()
-                .try_for_each(|row| checked.event(&event(*row)));
-            assert_eq!(held.is_ok(), right, "{events:?}: {held:?}");
+                .try_for_each(|row| invariant.event(&event(*row)));
+            assert_eq!(result.is_ok(), valid, "{events:?}: {result:?}");
         }
     }
 }

@@ -4,9 +4,9 @@ use super::Violation;
 use replica::Replica;
 
 pub fn check(replica: &Replica) -> Result<(), Violation> {
-    let fenced = replica.fenced().map(|why| why.to_string());
+    let fenced = replica.fenced().map(|reason| reason.to_string());
     match fenced.or_else(|| replica.diverges()) {
         None => Ok(()),
-        Some(why) => Err(Violation::new("no server is fenced", why)),
+        Some(reason) => Err(Violation::new("no server is fenced", reason)),
     }
 }
