@@ -1,6 +1,6 @@
-//! apply: entry to events. Deterministic and total: it reads the state and the entry, nothing else.
+//! Apply turns a log entry into events. It is deterministic and total, and reads only the state and the entry.
 //!
-//! For each proposal: a repetition gets the first outcome ▸ fences ▸ expectations ▸ stamp ▸ event ▸ fold. What is rejected leaves no event.
+//! For each proposal: deduplicate ▸ check fences ▸ check expectations ▸ stamp ▸ fold ▸ emit the event. A rejected proposal leaves no event.
 
 use crate::codec::encode;
 use crate::outcome::{Forgotten, Kept};
@@ -14,20 +14,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// What came of an entry: what the disk writes, what watches and folds are given, what callers are told.
+/// The result of applying one entry: the input for the disk write, watches, projections and waiting callers.
 #[derive(Clone, Debug, Default)]
 pub struct Applied {
     pub position: Position,
-    /// In order, each with its encoded envelope as the chain covers it.
+    /// The events in order, each with the encoded envelope that the digest chain covers.
     pub events: Vec<(Arc<Event>, Bytes)>,
-    /// For every proposal of the entry, in order; a repetition's is the first one's.
+    /// The outcome of every proposal of the entry, in order. A duplicate gets the outcome of the original.
     pub outcomes: Vec<(ProposalId, Outcome)>,
-    /// Outcomes to write, and those they push out.
+    /// New outcomes to store.
     pub kept: Vec<Kept>,
     pub forgotten: Vec<Forgotten>,
 }
 
-/// The entry speaks a higher level than this program knows: it must not be applied here.
+/// The log has a higher level than this binary supports, so this server must not apply it.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
     "the log format version is {level}, but this binary supports versions up to {knows}: upgrade this server; its data is unchanged, and it will resume where it stopped"
@@ -37,11 +37,11 @@ pub struct UnsupportedVersion {
     pub knows: u32,
 }
 
-/// Revisions that a restore may pass over: clients read them as signed numbers of 64 bits, and there must be many left.
+/// The most revisions that a restore may skip. Clients parse revisions as signed 64-bit integers, so most of that range must remain.
 pub const MAX_GAP: u64 = 1 << 40;
 
 impl State {
-    /// To be asked before `apply`: an entry that raises the level above what this program knows stops the server.
+    /// Checks that this binary supports the entry's level. Call it before `apply`, and stop the server if it fails.
     pub fn can_apply(&self, entry: &Entry) -> Result<(), UnsupportedVersion> {
         let raised = entry
             .proposals
@@ -101,7 +101,7 @@ impl State {
             Err(rejection) => Outcome::Rejected(Box::new(rejection)),
             Ok((happened, objects)) => {
                 let view = self.view_mut();
-                // An event owns one number at least, though it changed no object.
+                // An event takes at least one revision, even if it changed no object.
                 view.revision = view.revision.max(first);
                 let envelope = Envelope {
                     first,
@@ -132,7 +132,7 @@ impl State {
         }
     }
 
-    /// Fences and expectations.
+    /// Checks the proposal's age, its actor's fence (term or session epoch) and its expectations.
     fn admits(&self, proposal: &Proposal) -> Result<(), Rejection> {
         let view = self.view();
         if proposal.first_sent < self.outcomes.forgotten_up_to() && remembered(&proposal.actor) {
@@ -189,7 +189,7 @@ fn cause(proposal: &Proposal, round: u64) -> Cause {
     }
 }
 
-/// Reconcilers' outcomes are not kept: a repetition would come from another term, which fences it.
+/// Reconcilers' outcomes are not retained: a duplicate could only arrive in another term, where the term check rejects it.
 fn remembered(actor: &Actor) -> bool {
     !matches!(actor, Actor::Reconciler { .. })
 }
@@ -214,8 +214,8 @@ fn expect(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
     })
 }
 
-/// Folds a proposal's act into the view. An error leaves the view as it was: all is looked at before anything is changed, for keeping
-/// the view before would make each proposal copy what it touches.
+/// Executes a proposal's command on the view. An error leaves the view unchanged. All checks come before the first change,
+/// because keeping a view to roll back to would make every proposal copy the tree nodes that it touches.
 fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded>), Rejection> {
     let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
     can_be_said(view, proposal)?;
@@ -315,7 +315,7 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded
     Ok((happened, Vec::new()))
 }
 
-/// Whether the log's level allows a proposal; before the cluster is founded it has none.
+/// Checks that the log's level allows the proposal. Before bootstrap the level is 0, which allows only `Bootstrap`.
 fn can_be_said(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
     if view.level == 0 && !matches!(proposal.act, Command::Bootstrap { .. }) {
         return Err(Rejection::NotNow(
@@ -398,13 +398,13 @@ fn change_all(
     Ok((EventKind::Objects(records), objects))
 }
 
-/// Whether all changes can be made, one after the other: what is removed must be there by then.
+/// Checks that all changes can be made in order: every key is well formed, and a removed object exists at that point.
 fn possible(view: &View, changes: &[Change]) -> Result<(), Rejection> {
     let mut there: BTreeMap<&Key, bool> = BTreeMap::new();
     for change in changes {
         let key = &change.key;
         if !key.well_formed() {
-            // Its bytes would not sort as it does, and could be another key's.
+            // A malformed key's encoding would sort wrongly, and could collide with another key's.
             return Err(Rejection::NotNow(format!("{key} is no key")));
         }
         let removes = matches!(change.what, Mutation::Remove);
@@ -423,7 +423,8 @@ fn possible(view: &View, changes: &[Change]) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// uid and creation carry on from the version before; deletion is the clock plus the grace, and is only shortened later.
+/// The stamps of a new version. The uid and creation time come from the previous version. The deletion time is the clock plus the
+/// grace period, and can only move earlier afterwards.
 fn stamps(
     cluster: Uuid,
     clock: Time,
@@ -460,8 +461,8 @@ fn stamps(
     }
 }
 
-/// A deletion that is asked for again. Its time never moves later; its grace must still be able to reach 0 after that time, because only
-/// then does removing the last finalizer remove the object.
+/// Merges a repeated deletion into the existing one. The deletion time never moves later. The grace period must still be able to
+/// reach 0 after that time, because only then does removing the last finalizer remove the object.
 fn shortened(level: u32, stamped: Deletion, asked: Deletion) -> Deletion {
     if asked.at < stamped.at {
         asked
@@ -475,7 +476,7 @@ fn shortened(level: u32, stamped: Deletion, asked: Deletion) -> Deletion {
     }
 }
 
-/// RFC 9562 version 8, from what names this creation in this cluster and nowhere else.
+/// A version 8 UUID (RFC 9562), derived from the cluster id and the revision, which together identify one creation.
 fn uid(cluster: Uuid, revision: u64) -> Uuid {
     let mut bytes = [0; 16];
     bytes.copy_from_slice(
@@ -499,7 +500,7 @@ fn record(folded: &Folded) -> ChangeRecord {
     }
 }
 
-/// The namespace's own key, which what lies in it expects to be living.
+/// The key of the Namespace that contains the object, for a `NotTerminating` expectation. `None` for a cluster-scoped object.
 pub fn namespace_of(key: &Key) -> Option<Key> {
     (!key.namespace.is_empty()).then(|| Key::namespace_object(key.namespace.clone()))
 }

@@ -1,4 +1,4 @@
-//! A body travels cut at its stamps: what apply adds goes between `head` and `tail`, so that apply concatenates and never parses.
+//! An object's JSON, split where the stamps belong. Apply inserts them between `head` and `tail`, so it never parses JSON.
 //!
 //! Worked example. The object
 //! `{"kind":"ConfigMap","apiVersion":"v1","metadata":{"name":"a","namespace":"b","uid":"…","resourceVersion":"7","creationTimestamp":"…","labels":{}},"data":{}}`
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// An object's canonical JSON without its stamps, cut where they go.
+/// An object's canonical JSON without its stamps, split at the place where they are inserted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Body {
     #[serde(deserialize_with = "crate::codec::shared")]
@@ -31,7 +31,7 @@ pub enum BodyError {
     Unstorable(#[from] Unstorable),
 }
 
-/// What apply stamps, and so what a body never holds.
+/// The metadata fields that apply sets. A body never contains them.
 pub const STAMPED: [&str; 5] = [
     "uid",
     "resourceVersion",
@@ -41,9 +41,9 @@ pub const STAMPED: [&str; 5] = [
 ];
 
 impl Body {
-    /// Cuts an object. Stamps in it are dropped; kind, apiVersion and metadata come first, name and namespace first in metadata;
-    /// otherwise the order of fields is kept. Fields of metadata that are null, and maps and lists in it that are empty, are dropped.
-    /// An object nested deeper than [`MAX_DEPTH`] is refused.
+    /// Splits an object and drops its stamps. `kind`, `apiVersion` and `metadata` come first, and the name and namespace come
+    /// first in the metadata; other fields keep their order. Null or empty metadata fields are dropped. An object nested deeper
+    /// than [`MAX_DEPTH`] is refused.
     pub fn cut(object: &Value) -> Result<Self, BodyError> {
         if is_deeper_than(object, MAX_DEPTH) {
             return Err(Unstorable::TooDeep.into());
@@ -106,7 +106,7 @@ impl Body {
         })
     }
 
-    /// A body for a key that has no object behind it: a claim. `fields` go beside metadata.
+    /// The body of a claim, which is not a Kubernetes object. `fields` become top-level fields beside `metadata`.
     pub fn of_claim(name: &str, fields: &Map<String, Value>) -> Self {
         let mut object = Map::new();
         object.insert("metadata".into(), serde_json::json!({ "name": name }));

@@ -1,20 +1,20 @@
-//! How envelopes, proposals and entries become bytes: a magic byte, a format version, then bincode of a flat frozen struct.
+//! The encoding of envelopes, proposals and entries: a magic byte, a format version, then the value in bincode.
 //!
-//! bincode has no field names: an appended field breaks old bytes. So a struct that is written is never changed; a new version gets a new
-//! number and a struct of its own, and tests hold the bytes of each version (`tests/golden`).
+//! bincode has no field names, so even an appended field makes old data unreadable. A stored struct therefore never changes: a
+//! new format gets a new number and its own struct. `tests/golden` pins the bytes of each format.
 
 use bytes::Bytes;
 use serde::de::{DeserializeOwned, Deserializer};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 
-/// First byte of all that this crate writes.
+/// The first byte of every encoded value.
 const MAGIC: u8 = 0xD7;
-/// The format that is written, and the only one there is so far.
+/// The format version that is written. No other exists.
 pub const FORMAT: u8 = 1;
-/// What most of what is encoded fits into: an envelope, a proposal of a small object.
+/// The initial buffer size: enough for an envelope, or a proposal with a small object.
 const USUAL_BYTES: usize = 512;
-/// Above the largest entry (9 MiB) with its framing: what a decoder may allocate.
+/// The most bytes that a decoder may allocate: the largest entry (9 MiB), its framing and a margin.
 pub const DECODE_LIMIT: usize = 10 * 1024 * 1024;
 
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +36,7 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     encode_large(value, 0)
 }
 
-/// The same, of what has about so many bytes above the usual.
+/// Like [`encode`], but preallocates `more_bytes` of extra capacity.
 pub fn encode_large<T: Serialize>(value: &T, more_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(USUAL_BYTES + more_bytes);
     bytes.extend_from_slice(&[MAGIC, FORMAT]);
@@ -44,8 +44,8 @@ pub fn encode_large<T: Serialize>(value: &T, more_bytes: usize) -> Vec<u8> {
     bytes
 }
 
-/// What `encode` makes of a struct of `head` and a list, from what it made of each of the list's items: bincode puts one value behind
-/// another, a list's length first.
+/// Encodes a struct of `head` and a list whose items are already encoded. The result equals that of `encode`, because bincode
+/// concatenates values and prefixes a list with its length.
 pub(crate) fn encode_list<H: Serialize, I: AsRef<[u8]>>(head: &H, items: &[I]) -> Vec<u8> {
     let len: usize = items.iter().map(|item| item.as_ref().len()).sum();
     let mut bytes = Vec::with_capacity(USUAL_BYTES + len);
@@ -83,11 +83,11 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
 }
 
 thread_local! {
-    /// What [`decode_shared`] is reading: serde hands nothing down to a field.
+    /// The input of the running [`decode_shared`]. It is thread-local because serde cannot pass context to a field's deserializer.
     static SHARED: RefCell<Bytes> = const { RefCell::new(Bytes::new()) };
 }
 
-/// As [`decode`], but bodies are not copied: each keeps all of `bytes` in memory. For what is looked at and dropped, as apply does.
+/// Like [`decode`], but bodies are slices of `bytes`, so each keeps the whole buffer alive. Use it for short-lived values, as in apply.
 pub fn decode_shared<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, CodecError> {
     SHARED.set(bytes.clone());
     let value = decode(bytes);
@@ -95,7 +95,7 @@ pub fn decode_shared<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, CodecError
     value
 }
 
-/// Reads a field of bytes: as a part of what [`decode_shared`] reads, or else as a copy.
+/// Deserializes a byte field: as a slice of the input under [`decode_shared`], otherwise as a copy.
 pub(crate) fn shared<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
     let part = <&[u8]>::deserialize(from)?;
     Ok(SHARED.with_borrow(|whole| {

@@ -1,4 +1,4 @@
-//! What a proposal does when it is accepted. Closed: a new act is a compile error until apply, fold and disk handle it.
+//! Commands: what an accepted proposal does. A new command is a compile error until apply, the folds and the disk handle it.
 
 use crate::{Body, Digest, Horizons, Key, Text, Time, VERSION_CHOSEN_UID, VERSION_ROUND_DIGEST};
 use serde::{Deserialize, Serialize};
@@ -11,27 +11,27 @@ pub enum Command {
         cluster: Uuid,
         level: u32,
     },
-    /// Objects' changes, in order; each gets a revision of its own.
+    /// Changes to objects, in order. Each gets its own revision.
     Objects(Vec<Change>),
     /// Opens a round of the leader's reconcilers.
     Round(Round),
-    /// An agent dialled a server: the event's revision is the session's epoch.
+    /// An agent connected to a server. The event's revision becomes the session's epoch.
     OpenSession {
         node: Text,
         server: Text,
     },
-    /// The leader heard nothing of a session past the grace, or its agent said goodbye.
+    /// A session sent no heartbeat within the grace period, or its agent closed it.
     LoseSession {
         node: Text,
         epoch: u64,
     },
-    /// The log's level goes up: every member can read the new one.
+    /// Raises the log's level, once every member supports the new one.
     RaiseVersion {
         level: u32,
     },
-    /// History before these revisions may go.
+    /// Allows history before these revisions to be removed.
     Prune(Horizons),
-    /// Keeps history from a revision on until it is released. A name that holds already holds from there.
+    /// Protects history from `revision` on until the hold is released. An existing hold of this name moves to that revision.
     Hold {
         name: Text,
         revision: u64,
@@ -39,11 +39,11 @@ pub enum Command {
     Release {
         name: Text,
     },
-    /// A new cluster goes on from the events of another: under an id of its own, its sessions ended, and with revisions above all
-    /// that the other may have given out. What else the restore changes follows.
+    /// Starts a new cluster on another cluster's events: sets a new id, ends all sessions, and skips past every revision that the
+    /// old cluster may have issued. The restore's other changes follow as separate events.
     Restored {
         cluster: Uuid,
-        /// Revisions that are passed over.
+        /// The number of revisions to skip.
         gap: u64,
         /// The revision whose desired state is restored.
         at: u64,
@@ -53,7 +53,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// The changes to objects, in order; of what changes none, none.
+    /// The changes to objects, in order. Empty for every command but `Objects`.
     pub fn changes(&self) -> &[Change] {
         match self {
             Self::Objects(changes) => changes,
@@ -70,7 +70,7 @@ impl Command {
         }
     }
 
-    /// Of all bodies in it.
+    /// The total size of the command's bodies.
     pub fn body_bytes(&self) -> usize {
         let bodies = self.changes().iter().map(|change| match &change.what {
             Mutation::Put { body, .. } | Mutation::Create { body, .. } => body.len(),
@@ -79,7 +79,7 @@ impl Command {
         bodies.sum()
     }
 
-    /// The level of the log from which on it can be said.
+    /// The lowest log level that allows this command.
     pub fn level(&self) -> u32 {
         let names_uid = |change: &Change| matches!(change.what, Mutation::Create { .. });
         match self {
@@ -105,20 +105,20 @@ pub struct Change {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mutation {
-    /// The object as it is to be. `delete_grace_s`: it is also being deleted; apply stamps deletionTimestamp = the entry's clock + grace,
-    /// keeps one that is already there, and only ever shortens it. A Put without it keeps a deletion that is stamped.
-    /// `Deletion::WITHOUT_GRACE`: from now, and the object says no grace.
+    /// Creates or replaces the object. With `delete_grace_s` it also becomes terminating: apply sets `deletionTimestamp` to the
+    /// entry's clock plus the grace period, but never moves an existing one later. Without it, an existing deletion is kept.
+    /// `Deletion::WITHOUT_GRACE` sets the timestamp to the entry's clock and omits `deletionGracePeriodSeconds`.
     Put {
         body: Body,
         delete_grace_s: Option<i64>,
     },
-    /// It is gone.
+    /// Removes the object from the state.
     Remove,
     /// A `Put` that names the uid, for an object whose body contains its own uid. An object that exists keeps the uid that it has.
     Create { body: Body, uid: Uuid },
 }
 
-/// What a round decided from, which is what replay needs.
+/// The inputs of a round, from which replay can repeat its decisions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
     /// The revision of the world.
@@ -127,7 +127,7 @@ pub struct Round {
     pub clock: Time,
     /// (reconciler, key), in the order they were decided; keys that decided nothing included.
     pub decided: Vec<(Text, Key)>,
-    /// The logic's version: another one may decide otherwise.
+    /// The version of the reconcilers' logic. Another version may decide differently.
     pub logic: u32,
 }
 

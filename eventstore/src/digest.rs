@@ -1,4 +1,4 @@
-//! The chain: each event carries the digest of the one before, and covers each body by a salted hash of its own.
+//! The digest chain: each event's digest covers the previous digest, and each body through a salted hash.
 //!
 //! digest(n) = SHA-256(digest(n-1) ‖ envelope(n)). The envelope holds, for each change, SHA-256(salt ‖ head ‖ tail) and not the
 //! body, so a body may be pruned, or destroyed for good with its salt, and the chain still verifies.
@@ -12,7 +12,7 @@ use std::fmt;
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
-    /// The next link: `self` is the digest before, `envelope` the event's encoded envelope.
+    /// The next digest in the chain, from the previous digest (`self`) and the event's encoded envelope.
     #[must_use]
     pub fn chain(self, envelope: &[u8]) -> Self {
         Self(sha256(&[&self.0, envelope]))
@@ -25,7 +25,7 @@ impl Digest {
     pub fn of(parts: &[&[u8]]) -> Self {
         let mut hash = Context::new(&SHA256);
         for part in parts {
-            // The length first, so that no two lists of parts hash alike.
+            // The length prefix keeps different lists of parts from hashing the same bytes.
             hash.update(&(part.len() as u64).to_be_bytes());
             hash.update(part);
         }
@@ -46,12 +46,12 @@ fn end(hash: Context) -> [u8; 32] {
         .expect("SHA-256 has 32 bytes, whoever computes it")
 }
 
-/// Sixteen bytes of a proposal's own randomness, laid beside each of its bodies.
+/// Sixteen random bytes. A proposal carries one salt, and each of its bodies is stored with a salt derived from it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Salt(pub [u8; 16]);
 
 impl Salt {
-    /// The salt of a proposal's change number `index`, so that one body's salt tells nothing of another's.
+    /// Derives the salt of the proposal's change at `index`. One body's salt reveals nothing about another's.
     #[must_use]
     pub fn of_change(self, index: u32) -> Self {
         let Digest(hash) = Digest::of(&[&self.0, &index.to_be_bytes()]);

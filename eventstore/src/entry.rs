@@ -1,10 +1,10 @@
-//! What one Raft log entry carries, and where it stands.
+//! The payload and the position of a Raft log entry.
 
 use crate::codec::encode_list;
 use crate::{Proposal, Time};
 use serde::{Deserialize, Serialize};
 
-/// An entry's place in the log.
+/// An entry's position in the Raft log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     pub term: u64,
@@ -25,8 +25,8 @@ impl Entry {
 }
 
 impl Entry {
-    /// The bytes of an entry, made of those of its proposals as `encode` made them: the leader has them from whoever proposed, and has
-    /// read them to check them, so it need not write them again.
+    /// Encodes an entry from already encoded proposals. The leader receives them encoded and has validated them, so this saves
+    /// encoding them again.
     pub fn join<P: AsRef<[u8]>>(clock: Time, proposals: &[P]) -> Vec<u8> {
         encode_list(&clock, proposals)
     }

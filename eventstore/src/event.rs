@@ -1,7 +1,7 @@
 //! An accepted proposal: a committed fact.
 //!
-//! `Envelope` is what is written, chained and kept for ever; bodies lie beside it. `Event` is the envelope with the objects it changed,
-//! as folds want it: projections take events, in order, through `Fold`.
+//! `Envelope` is the part that is stored and chained; bodies are stored separately. `Event` is an envelope with the objects that
+//! it changed. Projections consume events in order through `Fold`.
 
 use crate::{
     Actor, Cause, Deletion, Digest, Horizons, Intent, Key, Object, Position, ProposalId, Round,
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// A projection: any state kept by folding. Total: an event that was committed can't be refused.
+/// A projection: state derived from events. Folding cannot fail, because a committed event cannot be refused.
 pub trait Fold {
     fn fold(&mut self, event: &Event);
 }
@@ -19,31 +19,31 @@ pub trait Fold {
 #[derive(Clone, Debug)]
 pub struct Event {
     pub envelope: Envelope,
-    /// Of the chain up to and with this event.
+    /// The digest of the chain up to and including this event.
     pub digest: Digest,
-    /// For each of `EventKind::Objects`' records, in order: the version before and the version after. Read from history, it leaves
-    /// out those whose bodies retention has removed.
+    /// The old and new version for each record of `EventKind::Objects`, in order. An event read from history omits changes whose
+    /// bodies were pruned.
     pub objects: Vec<Folded>,
 }
 
-/// The versions around one change.
+/// An object's versions before and after one change.
 #[derive(Clone, Debug)]
 pub struct Folded {
     pub key: Key,
-    /// The number of this change: the new version's `resourceVersion`, also of a deletion.
+    /// The revision of this change, which is the `resourceVersion` of the new version or of the deletion.
     pub revision: u64,
     pub before: Option<Arc<Object>>,
     pub after: Option<Arc<Object>>,
 }
 
-/// What is written of an event. Frozen: format 1.
+/// The stored part of an event. Frozen: format 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// Its range of revisions; the last names it.
+    /// The event owns the revisions `first..=last`, and is identified by `last`.
     pub first: u64,
     pub last: u64,
     pub position: Position,
-    /// Which of the entry's proposals it was.
+    /// The index of the proposal within its entry.
     pub slot: u32,
     /// The log's clock.
     pub time: Time,
@@ -54,7 +54,7 @@ pub struct Envelope {
     pub happened: EventKind,
 }
 
-/// Past tense of `Command`.
+/// The recorded effect of an accepted `Command`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventKind {
     Bootstrapped {
@@ -74,19 +74,19 @@ pub enum EventKind {
     VersionRaised {
         level: u32,
     },
-    /// Where those horizons stand that moved.
+    /// The new values of the horizons that moved.
     Pruned(Horizons),
     Held {
         name: Text,
         revision: u64,
     },
-    /// The hold that ended kept history from this revision on.
+    /// A hold was released. It had protected history from `revision` on.
     Released {
         name: Text,
         revision: u64,
     },
-    /// All before is another cluster's history: whose it was, and its digest to the end. The event's range covers the revisions that it
-    /// may have given out beyond what was archived.
+    /// All earlier events belong to the cluster `before`, whose last digest was `digest`. This event's range covers the revisions
+    /// that the old cluster may have issued after the end of its archive.
     Restored {
         before: Uuid,
         digest: Digest,
@@ -107,7 +107,7 @@ impl EventKind {
         }
     }
 
-    /// The changes to objects, in order; of what changes none, none.
+    /// The changes to objects, in order. Empty for every kind but `Objects`.
     pub fn changes(&self) -> &[ChangeRecord] {
         match self {
             Self::Objects(records) => records,
@@ -130,17 +130,17 @@ impl EventKind {
 pub struct ChangeRecord {
     pub key: Key,
     pub revision: u64,
-    /// The revision of the version before; 0 for none.
+    /// The revision of the previous version; 0 for a creation.
     pub before: u64,
     pub uid: Uuid,
     pub created: Time,
     pub deletion: Option<Deletion>,
-    /// SHA-256(salt ‖ head ‖ tail) of the new version; None: the object went.
+    /// SHA-256(salt ‖ head ‖ tail) of the new version; `None` for a removal.
     pub hash: Option<Digest>,
 }
 
 impl Event {
-    /// What names it.
+    /// The event's last revision, which identifies it.
     pub fn revision(&self) -> u64 {
         self.envelope.last
     }

@@ -1,14 +1,14 @@
-//! Keys: which object. Ordered by resource, then namespace, then name, as lists are.
+//! Object keys. They sort by resource, then namespace, then name, which is the order of lists.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A short string: up to 23 bytes lie in place, so that most keys are compared and copied without a look elsewhere; a longer one is
-/// shared, and cloning it copies a pointer.
+/// An immutable string. Up to 23 bytes are stored inline, so most keys are compared and copied without following a pointer.
+/// Longer strings are reference-counted.
 pub type Text = smol_str::SmolStr;
 
 /// (resource, namespace, name). A resource is group + plural, `apps/deployments`, or the plural alone for the core group.
-/// What is cluster-wide has the namespace `""`. A resource that begins with `~` is hidden from the API: claims.
+/// A cluster-scoped object has the namespace `""`. A resource that begins with `~`, such as a claim's, is hidden from the API.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key {
     pub resource: Text,
@@ -42,7 +42,7 @@ impl Key {
         self.resource.starts_with('~')
     }
 
-    /// A resource and a name, and no NUL in any of the three.
+    /// Whether the resource and the name are non-empty, and no part contains a NUL.
     pub fn well_formed(&self) -> bool {
         let texts = [&self.resource, &self.namespace, &self.name];
         !self.resource.is_empty()
@@ -50,7 +50,7 @@ impl Key {
             && !texts.iter().any(|text| text.as_bytes().contains(&0))
     }
 
-    /// resource NUL namespace NUL name: sorts as the key does, for none of the three can hold a NUL.
+    /// Encodes the key as resource NUL namespace NUL name. The bytes sort like the key, because no part contains a NUL.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes =
             Vec::with_capacity(self.resource.len() + self.namespace.len() + self.name.len() + 2);

@@ -1,8 +1,8 @@
-//! The log's language and its fold. Pure: no clock, no randomness, no I/O, and in `apply` no JSON.
+//! The log's data types and its state machine. Pure: no clock, no randomness, no I/O, and no JSON parsing in `apply`.
 //!
-//! `proposal` is what someone asks for; `entry` is what one Raft log entry carries; `apply` checks expectations, stamps, and
-//! folds what it accepts into `state`; `event` is what came of it: a committed fact, chained by `digest`.
-//! This crate knows objects as a key, stamps and bytes. It must never learn what a pod is.
+//! A `proposal` requests a change, and an `entry` carries proposals through Raft. `apply` checks their expectations, stamps the
+//! objects and updates the `state`. Each accepted proposal becomes an `event`, chained by its `digest`. To this crate an object
+//! is a key, stamps and bytes; it must not depend on any Kubernetes kind.
 
 mod apply;
 mod body;

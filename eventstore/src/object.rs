@@ -7,7 +7,7 @@ use std::fmt::{self, Write};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
-/// What the stamps of an object that is not being deleted fit into.
+/// Enough capacity for the stamps of an object that is not terminating.
 const STAMPS_BYTES: usize = 160;
 
 /// One version of an object.
@@ -20,11 +20,11 @@ pub struct Object {
     /// Where the stamps begin and end in `bytes`.
     pub cut: (u32, u32),
     pub salt: Salt,
-    /// SHA-256(salt ‖ head ‖ tail): what the chain covers.
+    /// SHA-256(salt ‖ head ‖ tail), through which the digest chain covers the body.
     pub hash: Digest,
 }
 
-/// What apply writes into an object.
+/// The metadata that apply sets on an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamps {
     pub uid: Uuid,
@@ -43,7 +43,7 @@ pub struct Deletion {
 }
 
 impl Deletion {
-    /// What is being deleted and knows no grace: a namespace, which goes when nothing is left in it.
+    /// Marks a deletion with no grace period, such as that of a namespace, which is removed once it is empty.
     pub const WITHOUT_GRACE: i64 = -1;
 }
 
@@ -87,7 +87,7 @@ impl Object {
         }
     }
 
-    /// The same version with another revision: what a watch shows of an object that went, at the revision of its going.
+    /// A copy with another revision. A watch shows a deleted object at the revision of its deletion.
     #[must_use]
     pub fn at_revision(&self, revision: u64) -> Self {
         Self::stamp(
@@ -133,7 +133,7 @@ impl Object {
 }
 
 impl Stamps {
-    /// `,"uid":"…","resourceVersion":"…","creationTimestamp":"…"`, and the deletion's one or two when there is one.
+    /// `,"uid":"…","resourceVersion":"…","creationTimestamp":"…"`, followed by the deletion fields of a terminating object.
     pub fn to_json(&self) -> String {
         let mut json = String::with_capacity(STAMPS_BYTES);
         // Writing into a string does not fail.

@@ -9,9 +9,9 @@ use uuid::Uuid;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It is an event: its revisions are `first..=last`.
+    /// The proposal became the event with the revisions `first..=last`.
     Accepted { first: u64, last: u64 },
-    /// Nothing changed. Apart, for it is rare and large, and 200,000 outcomes lie in memory.
+    /// Nothing changed. Boxed, because rejections are rare and large, and up to 200,000 outcomes can be in memory.
     Rejected(Box<Rejection>),
 }
 
@@ -24,12 +24,12 @@ pub enum Rejection {
         expected: Expected,
         current: Option<u64>,
     },
-    /// First sent before the oldest outcome kept: whether it was done can't be told here.
+    /// The proposal was first sent before the oldest retained outcome, so apply cannot tell whether it is a duplicate.
     #[error(
         "outcome unknown: the proposal was first sent at log index {first_sent}, before the oldest retained outcome"
     )]
     TooOld { first_sent: u64 },
-    /// A reconciler's proposal of another term.
+    /// A reconciler's proposal reached the log in a different term than it was decided in.
     #[error("the leader changed: decided in term {decided}, applied in term {applied}")]
     OtherTerm { decided: u64, applied: u64 },
     /// The agent's session was superseded or lost.
@@ -48,7 +48,7 @@ fn describe(current: Option<u64>) -> String {
     }
 }
 
-/// One outcome as it is kept on disk, under its sequence number.
+/// A retained outcome as stored on disk, with its sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
     pub sequence: u64,
@@ -58,7 +58,7 @@ pub struct Kept {
     pub outcome: Outcome,
 }
 
-/// An outcome that is kept no more.
+/// The sequence number of an outcome, and the log entry that produced it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forgotten {
     pub sequence: u64,
@@ -66,25 +66,28 @@ pub struct Forgotten {
     pub index: u64,
 }
 
-/// The outcomes of the last proposals. Reconcilers' are not among them: another term fences those.
+/// The outcomes of the most recent proposals, by which apply detects duplicates and so executes each write once. Reconcilers'
+/// outcomes are not included, because the term check rejects their duplicates.
 ///
-/// In memory are the newest. The others are away, on disk alone: an outcome lies behind the index at which its proposal was first sent, so
-/// that it takes a proposal that is long under way to need one. Whoever applies an entry brings back before what it may need (`recall`),
-/// so that what is away is never missed; and tells of which entries the oldest are (`oldest_are`), which are the next to be forgotten.
+/// Only the newest are cached in memory; the rest are on disk. A proposal's outcome always has a higher log index than its
+/// `first_sent`, so only a long-delayed proposal needs an uncached one. Apply does no I/O, so before each entry its caller must:
+///
+/// 1. load the outcomes that the entry may need ([`Self::uncached_for`], [`Self::load_older`]), so that no duplicate is missed;
+/// 2. supply the log indexes of the outcomes that will expire next ([`Self::missing_indexes`], [`Self::supply_indexes`]).
 #[derive(Clone, Debug)]
 pub struct Outcomes {
-    /// The newest, without a gap.
+    /// The newest outcomes, with consecutive sequence numbers.
     here: VecDeque<Kept>,
-    /// Of each id in memory the newest.
+    /// The sequence number of the newest cached outcome of each id.
     by_id: BTreeMap<ProposalId, u64>,
-    /// The sequence number of the oldest, and of the next one.
+    /// The retained outcomes have the sequence numbers `oldest..next`.
     oldest: u64,
     next: u64,
-    /// None is away that has a higher log index.
+    /// An upper bound on the log indexes of the uncached outcomes.
     away_up_to: u64,
-    /// Of the oldest, entry by entry: the last one's sequence number and the log index. Needed as far as they are away.
+    /// The position of the last outcome of each of the oldest entries. It gives the log index of an uncached outcome when that expires.
     entries: VecDeque<Forgotten>,
-    /// The log index of the last outcome that was forgotten.
+    /// The log index of the outcome that expired last.
     forgotten_up_to: u64,
 }
 
@@ -97,7 +100,7 @@ impl Default for Outcomes {
 impl Outcomes {
     pub const MAX_RETAINED: usize = 200_000;
 
-    /// Those with these sequence numbers are kept, all of them away, and none has a log index above `up_to`.
+    /// Starts with an empty cache. The outcomes in `sequences` are on disk, and none has a log index above `up_to`.
     pub fn away(sequences: Range<u64>, up_to: u64, forgotten_up_to: u64) -> Self {
         Self {
             here: VecDeque::new(),
@@ -115,14 +118,14 @@ impl Outcomes {
         self.here.get((sequence - self.first_here()) as usize)
     }
 
-    /// What came of a proposal when it was applied first. What has no higher log index than that with which it was first sent is not its
-    /// own, though it had its id: whether that is in memory depends on the server, and apply must not.
+    /// The outcome of an earlier copy of this proposal. An outcome at or before `first_sent` belongs to another proposal even if
+    /// the id matches. It is ignored, because only some servers may have it cached, and apply must be deterministic.
     pub(crate) fn of_first(&self, id: ProposalId, first_sent: u64) -> Option<&Outcome> {
         let kept = self.get(id).filter(|kept| kept.index > first_sent);
         kept.map(|kept| &kept.outcome)
     }
 
-    /// What came of all tries of the requests whose ids lie in this range, as far as it is in memory.
+    /// The cached outcomes of all attempts of the requests in this range of ids.
     pub fn of_requests(&self, uuids: RangeInclusive<Uuid>) -> impl Iterator<Item = &Kept> {
         let (uuid, last) = (*uuids.start(), *uuids.end());
         let tries = ProposalId { uuid, attempt: 0 }..=ProposalId {
@@ -135,12 +138,12 @@ impl Outcomes {
             .filter_map(move |(_, sequence)| self.here.get((sequence - first) as usize))
     }
 
-    /// A proposal first sent before this index may have been done and forgotten.
+    /// A proposal first sent before this log index may have been applied, with its outcome expired since.
     pub(crate) fn forgotten_up_to(&self) -> u64 {
         self.forgotten_up_to
     }
 
-    /// Keeps one, and says what was written and what is forgotten for it.
+    /// Adds an outcome. Returns its record, and the oldest outcome if that expired as a result.
     pub(crate) fn keep(
         &mut self,
         index: u64,
@@ -179,12 +182,12 @@ impl Outcomes {
         }
     }
 
-    /// The sequence number of the oldest in memory; the next one's, where none is.
+    /// The sequence number of the oldest cached outcome, or `next` if the cache is empty.
     fn first_here(&self) -> u64 {
         self.here.front().map_or(self.next, |kept| kept.sequence)
     }
 
-    /// Takes the oldest one in memory out of it; its log index.
+    /// Evicts the oldest cached outcome and returns its log index.
     fn send_away(&mut self) -> Option<u64> {
         let kept = self.here.pop_front()?;
         if let Entry::Occupied(newest) = self.by_id.entry(kept.id)
@@ -195,13 +198,14 @@ impl Outcomes {
         Some(kept.index)
     }
 
-    /// Which are away, if one among them may be that of a proposal first sent at this index.
+    /// The sequence numbers of the uncached outcomes, if one of them could belong to a proposal first sent at this log index.
     pub fn away_for(&self, first_sent: u64) -> Option<Range<u64>> {
         let away = self.oldest..self.first_here();
         (first_sent < self.away_up_to && !away.is_empty()).then_some(away)
     }
 
-    /// Those before the oldest in memory come back, in order, up to it; none that is still away has a log index above `away_up_to`.
+    /// Extends the cache backwards. `older` is in ascending order and ends just before the oldest cached outcome.
+    /// `uncached_up_to` bounds the log indexes of the outcomes that remain uncached.
     pub fn recall(&mut self, older: impl DoubleEndedIterator<Item = Kept>, away_up_to: u64) {
         for kept in older.rev() {
             assert_eq!(kept.sequence + 1, self.first_here(), "outcomes have no gap");
@@ -211,7 +215,8 @@ impl Outcomes {
         self.away_up_to = away_up_to;
     }
 
-    /// Keeps no more than `most` in memory; where many were recalled, they go twice as fast as new ones come. All must be on disk.
+    /// Shrinks the cache towards `limit`, counting `incoming` new outcomes. It evicts at most two for each new one, so a large
+    /// load drains gradually. All cached outcomes must already be on disk.
     pub fn cool(&mut self, most: usize, coming: usize) {
         let over = (self.here.len() + coming).saturating_sub(most);
         for _ in 0..over.min(2 * coming) {
@@ -222,14 +227,14 @@ impl Outcomes {
         }
     }
 
-    /// Which of those kept will be forgotten when so many more are, as far as it was not told of which entries they are.
+    /// The sequence numbers that would expire with `incoming` more outcomes, and whose log indexes have not been supplied.
     pub fn to_be_told(&self, coming: usize) -> Range<u64> {
         let told = self.entries.back().map_or(0, |entry| entry.sequence);
         let end = (self.next + coming as u64).saturating_sub(Self::MAX_RETAINED as u64);
         self.oldest.max(told + 1)..end.min(self.next)
     }
 
-    /// Of which entries the oldest are: the last one's sequence number of each, in order, and the log index.
+    /// Supplies the log indexes of the oldest outcomes: the position of each entry's last outcome, in order.
     pub fn oldest_are(&mut self, entries: impl IntoIterator<Item = Forgotten>) {
         self.entries.extend(entries);
     }

@@ -12,7 +12,8 @@ pub struct Proposal {
     pub actor: Actor,
     pub cause: Cause,
     pub intent: Intent,
-    /// The log index that its server had applied when it first sent this id: apply refuses what is older than the oldest outcome kept.
+    /// The proposing server's applied log index when it first sent this id. Apply rejects a proposal older than the oldest
+    /// retained outcome.
     pub first_sent: u64,
     pub salt: Salt,
     pub expectations: Vec<Expectation>,
@@ -22,14 +23,14 @@ pub struct Proposal {
 impl Proposal {
     pub const MAX_BYTES: usize = 8 * 1024 * 1024;
 
-    /// The level of the log from which on it can be said. On a lower one some member may not be able to read it.
+    /// The lowest log level that allows this proposal. Below it, a member may be unable to decode the proposal.
     pub fn level(&self) -> u32 {
         self.act.level().max(self.intent.level())
     }
 }
 
-/// One request of a caller (the uuid: `Audit-Id`), and which try of it: a lost reply is asked again under the same attempt,
-/// a repetition after a rejection raises it.
+/// Identifies a request (`uuid`, its `Audit-Id`) and one attempt of it. A resend after a lost reply keeps the attempt number; a
+/// retry after a rejection increments it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ProposalId {
     pub uuid: Uuid,
@@ -42,44 +43,44 @@ impl fmt::Display for ProposalId {
     }
 }
 
-/// Who.
+/// The author of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Actor {
     User {
         user: Text,
         groups: Vec<Text>,
-        /// Who really asked, when `user` was impersonated.
+        /// The authenticated user, if `user` was impersonated.
         impersonator: Option<Text>,
         /// The client program: its User-Agent.
         client: Text,
         /// `ip:port` that the request came from.
         address: Text,
     },
-    /// Of the leader of this term; apply rejects it in another.
+    /// A reconciler on the leader of `term`. Apply rejects the proposal in any other term.
     Reconciler { name: Text, term: u64 },
-    /// With its session's epoch; apply rejects it once a higher epoch is open or the session is lost.
+    /// A node's agent in the session `epoch`. Apply rejects the proposal once that session is superseded or lost.
     Agent { node: Text, epoch: u64 },
-    /// A server, on its own account: sessions, the level, the first objects.
+    /// A server acting for itself, for example to record sessions, raise the level or create the initial objects.
     Server { name: Text },
 }
 
-/// Why: what woke the actor. A user's act has no cause (revision 0), but for a restore's second event and those behind it, which name the one
-/// before.
+/// The trigger of a proposal. A user's request has none (revision 0), except that each event of a restore after the first refers
+/// to the previous one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
-    /// The revision that woke the actor; 0 for none.
+    /// The revision that triggered the actor; 0 for none.
     pub revision: u64,
     /// The `round` event a reconciler decided in; 0 for none.
     pub round: u64,
 }
 
 impl Cause {
-    /// Stands for the revision of the last `round` event, which apply puts in its place: a round's proposals are appended together with
-    /// the round that opens them, whose revision nobody knows yet.
+    /// A placeholder that apply replaces with the revision of the last `round` event. A round's proposals are appended together
+    /// with that event, before its revision is known.
     pub const THIS_ROUND: u64 = u64::MAX;
 }
 
-/// What kind of act, with its arguments.
+/// The kind of action, with its arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Intent {
     Create,
@@ -104,7 +105,7 @@ pub enum Intent {
         from: i64,
         to: i64,
     },
-    /// With the reason in brief, so that `why` outlives upgrades.
+    /// Records a short reason, so that `reckon why` can still give it after an upgrade.
     Bind {
         node: Text,
         reason: Text,
@@ -115,7 +116,7 @@ pub enum Intent {
     Taint {
         reason: Text,
     },
-    /// An owner's garbage: its dependents follow it.
+    /// Garbage collection of an owner's dependents.
     Collect {
         owner: Text,
     },
@@ -123,7 +124,7 @@ pub enum Intent {
     Remove {
         reason: Text,
     },
-    /// A reconciler's own act on what it owns, said in a few words: `roll out revision 3`, `publish endpoints`.
+    /// A reconciler's action on objects that it owns, in a few words: `roll out revision 3`, `publish endpoints`.
     Reconcile {
         what: Text,
     },
@@ -133,14 +134,14 @@ pub enum Intent {
     Prune,
     Hold,
     Release,
-    /// The past written forward.
+    /// Writes the state of revision `at` again, as new changes.
     Restore {
         at: u64,
     },
 }
 
 impl Intent {
-    /// The level of the log from which on it can be said.
+    /// The lowest log level that allows this intent.
     pub fn level(&self) -> u32 {
         match self {
             Self::Prune | Self::Hold | Self::Release | Self::Restore { .. } => 2,

@@ -11,7 +11,7 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// An event's bodies: of each change that made a version, in order. None: it is not kept.
+/// An event's bodies: one for each change that wrote a version, in order. `None` if the body was pruned.
 pub type Bodies = Vec<Option<(Salt, Body)>>;
 
 #[derive(Debug, thiserror::Error)]
@@ -29,8 +29,8 @@ pub enum ReplayError {
 }
 
 impl State {
-    /// Folds an encoded envelope with its bodies. Changes of resources that `left_out` names are passed over: their bodies are not
-    /// all there. After an error the state is of no use.
+    /// Folds an encoded envelope with its bodies. Skips the changes of `excluded` resources, whose bodies are incomplete. After
+    /// an error the state must be discarded.
     pub fn replay(
         &mut self,
         encoded: &[u8],
@@ -80,7 +80,7 @@ impl State {
                 Arc::make_mut(&mut view.retention).hold_again(name, *revision);
             }
             EventKind::Released { name, .. } => {
-                // One from before what is replayed is not there.
+                // The hold is unknown if it was placed before the replay's start.
                 let _ = Arc::make_mut(&mut view.retention).release(name);
             }
             EventKind::Objects(_) | EventKind::Pruned(_) => {}
@@ -140,7 +140,8 @@ impl State {
         Ok(objects)
     }
 
-    /// Where an archive begins that does not go back to the cluster's founding: as of the end of an event, with what lived then.
+    /// The empty starting state for an archive that does not reach back to bootstrap. Add the objects that existed at that point
+    /// with [`Self::insert_base_object`].
     pub fn begin(beginning: Beginning) -> Self {
         let mut state = Self::default();
         let view = state.view_mut();
@@ -150,12 +151,12 @@ impl State {
         state
     }
 
-    /// How far back what is replayed can be read.
+    /// Sets how far back the replayed history can be read.
     pub fn set_retention(&mut self, retention: Retention) {
         self.view_mut().retention = Arc::new(retention);
     }
 
-    /// One of what lived at the beginning.
+    /// Adds an object that existed at the replay's start.
     pub fn begin_with(&mut self, object: Object) -> Arc<Object> {
         let object = Arc::new(object);
         self.view_mut().put(object.clone());
@@ -163,26 +164,26 @@ impl State {
     }
 }
 
-/// What must be known of the events before those that are replayed.
+/// The state of the log just before the first replayed event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Beginning {
     pub cluster: uuid::Uuid,
     pub level: u32,
-    /// The end of the last event before.
+    /// The last revision of the preceding event.
     pub revision: u64,
     pub digest: Digest,
     pub position: crate::Position,
     pub clock: crate::Time,
 }
 
-/// The bodies of what an event made, as replay takes them; of resources whose past is kept.
+/// Converts the versions that an event wrote into the form that replay takes. `None` stands for a pruned version.
 pub fn bodies_of(objects: impl IntoIterator<Item = Option<Arc<Object>>>) -> Bodies {
     let objects = objects.into_iter();
     let bodies = objects.map(|object| object.map(|object| (object.salt, object.body())));
     bodies.collect()
 }
 
-/// As it is written: an envelope as the chain covers it, and its bodies.
+/// An event in an archive: the encoded envelope that the digest chain covers, and its bodies.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Archived {
     pub envelope: Bytes,

@@ -1,11 +1,11 @@
-//! How far back history reaches, and what holds it there. Part of the fold, so that every server answers alike; when the records
-//! themselves go is each server's own affair.
+//! Horizons, before which history cannot be read, and holds, which stop them from advancing. Both are replicated state, so all
+//! servers refuse the same reads. Each server deletes the records on its own schedule.
 
 use crate::{Rejection, Text};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The first revisions that can still be read: of all history, and of resources that are kept for a shorter time.
+/// The oldest readable revisions: the global horizon, and those of resources with shorter retention.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Horizons {
     pub all: u64,
@@ -23,7 +23,7 @@ impl Retention {
     pub const MAX_HOLDS: usize = 256;
     pub const MAX_RESOURCES: usize = 256;
 
-    /// The same holds, on a history that reaches back so far.
+    /// A copy with the same holds and the given horizons.
     #[must_use]
     pub fn reaching(&self, horizons: &Horizons) -> Self {
         Self {
@@ -33,18 +33,18 @@ impl Retention {
         }
     }
 
-    /// The first revision whose past can be read; 0: all of it.
+    /// The oldest readable revision; 0 if nothing was pruned.
     pub fn horizon(&self) -> u64 {
         self.horizon
     }
 
-    /// The same for one resource's objects.
+    /// The oldest readable revision of one resource.
     pub fn horizon_of(&self, resource: &str) -> u64 {
         let own = self.resources.get(resource).copied().unwrap_or_default();
         own.max(self.horizon)
     }
 
-    /// From here on every object of every resource can be read.
+    /// The oldest revision at which every resource is readable.
     pub fn whole_from(&self) -> u64 {
         self.resources
             .values()
@@ -59,17 +59,17 @@ impl Retention {
             .map(|(resource, horizon)| (resource, *horizon))
     }
 
-    /// Who holds history, and from which revision on.
+    /// Each hold's name and the oldest revision that it protects.
     pub fn holds(&self) -> impl Iterator<Item = (&Text, u64)> {
         self.holds.iter().map(|(name, revision)| (name, *revision))
     }
 
-    /// No horizon goes beyond this one.
+    /// The oldest held revision. No horizon may advance past it.
     pub fn floor(&self) -> Option<u64> {
         self.holds.values().min().copied()
     }
 
-    /// Moves the horizons as far as was asked and holds allow; says where those stand now that moved. None moved: a rejection.
+    /// Advances the horizons as far as requested and as the holds allow. Returns those that moved, or a rejection if none did.
     pub(crate) fn prune(&mut self, asked: &Horizons, newest: u64) -> Result<Horizons, Rejection> {
         let most = self.floor().unwrap_or(newest).min(newest);
         let mut moved = Horizons::default();
@@ -86,7 +86,7 @@ impl Retention {
                 moved.resources.push((resource.clone(), horizon));
             }
         }
-        // What lies behind all history's horizon says nothing more.
+        // A resource's horizon is redundant once the global horizon has reached it.
         self.resources.retain(|_, own| *own > self.horizon);
         if moved == Horizons::default() {
             return Err(not_now(
@@ -118,7 +118,7 @@ impl Retention {
         Ok(())
     }
 
-    /// One that was taken when it was proposed. What is replayed may begin behind it.
+    /// Replays an accepted hold without checks, because its revision may precede the replay's start.
     pub(crate) fn hold_again(&mut self, name: &Text, revision: u64) {
         self.holds.insert(name.clone(), revision);
     }

@@ -1,7 +1,7 @@
-//! What the fold keeps: the current objects, the sessions, and apply's own books.
+//! The replicated state: the current objects, the sessions and the retained outcomes.
 //!
 //! `View` is a persistent value: cloning copies pointers, so a reader holds a whole consistent state at one revision without a lock.
-//! `State` is the one that apply owns: the view and the outcomes kept.
+//! `State` is owned by apply, and adds the retained outcomes to the view.
 
 use crate::outcome::Outcomes;
 use crate::table::Table;
@@ -26,17 +26,17 @@ pub const VERSION_CHOSEN_UID: u32 = 5;
 #[derive(Clone, Debug, Default)]
 pub struct View {
     pub cluster: Uuid,
-    /// 0 before the cluster is founded.
+    /// The log format version; 0 before bootstrap.
     pub level: u32,
-    /// Of the last change.
+    /// The revision of the last change.
     pub revision: u64,
-    /// Of the last event.
+    /// The digest of the last event.
     pub digest: Digest,
     /// The log's clock at the last entry.
     pub clock: Time,
     /// The last entry applied.
     pub position: Position,
-    /// The last `round` event: what `Cause::THIS_ROUND` stands for.
+    /// The revision of the last `round` event, which replaces `Cause::THIS_ROUND`.
     pub round: u64,
     /// How far back history reaches.
     pub retention: Arc<Retention>,
@@ -44,7 +44,7 @@ pub struct View {
     sessions: OrdMap<Text, Session>,
 }
 
-/// An agent's session: who holds it, and the number that fences the ones before.
+/// An agent's session with a server. Its epoch fences the node's earlier sessions.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Session {
     pub server: Text,
@@ -60,7 +60,7 @@ impl View {
         self.resources.get(&key.resource)?.get(key)
     }
 
-    /// All of a resource in the order of namespace, then name; of one namespace if one is named.
+    /// A resource's objects, ordered by namespace and name, optionally limited to one namespace.
     pub fn list<'a>(
         &'a self,
         resource: &str,
@@ -76,7 +76,7 @@ impl View {
             })
     }
 
-    /// What follows (namespace, name) in a resource's order: the next page of a list.
+    /// A resource's objects from a (namespace, name) bound on, for paginated lists.
     pub fn range<'a>(
         &'a self,
         resource: &str,
@@ -140,7 +140,7 @@ impl View {
         self.resources.get_mut(&key.resource)?.remove(key, revision)
     }
 
-    /// Becomes what `newer` is, by the changes between the two.
+    /// Makes this view equal to `newer` by replaying the events between the two.
     fn follow(&mut self, newer: &Self, events: &[Arc<Event>]) {
         for folded in events.iter().flat_map(|event| &event.objects) {
             match &folded.after {
@@ -166,17 +166,18 @@ impl View {
     }
 }
 
-/// What apply owns.
+/// The state machine: the current view and the retained outcomes.
 #[derive(Clone, Debug, Default)]
 pub struct State {
     view: View,
     pub(crate) outcomes: Outcomes,
-    /// An older program than this one, as tests of upgrades need it.
+    /// Overrides [`MAX_SUPPORTED_VERSION`], so that upgrade tests can imitate an older binary.
     max_supported_version: Option<u32>,
 }
 
 impl State {
-    /// A state as a disk gives it back. `last_changes` are the resources' last revisions, which may lie above those of what still lives.
+    /// Rebuilds the state from stored parts. `last_changes` gives each resource's last revision, which after a deletion is higher
+    /// than that of any current object.
     pub fn restore(
         mut view: View,
         objects: impl IntoIterator<Item = Object>,
@@ -199,7 +200,7 @@ impl State {
         }
     }
 
-    /// As a program that knows no level above this one.
+    /// Sets the highest level that this state accepts.
     #[must_use]
     pub fn knowing(self, level: u32) -> Self {
         Self {
@@ -208,7 +209,7 @@ impl State {
         }
     }
 
-    /// The highest level it can apply.
+    /// The highest level that this state accepts.
     pub fn knows(&self) -> u32 {
         self.max_supported_version.unwrap_or(MAX_SUPPORTED_VERSION)
     }
@@ -221,20 +222,20 @@ impl State {
         &mut self.view
     }
 
-    /// Goes on in the place of an earlier view that nobody reads any more, which `events` lie behind; the view up to here is left to
-    /// those who read it. The two take turns, each with nodes of its own: in a view that readers share, every change would copy the
-    /// nodes around it, which costs more than to make the change twice.
+    /// Double buffering: brings `earlier`, a view with no readers left, up to date with `events` and continues in it. The current
+    /// view is left to its readers. Changing a shared view would copy the tree nodes on each change's path, which costs more than
+    /// making every change twice.
     pub fn go_on_in(&mut self, mut earlier: View, events: &[Arc<Event>]) {
         earlier.follow(&self.view, events);
         self.view = earlier;
     }
 
-    /// An entry without proposals of ours (a blank one, a membership) was applied.
+    /// Records that an entry without proposals (a blank or membership entry) was applied.
     pub fn advance(&mut self, position: Position) {
         self.view.position = position;
     }
 
-    /// What came of a proposal, as far as it is in memory.
+    /// A proposal's outcome, if it is cached.
     pub fn outcome(&self, id: crate::ProposalId) -> Option<&crate::Outcome> {
         self.outcomes.get(id).map(|kept| &kept.outcome)
     }

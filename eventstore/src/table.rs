@@ -1,7 +1,7 @@
 //! The objects of one resource, by namespace and then by name.
 //!
-//! One map of both would repeat the namespace in every key. What a search costs is the memory that it meets: with names alone a node is
-//! little more than half as large, and each step compares one text.
+//! A single map would repeat the namespace in every key. Lookups are bound by memory access: with only names as keys, a tree node
+//! is little more than half the size, and each step compares one string.
 
 use crate::{Key, Object, Text};
 use imbl::OrdMap;
@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 type Names = OrdMap<Text, Arc<Object>>;
 
-/// A persistent value, as the view is.
+/// A persistent data structure like `View`: clones share their nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
-    /// Of the last change to any of them.
+    /// The revision of the resource's last change.
     pub revision: u64,
     count: usize,
-    /// None is empty.
+    /// Contains no empty namespace.
     namespaces: OrdMap<Text, Names>,
 }
 
@@ -29,7 +29,7 @@ impl Table {
         self.namespaces.get(&key.namespace)?.get(&key.name)
     }
 
-    /// In order, from a (namespace, name) on.
+    /// The objects in order, from a (namespace, name) bound on.
     pub fn range(&self, from: Bound<(Text, Text)>) -> impl Iterator<Item = &Arc<Object>> + use<'_> {
         let (first, later) = match &from {
             Included((namespace, _)) | Excluded((namespace, _)) => {
@@ -43,7 +43,7 @@ impl Table {
         first.chain(later.flat_map(|(_, names)| names.values()))
     }
 
-    /// Puts what is made of the version before in its place, with one look for the place. The version before, and the new one.
+    /// Stores the version that `make` derives from the previous one; an update takes a single lookup. Returns the old and the new version.
     pub fn change(
         &mut self,
         key: &Key,

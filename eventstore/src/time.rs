@@ -23,7 +23,7 @@ impl Time {
         self.0
     }
 
-    /// Whole seconds, rounded down: what a stamp keeps.
+    /// Whole seconds, rounded down, which is the precision of stamps.
     pub const fn s(self) -> i64 {
         self.0.div_euclid(1000)
     }
@@ -49,7 +49,7 @@ impl Time {
         self.chrono().to_rfc3339_opts(SecondsFormat::Micros, true)
     }
 
-    /// RFC 3339 with milliseconds: for people who read history.
+    /// RFC 3339 with milliseconds, for displaying history.
     pub fn milli(self) -> String {
         self.chrono().to_rfc3339_opts(SecondsFormat::Millis, true)
     }
@@ -64,7 +64,7 @@ impl Time {
 }
 
 impl fmt::Display for Time {
-    /// Each object that is written is stamped with its creation, and chrono's own way to this text is dearer than all else in a stamp.
+    /// Formats by hand, because every write stamps a creation time, and chrono's formatter costs more than the rest of the stamping.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = self.chrono();
         let Ok(year @ 0..=9999) = u32::try_from(time.year()) else {

@@ -1,4 +1,4 @@
-//! What apply answers, row by row: a log so far, one proposal, its outcome.
+//! Table tests of apply: given earlier proposals, the outcome of one more.
 
 #![allow(
     clippy::unwrap_used,
@@ -10,7 +10,7 @@ mod language;
 use eventstore::*;
 use language::*;
 
-/// The outcome as people read it.
+/// The outcome as text.
 fn said(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Accepted { first, last } => format!("accepted {first}..={last}"),
@@ -18,7 +18,7 @@ fn said(outcome: &Outcome) -> String {
     }
 }
 
-/// The first event, of the founding, has revision 1; each `given` proposal stands in an entry of its own; then `asked` is put.
+/// Bootstraps (revision 1), applies each `given` proposal in its own entry, and checks the outcome of `asked`.
 fn check(name: &str, given: Vec<Proposal>, asked: Proposal, want: &str) {
     let mut log = Log::founded();
     for proposal in given {
@@ -507,7 +507,7 @@ fn a_repetition_gets_the_first_outcome() {
     let create = expecting(objects(2, vec![put(&a, "1")]), &a, Expected::Absent);
     let first = log.take(create.clone());
     assert_eq!(said(&first), "accepted 2..=2");
-    // Again under the same id: also in one entry, also with other content; a rejection is repeated too.
+    // The same id gets the same outcome: with different content, within one entry, and after a rejection.
     assert_eq!(log.take(create.clone()), first);
     assert_eq!(log.take(objects(2, vec![remove(&a)])), first);
     let refused = Proposal {
@@ -537,7 +537,8 @@ fn a_repetition_gets_the_first_outcome() {
     );
 }
 
-/// Nobody sends one id at two times. If somebody did, it would be two proposals, on each server, whatever it has in memory.
+/// No server sends one id with two values of `first_sent`. If one did, every server must treat them as two proposals, whatever it
+/// has cached.
 #[test]
 fn what_lies_before_its_first_sending_is_not_a_proposals_own() {
     let sent = |first_sent| Proposal {
@@ -548,7 +549,7 @@ fn what_lies_before_its_first_sending_is_not_a_proposals_own() {
     assert_eq!(said(&log.take(sent(1))), "accepted 2..=2");
     assert_eq!(said(&log.take(sent(1))), "accepted 2..=2");
     assert_eq!(said(&log.take(sent(3))), "accepted 3..=3");
-    // The founding's leaves the memory, and then the first of the two.
+    // Evict the bootstrap's outcome, and then the first of the two.
     for most in [3, 2] {
         log.state.outcomes_mut().cool(most, 1);
         assert_eq!(said(&log.take(sent(3))), "accepted 3..=3");
@@ -577,7 +578,7 @@ fn what_may_have_been_forgotten_is_refused() {
             .map(|number| objects(number, vec![remove(&map("nothing"))]))
             .collect()
     };
-    // The founding's outcome and these fill the books; the next pushes the oldest out.
+    // With the bootstrap's outcome these reach the limit, so the next proposal expires the oldest.
     log.apply(many(1_000, Outcomes::MAX_RETAINED as u128 - 1));
     assert!(log.state.outcome(id(1)).is_some());
     let applied = log.apply(many(1_000_000, 2));
@@ -609,7 +610,7 @@ fn what_may_have_been_forgotten_is_refused() {
             want,
             "first sent at {first_sent}"
         );
-        // The books move on with each.
+        // Each proposal expires one more outcome.
     }
     let old = of(
         sent(2_000_003, 0),
@@ -697,7 +698,7 @@ fn stamps() {
     }
     seen.dedup();
     assert_eq!(seen.len(), 1, "the uid carries on");
-    // Without grace, and then with one: the first stays.
+    // A deletion without a grace period is not changed by a later one that has one.
     let b = map("b");
     log.take(objects(40, vec![put(&b, "1")]));
     for (id, grace_s) in [(41, Deletion::WITHOUT_GRACE), (42, 0)] {
@@ -709,7 +710,7 @@ fn stamps() {
         );
         assert!(deleted["metadata"]["deletionGracePeriodSeconds"].is_null());
     }
-    // Gone and made again: another uid, another creation; also inside one proposal.
+    // A recreated object gets a new uid and creation time, even within one proposal.
     log.take(objects(50, vec![remove(&a), put(&a, "4")]));
     let again = log.state.view().get(&a).unwrap().clone();
     assert_ne!(again.uid(), seen[0]);

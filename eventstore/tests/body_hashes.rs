@@ -14,7 +14,7 @@ use language::*;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Of a body's head and tail, in bytes. None: the change removes what the one before has put.
+/// The lengths of a body's head and tail, in bytes. `None` removes the object instead.
 type Lengths = Option<(usize, usize)>;
 
 fn noise(seed: usize, len: usize) -> Bytes {
@@ -37,7 +37,8 @@ fn proposal_of(number: usize, lengths: &[Lengths]) -> Proposal {
     objects(number as u128 + 10, changes)
 }
 
-/// One entry of all. Those that remove what is not there are rejected; a repetition and an act without objects stand among them.
+/// Applies all proposals in one entry, mixed with a duplicate and a command without objects. Removals of absent objects are
+/// rejected. Returns the number of bodies checked.
 fn check(asked: &[Vec<Lengths>]) -> usize {
     let numbered = asked.iter().enumerate();
     let mut proposals: Vec<_> = numbered.map(|(at, one)| proposal_of(at, one)).collect();
@@ -66,7 +67,7 @@ fn check(asked: &[Vec<Lengths>]) -> usize {
     compared
 }
 
-/// The padding takes a block more from 56 bytes of the last one on.
+/// SHA-256 padding needs an extra block once the last block has 56 bytes.
 #[test]
 fn every_length_around_the_ends_of_blocks() {
     for head in [0, 1, 47, 48, 49, 112] {

@@ -1,7 +1,8 @@
-//! Format 1, byte for byte: what is in a log, a history or a snapshot must be readable for ever.
+//! Pins the bytes of format 1, because existing logs, histories and snapshots must stay readable.
 //!
-//! One file a type, one line a value: its name, a space, its bytes. `RECKON_REWRITE_GOLDEN=1` writes them; read the diff: a changed
-//! line is a broken format, which wants a new number and not a new golden file. A new line is a new variant, at the end of its enum.
+//! Each type has a file, with one line per value: its name, a space and its bytes. `RECKON_REWRITE_GOLDEN=1` rewrites the files.
+//! Check the diff: a changed line breaks the format, and needs a new format number instead. A new line is a new variant, which
+//! belongs at the end of its enum.
 
 #![allow(
     clippy::unwrap_used,
@@ -47,7 +48,7 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(file: &str, values
     }
 }
 
-/// The format's number, as the second byte of all that is written.
+/// The format version, which is the second byte of every encoded value.
 fn codec_format() -> u8 {
     encode(&())[1]
 }
@@ -452,7 +453,7 @@ fn entry_format() {
             .map(|(_, proposal)| proposal)
             .collect(),
     };
-    // As the leader makes it, of proposals that came encoded.
+    // The leader builds an entry from already encoded proposals.
     let encoded: Vec<Vec<u8>> = entry.proposals.iter().map(encode).collect();
     assert_eq!(Entry::join(START, &encoded), encode(&entry));
     check(
@@ -480,7 +481,7 @@ fn kept_format() {
     check("kept", kept());
 }
 
-/// What the chain and the salts give, computed by another program: another result, and no history verifies any more.
+/// The expected digests were computed independently. If they change, no existing history verifies.
 #[test]
 fn digests() {
     let body = body(&map("a"), "1");
@@ -522,7 +523,7 @@ fn what_is_not_ours_is_an_error() {
         decode::<ProposalId>(&good[..good.len() - 1]),
         Err(CodecError::Decode(_))
     ));
-    // A length that claims more than the limit is refused before anything is set aside for it.
+    // A length above the limit is refused before any allocation.
     let claims = [&good[..2], &[253, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0]].concat();
     assert!(matches!(
         decode::<Vec<u8>>(&claims),

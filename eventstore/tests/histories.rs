@@ -1,5 +1,5 @@
-//! Random histories: whatever is proposed, apply is deterministic, its chain verifies, and a state put together again from its parts goes
-//! on as the one it was taken from, as does one that takes turns with its readers' view.
+//! Property tests over random histories: apply is deterministic and its digest chain verifies. A state that is restored from its
+//! parts, or that reuses an earlier view, behaves like the original.
 
 #![allow(
     clippy::unwrap_used,
@@ -41,7 +41,7 @@ fn step() -> impl Strategy<Value = Step> {
         })
 }
 
-/// A proposal that the state may or may not take.
+/// A proposal that may be accepted or rejected.
 fn proposal_of(step: &Step, view: &View) -> Proposal {
     let key = map(&format!("m{}", step.name));
     let other = map(&format!("m{}", (step.name + 1) % 6));
@@ -91,7 +91,7 @@ fn proposal_of(step: &Step, view: &View) -> Proposal {
     asked
 }
 
-/// The state from its parts, as a disk would give it back.
+/// Rebuilds a state from its parts, as loading it from disk does.
 fn restored(state: &State, kept: &[Kept]) -> State {
     let view = state.view();
     let mut bare = View::default();
@@ -135,7 +135,7 @@ proptest! {
         let mut again = Log::founded();
         let mut kept = log.state.outcomes().of_requests(id(1).uuid..=id(1).uuid).cloned().collect::<Vec<_>>();
         let mut digest = log.state.view().digest;
-        // The other one takes turns with the view that its readers had before, while some of them still read.
+        // The second state reuses its previous view, sometimes while a reader still holds a clone.
         let mut before: Option<(View, Vec<_>)> = None;
         let mut read = Vec::new();
         for (number, step) in steps.iter().enumerate() {
@@ -148,7 +148,7 @@ proptest! {
             let revision = log.state.view().revision;
             let asked = proposal_of(step, log.state.view());
             let applied = log.apply(vec![asked.clone()]);
-            // The same on the other, through the entry's bytes.
+            // Apply the same proposal to the second state, after encoding and decoding it.
             let asked: Proposal = decode(&encode(&asked)).unwrap();
             if let Some((view, events)) = before.take().filter(|_| step.later_ms % 4 > 0) {
                 again.state.go_on_in(view, &events);

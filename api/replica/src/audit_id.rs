@@ -8,26 +8,28 @@ use eventstore::Digest;
 use std::ops::RangeInclusive;
 use uuid::{Builder, Uuid};
 
-/// The header that names a request, and gRPC's metadata.
+/// The HTTP header and gRPC metadata key that carries the audit id.
 pub const AUDIT_ID: &str = "audit-id";
-/// Bytes of an id that are its name's.
+/// The number of leading bytes of a proposal id that come from the audit id's digest.
 const NAME_BYTES: usize = 8;
 
-/// An id for a request that its caller gave this name.
+/// A new proposal id for a request whose client chose the audit id.
 pub(crate) fn of_name(name: &str, ids: &IdGenerator) -> Uuid {
     let mut drawn = [0; 16];
     drawn.copy_from_slice(ids.uuid().as_bytes());
     behind(name, drawn)
 }
 
-/// The ids of all requests that an `Audit-Id` may stand for: a server's own is a single one, and may be a caller's name too.
+/// The ranges of proposal ids that an `Audit-Id` can refer to. A server-generated audit id is itself a proposal id, but a client
+/// may also have chosen the same text.
 pub fn called(audit_id: &str) -> Vec<RangeInclusive<Uuid>> {
     let own = Uuid::parse_str(audit_id).ok().map(|id| id..=id);
     let named = behind(audit_id, [0; 16])..=behind(audit_id, [0xff; 16]);
     own.into_iter().chain([named]).collect()
 }
 
-/// RFC 9562 version 8, which no server draws.
+/// Overwrites the start of `bytes` with the name's digest. The result is a version 8 UUID (RFC 9562), so it cannot collide with a
+/// server-generated id.
 fn behind(name: &str, mut bytes: [u8; 16]) -> Uuid {
     let digest = Digest::of(&[name.as_bytes()]);
     bytes[..NAME_BYTES].copy_from_slice(&digest.0[..NAME_BYTES]);

@@ -116,7 +116,7 @@ mod tests {
     async fn lingers_briefly_after_a_commit() {
         const FULL: usize = Entry::MAX_PROPOSALS;
         let [least, most] = [LINGER_MIN, LINGER_MAX].map(|wait| wait.as_millis() as u64);
-        // ms that the last entry took, and ms since it was answered; whether more are waited for
+        // (commit time of the last entry in ms, ms since that commit, whether to linger)
         for (took, since, should_wait) in [
             (1, least - 1, true),
             (1, least, false),
@@ -135,9 +135,9 @@ mod tests {
                 "{took:?}, {since:?}"
             );
         }
-        // proposals of the last entry, others waiting then; waiting now, under way; whether more are waited for
+        // (proposals in the last entry, queued at its commit, queued now, entries in flight, whether to linger)
         for (count, others, waiting, under_way, should_wait) in [
-            // A lone writer waits for nobody.
+            // A single writer is never delayed.
             (1, 0, 1, 0, false),
             (LINGER_PROPOSALS_MIN - 1, 0, 1, 0, false),
             (LINGER_PROPOSALS_MIN, 0, 1, 0, true),
@@ -145,7 +145,7 @@ mod tests {
             (10, 20, 29, 0, true),
             (10, 20, 30, 0, false),
             (10, 20, 29, 1, false),
-            // No entry has room for more.
+            // The next entry is already full.
             (FULL, 30, FULL, 0, false),
         ] {
             let (mut linger, now) = (BatchLinger::new(), Instant::now());
@@ -160,7 +160,7 @@ mod tests {
 
     #[tokio::test]
     async fn stragglers_are_waited_for_only_where_writers_race() {
-        // proposals of the last entry, others waiting then, whether they race; with how many the next goes
+        // (proposals in the last entry, queued at its commit, contended, size of the next entry)
         for (count, others, contended, sent) in [
             (STRAGGLERS_FROM - 1, 0, false, STRAGGLERS_FROM - 1),
             (48, 16, false, 48),
@@ -186,7 +186,7 @@ mod tests {
     #[tokio::test]
     async fn backs_off_when_clients_do_not_return() {
         let (mut linger, now) = (BatchLinger::new(), Instant::now());
-        // Which of so many entries of ten, behind which so many come again, were waited for.
+        // Commits entries of ten proposals, of whose clients `returned` write again. Gives the entries after which the queue lingered.
         let mut waits = |entries: usize, came: usize| -> Vec<usize> {
             let mut waited = Vec::new();
             for entry in 0..entries {
@@ -199,7 +199,7 @@ mod tests {
             waited
         };
         assert_eq!(waits(80, 2), [0, 2, 6, 14, 30, 62]);
-        // One more is tried within the longest pause, and as they come, each is.
+        // Lingering is tried again within the longest back-off, and continues as long as the clients return.
         let waited = waits(40, 8);
         assert_eq!(waited, (waited[0]..40).collect::<Vec<_>>());
         assert!(waited[0] <= BACKOFF_ENTRIES_MAX as usize);

@@ -10,26 +10,26 @@ use seams::Worker;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// What may be kept for a shorter time than the rest: observed, many, and read for what is now.
+/// Resources that may have shorter retention: they are observations, change often, and are mostly read for their current state.
 const EPHEMERAL: [&str; 2] = ["events", "coordination.k8s.io/leases"];
 
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A horizon moves by so many revisions at the least: moving it is an event too.
+/// The smallest advance of a horizon, because each advance is itself an event.
 const STEP_REVISIONS: u64 = 100;
-/// Where history is kept by revisions, so many places of it are looked at for those that were passed over: what lies between two is a small
-/// part of it.
+/// With retention by revision count, history is probed at this many points for revisions that a restore skipped. A gap that fits
+/// between two probes is only a small part of the retained range.
 const GAP_LOOKS: u64 = 64;
 
-/// Events that one step of pruning looks at: some milliseconds.
+/// The number of events in one pruning step, which then takes a few milliseconds.
 const PRUNE_EVENTS: usize = 256;
-/// Between two steps it rests so many times as long as the last one took, and this long at the least. With a pause of one length for all a
-/// cluster that writes faster than that would never get rid of its past; a slow disk has more time for others.
+/// The pause after a step, as a multiple of the step's duration, and its minimum. With a fixed pause, pruning could fall behind a
+/// busy cluster forever. A proportional pause also leaves a slow disk more time for other work.
 const PRUNE_RESTS: u32 = 2;
 const PRUNE_PAUSE: Duration = Duration::from_millis(10);
-/// Between two looks when there was nothing to prune.
+/// The pause when there is nothing to prune, and the longest pause between steps.
 const PRUNE_REST: Duration = Duration::from_secs(2);
-/// After a failure; twice as long after each further one, up to the most.
+/// The back-off after a failure. It doubles up to the maximum.
 const PRUNE_RETRY: Duration = Duration::from_secs(1);
 const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
 
@@ -46,7 +46,7 @@ pub async fn run(replica: Replica, retention: HistoryRetention) {
     }
 }
 
-/// Moves the horizons as far as they are to go now.
+/// Proposes new horizons if the retention settings call for it.
 pub async fn look(replica: &Replica, retention: &HistoryRetention) {
     let pins = replica.pins().lock().await;
     if let Some(horizons) = due(replica, retention, pins::floor(&pins)) {
@@ -54,7 +54,7 @@ pub async fn look(replica: &Replica, retention: &HistoryRetention) {
     }
 }
 
-/// Removes what lies before the horizons. What keeps it from that may pass, so it tries again, and says so meanwhile. Never returns.
+/// Removes the history before the horizons. Failures may be transient, so they are reported and retried. Never returns.
 pub async fn prune(replica: Replica) {
     let mut worker = None;
     let mut retry = PRUNE_RETRY;
@@ -82,12 +82,12 @@ pub async fn prune(replica: Replica) {
     }
 }
 
-/// How long to rest after a step that took so long.
+/// The pause after a step of this duration.
 fn rest(took: Duration) -> Duration {
     (PRUNE_RESTS * took).clamp(PRUNE_PAUSE, PRUNE_REST)
 }
 
-/// One step. A thread that has ended is replaced by the next.
+/// Runs one step on the worker thread. If the thread has died, the next call starts a new one.
 async fn prune_some(
     replica: &Replica,
     worker: &mut Option<Box<dyn Worker>>,
@@ -106,7 +106,7 @@ async fn prune_some(
     pruned.map_err(|error| error.to_string())
 }
 
-/// Where the horizons are to go, if it is worth an event; not beyond what is read for a backup.
+/// The new horizons, if they advance far enough to be worth an event. They never pass the revision that a backup has pinned.
 fn due(replica: &Replica, keep: &HistoryRetention, read: Option<u64>) -> Option<Horizons> {
     let view = replica.view();
     let retention = &view.retention;
@@ -114,7 +114,7 @@ fn due(replica: &Replica, keep: &HistoryRetention, read: Option<u64>) -> Option<
         retention.floor(),
         retention.floor().unwrap_or(view.revision),
     );
-    // The last step, up to what is held, may be a short one: there is none after it.
+    // The step that reaches a hold may be short, because no later step can follow.
     let last = |from: u64, to: u64| floor.is_some_and(|floor| from < floor && floor <= to);
     let far = |from: u64, to: u64| {
         let to = read.map_or(to, |read| to.min(read));
@@ -136,12 +136,12 @@ fn due(replica: &Replica, keep: &HistoryRetention, read: Option<u64>) -> Option<
     (horizons != Horizons::default()).then_some(horizons)
 }
 
-/// The first revision to keep; None: all of them.
+/// The oldest revision to keep; `None` to keep everything.
 fn target(replica: &Replica, keep: Retain) -> Option<u64> {
     match keep {
         Retain::Forever => None,
         Retain::Revisions(revisions) => back(replica, revisions).unwrap_or_else(unread),
-        // What is before the first event, or behind the horizon already, moves nothing.
+        // A time before the first event, or before the horizon, gives no target.
         Retain::AgeS(age_s) => {
             let then = replica.now().plus_ms(-(age_s as i64).saturating_mul(1_000));
             replica.store().revision_at(then).unwrap_or_else(unread)
@@ -156,8 +156,8 @@ fn unread(error: ReadError) -> Option<u64> {
     None
 }
 
-/// The revision that so many lie behind, without those that a restore passed over: nothing was written there, and all that is from before
-/// would be given up for them.
+/// Counts `revisions` back from the newest revision, not counting those that a restore skipped. They hold no changes, and
+/// counting them would prune all history from before the restore.
 fn back(replica: &Replica, revisions: u64) -> Result<Option<u64>, ReadError> {
     let (mut at, mut left) = (replica.view().revision, revisions);
     let step = revisions / GAP_LOOKS + 1;
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn it_rests_longer_than_a_step_took() {
-        // ms of a step, ms of rest
+        // (step in ms, pause in ms)
         for (took, rests) in [
             (0, 10),
             (4, 10),

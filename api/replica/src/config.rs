@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-/// For how long history is kept; the leader's flags count.
+/// How long history is kept. The leader's settings apply to the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HistoryRetention {
     pub all: Retain,
-    /// Of Events and Leases, if that is shorter.
+    /// The retention of Events and Leases, if it is shorter than `all`.
     pub ephemeral: Retain,
 }
 
@@ -15,11 +15,11 @@ pub enum Retain {
     #[default]
     Forever,
     AgeS(u64),
-    /// The newest so many.
+    /// Keep this many of the newest revisions.
     Revisions(u64),
 }
 
-/// As `--history-retention` takes it.
+/// The syntax of `--history-retention`.
 impl fmt::Display for Retain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -30,16 +30,16 @@ impl fmt::Display for Retain {
     }
 }
 
-/// What is to stay free of the disk that the data directory lies on.
+/// The space to keep free on the data directory's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskReserve {
-    /// Of the whole disk.
+    /// A percentage of the disk's total size.
     Percent(u8),
     Bytes(u64),
 }
 
 impl DiskReserve {
-    /// In bytes, on a disk of so many.
+    /// The reserve in bytes, on a disk of `total` bytes.
     pub fn of(self, total: u64) -> u64 {
         match self {
             Self::Percent(percent) => (u128::from(total) * u128::from(percent) / 100) as u64,
@@ -48,7 +48,7 @@ impl DiskReserve {
     }
 }
 
-/// As `--disk-reserve` takes it.
+/// The syntax of `--disk-reserve`.
 impl fmt::Display for DiskReserve {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

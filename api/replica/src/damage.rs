@@ -6,7 +6,7 @@
 use crate::Replica;
 use raft::how_to_rebuild;
 
-/// What to do, behind what is damaged; `name` is the server's.
+/// The advice that follows a corruption report for the server `name`.
 pub fn recovery_advice(name: &str) -> String {
     format!(
         "Damaged data is not served. To rebuild {name} from the other servers, {}. If it is the only server, restore a \
@@ -15,7 +15,7 @@ pub fn recovery_advice(name: &str) -> String {
     )
 }
 
-/// Damage of one kind that was found since the start.
+/// The corruption found in one component (log, state or snapshot) since the server started.
 pub struct DamageCount {
     pub of: &'static str,
     pub times: u64,
@@ -23,7 +23,7 @@ pub struct DamageCount {
 }
 
 impl Replica {
-    /// What was found damaged on this server's disk since its start.
+    /// The corruption found on this server's disk since it started.
     pub fn damages(&self) -> [DamageCount; 3] {
         let found = |of, damages: &seams::Damages| DamageCount {
             of,
@@ -38,7 +38,7 @@ impl Replica {
         ]
     }
 
-    /// One sentence for each kind that is damaged, and what to do.
+    /// A warning with one sentence for each corrupt component, followed by the recovery advice.
     pub fn damage_warning(&self) -> Option<String> {
         let found = self.damages();
         let said: Vec<_> = found

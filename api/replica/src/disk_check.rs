@@ -14,19 +14,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The peers' method that asks a server how much room it has.
+/// The peer RPC that returns a server's disk usage.
 pub const METHOD_DISK_USAGE: &str = "room";
 
-/// A disk that takes 500 MiB a second gains 1 GiB on its reserve between two looks.
+/// At 500 MiB/s, writes use about 1 GiB of the reserve between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-/// A hand-over that fails costs a moment without a leader.
+/// Transfers are rate-limited, because a failed one leaves the cluster briefly without a leader.
 const TRANSFER_EVERY: Duration = Duration::from_secs(30);
-/// What a snapshot has to give back to be taken for it, and how often one is.
+/// The least space that a snapshot must free to be worth taking, and the shortest interval between such snapshots.
 const RECLAIM_BYTES_MIN: u64 = 1 << 20;
 const RECLAIM_EVERY: Duration = Duration::from_secs(30);
 
-/// Measures, and on the leader asks the others. Never returns.
+/// Measures the local disk and, on the leader, polls the other voters. Never returns.
 pub async fn run(replica: Replica) {
     let disk_monitor = replica.disk_monitor().clone();
     let (mut before, mut voters) = (None, Voters::default());
@@ -63,7 +63,7 @@ pub async fn run(replica: Replica) {
     }
 }
 
-/// What is done now and then at the most.
+/// Allows an action at most once per `pause`.
 struct RateLimit {
     pause: Duration,
     last: Option<Instant>,
@@ -74,7 +74,7 @@ impl RateLimit {
         Self { pause, last: None }
     }
 
-    /// Whether it may be done now; it counts as done then.
+    /// Whether the action may run now. If so, it is counted as having run.
     fn is_due(&mut self) -> bool {
         let due = self.last.is_none_or(|last| last.elapsed() >= self.pause);
         if due {
@@ -84,7 +84,7 @@ impl RateLimit {
     }
 }
 
-/// Takes a snapshot where the one before keeps much on the disk that is deleted.
+/// Takes a snapshot if the previous one keeps enough deleted files on disk.
 async fn reclaim_space(replica: &Replica, reclaimed: &mut RateLimit) {
     let kept = seams::blocking(|| replica.node().kept_by_snapshot());
     let kept = kept.unwrap_or_else(|error| {
@@ -100,7 +100,7 @@ async fn reclaim_space(replica: &Replica, reclaimed: &mut RateLimit) {
     }
 }
 
-/// To the first of the others that can lead: one that is fenced has room, and can't.
+/// Transfers leadership to the first of `others` that can lead. A fenced server may have space, but cannot lead.
 async fn transfer_leadership(replica: &Replica, own: &DiskUsage, others: &[&DiskUsage]) {
     let members = replica.node().status().members;
     for other in others {
@@ -122,7 +122,7 @@ async fn transfer_leadership(replica: &Replica, own: &DiskUsage, others: &[&Disk
     }
 }
 
-/// The other voters that have room, those that have most first.
+/// The other voters that are above their reserve, with the most free space first.
 fn by_free_space(others: &[Option<DiskUsage>]) -> Vec<&DiskUsage> {
     let others = others
         .iter()
@@ -133,27 +133,28 @@ fn by_free_space(others: &[Option<DiskUsage>]) -> Vec<&DiskUsage> {
     others
 }
 
-/// A peer asks how much room there is here, and says whether it needs this server, however little it is. One of the release before does not say.
+/// Handles the disk usage RPC. The request says whether the leader needs this server for a majority, however full its disk is. A
+/// leader of an older release omits that, which counts as true.
 pub fn answer(replica: &Replica, asked: &[u8]) -> Bytes {
     replica.node().is_needed(decode(asked).unwrap_or(true));
     encode(&replica.disk_monitor().own()).into()
 }
 
-/// Who was asked, and what it says that it has; None where it did not answer.
+/// A voter and its reply: `None` if it did not answer, `Some(None)` if its usage is unknown.
 type Answer = (NodeId, Option<Option<DiskUsage>>);
 
-/// The other voting members, as a leader keeps them in mind from look to look.
+/// The leader's knowledge of the other voters, kept between checks.
 #[derive(Default)]
 struct Voters {
-    /// What each said last.
+    /// The last reported usage of each voter.
     said: BTreeMap<NodeId, DiskUsage>,
-    /// Those with room are no majority.
+    /// Whether voters that are low on space are needed for a majority.
     needed: bool,
 }
 
 impl Voters {
-    /// What each says it has; None of one that does not say. They are told whether those with room are no majority, and at once where that
-    /// is new: nothing is committed before they know.
+    /// Polls each other voter's usage; `None` where it is unknown. The request carries `needed`. When that becomes true, the poll
+    /// is repeated at once, because nothing can commit until the followers know.
     async fn look(&mut self, replica: &Replica, own: Option<&DiskUsage>) -> Vec<Option<DiskUsage>> {
         loop {
             let others = self.ask(replica).await;
@@ -190,8 +191,8 @@ impl Voters {
         self.take(answers, follows)
     }
 
-    /// What counts. One that did not answer just now and still follows the log stood still for a moment: that is no reason to fill another's
-    /// disk.
+    /// Records the replies and returns each voter's effective usage. A voter that missed this poll but still replicates keeps its
+    /// last value, because a brief stall is no reason to fill another server's disk.
     fn take(
         &mut self,
         answers: Vec<Answer>,
@@ -208,8 +209,9 @@ impl Voters {
     }
 }
 
-/// Why the leader takes no write of a user. `own`: the leader's, which votes; `others`: the other voters'. One that does not say counts
-/// as having room, for whether it answers is Raft's affair; unless a majority takes one then that is full.
+/// The reason to reject user writes, if any. `own` is the leader's usage, and `others` that of the other voters. A voter that
+/// does not answer counts as having space, because availability is Raft's concern, unless a majority then needs a voter that is
+/// below its floor.
 fn refusal(own: Option<&DiskUsage>, others: &[Option<DiskUsage>]) -> Option<Arc<str>> {
     let leader = own.filter(|own| own.is_below_reserve());
     let short: Vec<_> = leader
@@ -266,7 +268,8 @@ mod tests {
 
     #[test]
     fn the_leader_or_a_majority_has_to_have_room() {
-        // MiB free, of 1 GiB each with a reserve of 51.2 MiB; the leader's first. `says`: what is said, "" where writes are taken.
+        // Free MiB of the leader and the others, each with 1 GiB and a reserve of 51.2 MiB; then part of the refusal, or "" if
+        // writes are accepted.
         let check = |leader: u64, others: &[Option<u64>], says: &str| {
             let own = has("server-1", leader);
             let others: Vec<_> = others
@@ -317,7 +320,7 @@ mod tests {
     fn who_stands_still_for_a_moment_has_what_it_had() {
         let mut voters = Voters::default();
         let room = has("server-2", 100);
-        // What it says, whether it follows the log; whether it counts as having that room.
+        // (reply, whether the voter replicates, whether the reported usage counts)
         for (says, follows, counts) in [
             (None, true, false),
             (Some(Some(room.clone())), true, true),

@@ -12,15 +12,15 @@ use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Which part of the reserve is the floor.
+/// The floor is the reserve divided by this.
 const FLOOR_DIVISOR: u64 = 4;
 
-/// What a kubelet and the servers of a cluster are, to the API.
+/// The groups of nodes and servers, whose API requests are not user writes.
 const NOT_USERS: [&str; 2] = ["system:nodes", "system:reckon:servers"];
-/// A lease that can't be renewed costs its holder everything.
+/// Leases are exempt, because a holder that cannot renew its lease must stop working.
 const LEASES: &str = "coordination.k8s.io/leases";
 
-/// How much a server has, in bytes.
+/// A server's disk space, in bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskUsage {
     pub name: String,
@@ -43,7 +43,7 @@ impl DiskUsage {
         self.free < self.reserve
     }
 
-    /// It has less than the log may leave.
+    /// Whether free space is below the floor, where a follower stops appending.
     pub(crate) fn is_below_floor(&self) -> bool {
         self.free < self.reserve / FLOOR_DIVISOR
     }
@@ -67,7 +67,7 @@ impl std::fmt::Display for DiskUsage {
     }
 }
 
-/// A number of bytes for people.
+/// Displays a byte count in binary units.
 struct Bytesize(u64);
 
 impl std::fmt::Display for Bytesize {
@@ -82,7 +82,7 @@ impl std::fmt::Display for Bytesize {
     }
 }
 
-/// What was found last; clones are the same.
+/// The latest disk measurement. Clones share their state.
 #[derive(Clone)]
 pub struct DiskMonitor(Arc<Inner>);
 
@@ -90,7 +90,7 @@ struct Inner {
     name: String,
     reserve: DiskReserve,
     directory: Arc<dyn Directory>,
-    /// In bytes, for Raft to keep.
+    /// The bytes that Raft must leave free.
     floor: Arc<AtomicU64>,
     measured: Mutex<Measured>,
 }
@@ -115,23 +115,23 @@ impl DiskMonitor {
         disk_monitor
     }
 
-    /// What Raft has to leave free, as it is from now on.
+    /// The bytes that Raft must leave free. Every measurement updates the value.
     pub fn floor(&self) -> Arc<AtomicU64> {
         self.0.floor.clone()
     }
 
-    /// This server's own, as measured last.
+    /// This server's last measured usage.
     pub fn own(&self) -> Option<DiskUsage> {
         self.measured().own.clone()
     }
 
-    /// Why this leader does not take a proposal.
+    /// The reason to reject this proposal for low disk space, if any.
     pub fn refuses(&self, proposal: &Proposal) -> Option<Arc<str>> {
         let refusal = self.measured().refusal.clone()?;
         is_rejected_when_low(proposal).then_some(refusal)
     }
 
-    /// Looks at the own disk. One that can't be measured is taken to have room: its writes tell soon enough.
+    /// Measures the local disk. If that fails, the disk is assumed to have space, because failing writes would soon show otherwise.
     pub(crate) fn measure(&self) -> Option<DiskUsage> {
         let Inner {
             name,

@@ -8,14 +8,14 @@ use seams::Directory;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The small file that says why.
+/// The marker file, which contains the reason.
 const FILE: &str = "fenced";
 
 #[derive(Clone)]
 pub struct Fence(watch::Sender<Option<Arc<str>>>);
 
 impl Fence {
-    /// As it stood before the server was started.
+    /// Loads the fence from the data directory.
     pub fn read(directory: &dyn Directory) -> Result<Self, seams::DiskError> {
         let why = why_fenced(directory)?.map(Arc::from);
         Ok(Self(watch::Sender::new(why)))
@@ -25,20 +25,20 @@ impl Fence {
         self.0.borrow().clone()
     }
 
-    /// Resolves once this server serves nobody any more.
+    /// Resolves once this server is fenced.
     pub async fn stands(&self) {
-        // The sender is here.
+        // This cannot fail, because `self` holds the sender.
         let _ = self.0.subscribe().wait_for(Option::is_some).await;
     }
 }
 
-/// Why the server of this directory serves nobody, if it does not.
+/// The reason why this directory's server is fenced, if it is.
 pub fn why_fenced(directory: &dyn Directory) -> Result<Option<String>, seams::DiskError> {
     let why = directory.read_file(FILE)?.filter(|why| !why.is_empty());
     Ok(why.map(|why| String::from_utf8_lossy(&why).into_owned()))
 }
 
-/// Lets the server of this directory serve again. It must not run.
+/// Removes the fence from a data directory. Its server must be stopped.
 pub fn lower_fence(directory: &dyn Directory) -> Result<(), seams::DiskError> {
     match why_fenced(directory)? {
         Some(_) => directory.write_file(FILE, b""),
@@ -47,12 +47,12 @@ pub fn lower_fence(directory: &dyn Directory) -> Result<(), seams::DiskError> {
 }
 
 impl Replica {
-    /// Why this server serves nobody, if it does not.
+    /// The reason why this server is fenced, if it is.
     pub fn fenced(&self) -> Option<Arc<str>> {
         self.0.fence.why()
     }
 
-    /// What differs between the servers' histories with no majority to say who is right, if anything does.
+    /// Describes a difference between the servers' histories that no majority resolves, if there is one.
     pub fn diverges(&self) -> Option<String> {
         self.comparisons().read().unclear
     }
@@ -61,7 +61,7 @@ impl Replica {
         &self.0.fence
     }
 
-    /// From now on this server serves nobody, and does not lead.
+    /// Fences this server: it stops serving requests and gives up leadership.
     pub fn raise_fence(&self, why: String) {
         tracing::error!(why, "this server is fenced and no longer serves requests");
         if let Err(error) = self.0.seams.directory.write_file(FILE, why.as_bytes()) {

@@ -16,25 +16,25 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-/// The peers' method that forwards proposals to the leader.
+/// The peer RPC that forwards a batch of proposals to the leader, with a [`MessageId`].
 pub const METHOD_PROPOSE_ONCE: &str = "propose.once";
-/// The same without a number, as servers before this one ask it; asked of those that do not know the other.
+/// The older RPC without a message id. Older servers send it, and it is the fallback for leaders without `propose.once`.
 pub const METHOD_PROPOSE_ALL: &str = "propose.all";
-/// The same for one alone, as servers before those ask it.
+/// The oldest RPC, which forwards a single proposal.
 pub const METHOD_PROPOSE: &str = "propose";
 
-/// Messages under way at once to one leader: few, so that proposals gather; more than one, so that the way there is never idle.
+/// Messages in flight to one leader: few, so that proposals form batches, but more than one, so that the link is never idle.
 const MESSAGES_IN_FLIGHT_MAX: usize = 2;
-/// One message's proposals together; one alone may have more than that.
+/// The size limit of a batch. A single proposal may exceed it.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
-/// Servers whose numbers are remembered, and numbers of each: far more than are under way at once.
+/// The deduplication window: senders, and sequence numbers per sender. Both are far above the number in flight.
 const SENDERS_MAX: usize = 64;
 const NUMBERS_MAX: u64 = 1_024;
-/// One try to forward, which is answered as soon as it is queued: past it the leader is asked again, under the same ids.
+/// The timeout of one message, which the leader answers as soon as it is queued. After it, the proposals are resent under the same ids.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
-/// The same of a server that answers once it has committed.
+/// The timeout of the single-proposal RPC, which is answered only after the commit.
 const ALONE_TIMEOUT: Duration = Duration::from_secs(5);
-/// So much of a message may take as long again.
+/// The timeout grows by `FORWARD_TIMEOUT` for each multiple of this size.
 const FORWARD_BYTES_A_TIMEOUT: usize = 1 << 20;
 
 /// Cheap to clone; its lanes end with the last clone.
@@ -43,27 +43,27 @@ pub(crate) struct Forward {
     node: Node,
     limits: QueueLimits,
     bytes: Arc<Semaphore>,
-    /// By the term and its leader; those of earlier terms end when one of a later begins.
+    /// One lane per term and leader. Using a later term closes the lanes of earlier ones.
     lanes: Arc<Mutex<Lanes>>,
-    /// What tells this life of this server from all others.
+    /// A random id of this run of the server.
     life: u64,
     read: Arc<Mutex<SeenMessages>>,
 }
 
 type Lanes = BTreeMap<(u64, NodeId), mpsc::Sender<Waiting>>;
 
-/// Ahead of a message's proposals.
+/// Identifies a forwarded batch, for deduplication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageId {
-    /// In which it is to be read.
+    /// The only term in which the leader may accept the message.
     pub term: u64,
-    /// The sender, since it was started.
+    /// A random id that the sender chose at startup.
     pub life: u64,
-    /// Of its messages in this lane.
+    /// The sequence number within the sender's lane.
     pub number: u64,
 }
 
-/// The messages read in one term, by sender; who sent last stands last.
+/// The sequence numbers seen in one term, by sender, with the most recent sender last.
 #[derive(Default)]
 struct SeenMessages {
     term: u64,
@@ -71,7 +71,7 @@ struct SeenMessages {
 }
 
 impl SeenMessages {
-    /// False: it was read before, or so long ago that it can't be told.
+    /// Records a message. Returns false if it is a duplicate, or too old to tell.
     fn is_first(&mut self, id: MessageId) -> bool {
         if id.term != self.term {
             *self = Self {
@@ -89,14 +89,14 @@ impl SeenMessages {
         }
         self.senders.push_back((id.life, numbers));
         if self.senders.len() > SENDERS_MAX {
-            // It ended long since: a cluster has few servers.
+            // That sender stopped long ago, because a cluster has few servers.
             self.senders.pop_front();
         }
         is_first
     }
 }
 
-/// How far a proposal came.
+/// How far the leader had processed a proposal when it replied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sent {
     /// The leader has it in its queue.
@@ -115,13 +115,13 @@ struct Waiting {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ForwardResult {
     Queued,
-    /// It was not taken.
+    /// Not queued: the queue is full.
     Busy,
-    /// It was not taken, and why.
+    /// Not queued: disk space is low, as the text explains.
     NoSpace(String),
-    /// It was not taken: the one asked does not lead.
+    /// Not queued: the receiver is not the leader.
     NotLeader,
-    /// It may have been taken.
+    /// The proposal may have been queued.
     Unknown,
 }
 
@@ -204,7 +204,7 @@ impl Forward {
             sender
         };
         let lane = lanes.entry((term, to)).or_insert_with(begin).clone();
-        // What waits in the others is sent yet: they end when they are empty.
+        // The removed lanes still send their queued proposals, and then end.
         lanes.retain(|(of, _), _| *of >= term);
         lane
     }
@@ -233,7 +233,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Messa
             }
             group.push(next);
         }
-        // Whoever went away before it was sent need not be served.
+        // Skip proposals whose callers have stopped waiting.
         group.retain(|waiting| !waiting.reply.is_closed());
         let Some(to) = group.first().map(|waiting| waiting.to.clone()) else {
             continue;
@@ -256,7 +256,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Messa
     }
 }
 
-/// One result for each, in order.
+/// Sends a batch with the newest RPC that the leader supports. Returns one result per proposal, in order.
 async fn ask(
     node: &Node,
     to: &Peer,
@@ -292,7 +292,7 @@ fn is_unknown_method(answer: &Result<Bytes, NetworkError>) -> bool {
     matches!(answer, Err(NetworkError::Refused { code, .. }) if *code == unknown)
 }
 
-/// As a server of an earlier release is asked, which answers once it has committed.
+/// Sends one proposal to a leader of an older release, which answers after the commit.
 async fn ask_alone(node: &Node, to: &Peer, proposal: Bytes) -> Result<Sent, SendFailure> {
     let answer = node.call(to, METHOD_PROPOSE, proposal, ALONE_TIMEOUT).await;
     answer.map(|_| Sent::Committed).map_err(failure)
@@ -319,10 +319,10 @@ fn failure(error: NetworkError) -> SendFailure {
     }
 }
 
-/// The leader's side of these methods. It decodes and bounds a proposal before it appends it: what is in the log can be applied.
+/// The leader's handler of the forwarding RPCs. It checks each proposal's size and encoding first, so that every log entry can be applied.
 impl Replica {
     pub async fn forwarded(&self, from: &str, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
-        // Its callers are answered from its own fold.
+        // The follower answers its clients from its own state, so it must learn of the commit promptly.
         let proposer = self.node().forwarded_by(from).map(Arc::new);
         if method == METHOD_PROPOSE {
             let proposal = read(&body)?;
@@ -355,7 +355,7 @@ impl Replica {
             .map(|encoded| Ok((read(&encoded)?, encoded)))
             .collect::<Result<_, Refusal>>()?;
         if id.is_some_and(|id| !self.forward().is_first(id)) {
-            // Whoever sent it has its answer, or will ask again.
+            // A duplicate. The sender has the first reply, or will retry.
             return Err(refusal(SendError::Unknown));
         }
         let results: Vec<ForwardResult> = proposals
@@ -406,7 +406,7 @@ mod tests {
     fn a_number_is_read_once_in_its_term() {
         let mut read = SeenMessages::default();
         let last = 2 * NUMBERS_MAX;
-        // term, sender, number; whether it is read
+        // (term, sender, sequence number, whether it is accepted)
         for (term, life, number, first) in [
             (1, 7, 1, true),
             (1, 7, 1, false),
@@ -415,7 +415,7 @@ mod tests {
             (1, 7, 2, false),
             (1, 8, 2, true),
             (1, 7, last, true),
-            // Too long ago to tell.
+            // Outside the deduplication window.
             (1, 7, last - NUMBERS_MAX, false),
             (1, 7, last - NUMBERS_MAX + 1, true),
             (1, 7, last, false),

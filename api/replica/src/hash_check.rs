@@ -12,17 +12,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The peers' method that asks a server for the digest at a revision.
+/// The peer RPC that returns a server's digest at a revision.
 pub const METHOD_DIGEST: &str = "digest";
 
 const COMPARE_EVERY: Duration = Duration::from_secs(10);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// Until somebody has answered since the start: a whole cluster starts together.
+/// The shorter interval until the first comparison succeeds, because the other servers may be starting too.
 const FIRST_EVERY: Duration = Duration::from_secs(1);
-/// Between two tries of a server that may not lead to have another lead.
+/// The interval at which a fenced leader retries transferring leadership.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(1);
 
-/// Where a history stands at a revision: the last revision of the event that holds it, and the digest there.
+/// The last revision and the digest of the event that contains a given revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct RevisionDigest {
     last: u64,
@@ -37,12 +37,12 @@ impl std::fmt::Display for RevisionDigest {
     }
 }
 
-/// What one round shows.
+/// The result of one round of comparisons.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
-    /// Nobody who could be compared differs.
+    /// No server that answered has a different digest.
     Sound,
-    /// Some differ, and no majority agrees on what is right.
+    /// Digests differ, but no majority agrees on one that differs from this server's.
     Unclear(String),
     /// A majority agrees that this server is wrong.
     Wrong(String),
@@ -52,14 +52,14 @@ enum Verdict {
 pub async fn run(replica: Replica) {
     let mut pause = FIRST_EVERY;
     while replica.fenced().is_none() {
-        // What most will have after the pause.
+        // Most servers will have applied this revision after the pause.
         let revision = replica.view().revision;
         sleep(pause).await;
         if round(&replica, revision).await {
             pause = COMPARE_EVERY;
         }
     }
-    // It stands aside since then; but it may have led, or been elected just before.
+    // A fenced server does not campaign, but it may already be the leader, or have just won an election.
     loop {
         if replica.node().status().leads()
             && let Err(error) = replica.node().transfer_leadership(None).await
@@ -70,13 +70,13 @@ pub async fn run(replica: Replica) {
     }
 }
 
-/// The answer to a peer: where the history here stands at a revision.
+/// Handles the digest RPC.
 pub fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, eventstore::CodecError> {
     let revision: u64 = decode(body)?;
     Ok(encode(&digest_at(replica, revision)).into())
 }
 
-/// None: it is not that far, or has pruned it.
+/// `None` if the revision is not applied yet, pruned or unreadable.
 fn digest_at(replica: &Replica, revision: u64) -> Option<RevisionDigest> {
     let recorded = replica.store().recorded_at(revision).ok().flatten()?;
     Some(RevisionDigest {
@@ -85,7 +85,7 @@ fn digest_at(replica: &Replica, revision: u64) -> Option<RevisionDigest> {
     })
 }
 
-/// False: there are others, and none could be compared with.
+/// Compares the digest at a revision with the other voters'. Returns false if no comparison was possible and one is needed.
 async fn round(replica: &Replica, revision: u64) -> bool {
     let Some(own) = digest_at(replica, revision) else {
         return false;
@@ -136,7 +136,7 @@ async fn round(replica: &Replica, revision: u64) -> bool {
     status.members.len() == 1 || answers.iter().any(|(_, answer)| answer.is_some())
 }
 
-/// `voters`: how many vote in all, this server too if it does.
+/// `voters` is the total number of voters, including this server if it votes.
 fn judge(
     name: &str,
     own: RevisionDigest,
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn only_a_majority_that_agrees_fences() {
-        // What the others answered, out of so many voters; this server has 1.
+        // (the other servers' digests, number of voters, verdict); this server's digest is 1.
         let check = |answers: &[Option<u8>], voters: usize, says: &str| {
             let answers: Vec<_> = answers
                 .iter()
@@ -204,7 +204,7 @@ mod tests {
         check(&[None, None], 3, "sound");
         check(&[Some(1), None], 3, "sound");
         check(&[Some(2), Some(2)], 3, "wrong");
-        // The other two are right or wrong together with nobody else.
+        // No other digest has a majority.
         check(&[Some(2), Some(1)], 3, "unclear");
         check(&[Some(2), None], 3, "unclear");
         check(&[Some(2), Some(3)], 3, "unclear");
@@ -212,7 +212,7 @@ mod tests {
         check(&[Some(2), Some(2), None], 4, "unclear");
         check(&[Some(2), Some(2), Some(2)], 4, "wrong");
         check(&[Some(2), Some(2), Some(2), None], 5, "wrong");
-        // One that does not vote yet is told by those who do.
+        // The voters can fence a learner.
         check(&[Some(2)], 1, "wrong");
     }
 

@@ -20,7 +20,7 @@ impl IdGenerator {
         uuid::Builder::from_random_bytes(bytes).into_uuid()
     }
 
-    /// Random behind the time (RFC 9562 version 7): what comes one after another lies side by side where it is kept in order.
+    /// A timestamp followed by random bits (RFC 9562 version 7), so that consecutive ids are adjacent in ordered maps.
     pub fn uuid_at(&self, now_ms: u64) -> Uuid {
         let mut bytes = [0; 10];
         self.0.fill(&mut bytes);
@@ -33,7 +33,7 @@ impl IdGenerator {
         Salt(bytes)
     }
 
-    /// A number below `end`; its bias is below 2^-32 for what is drawn here.
+    /// A random number below `end`. The modulo bias is under 2^-32 for the ranges in use.
     pub fn below(&self, end: u64) -> u64 {
         self.0.next_u64() % end.max(1)
     }

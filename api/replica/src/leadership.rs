@@ -8,20 +8,20 @@ use seams::{NetworkError, Refusal, RefusalCode};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// The peers' methods.
+/// The names of the two peer RPCs.
 pub const METHOD_REPLICATION_STATUS: &str = "members.standing";
 pub const METHOD_TRANSFER_LEADERSHIP: &str = "members.hand-over";
 
-/// Between two tries to find a leader.
+/// The pause between attempts to reach a leader.
 const RETRY: Duration = Duration::from_millis(100);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Raft itself takes 4 s at most.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an act on the members waits for a leader.
+/// How long a membership operation waits for a leader.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
 
 impl Replica {
-    /// How the members stand, from whoever leads.
+    /// Gets every member's replication progress from the current leader.
     pub async fn replication_status(
         &self,
         deadline: Instant,
@@ -58,7 +58,7 @@ impl Replica {
         }
     }
 
-    /// Has `from`, if it still leads, hand leadership to this member, or to whichever is furthest.
+    /// Asks `from`, if it is still the leader, to transfer leadership to `to`, or by default to the most up-to-date member.
     pub async fn transfer_leadership(
         &self,
         from: NodeId,
@@ -95,7 +95,7 @@ impl Replica {
         self.node().transfer_leadership(to).await.map(drop)
     }
 
-    /// The leader's side of both.
+    /// The leader's handler of both RPCs.
     pub async fn serve_leadership_call(&self, method: &str, body: &[u8]) -> Result<Bytes, Refusal> {
         let unavailable = |why: String| Refusal::new(RefusalCode::Unavailable, why);
         if method == METHOD_REPLICATION_STATUS {

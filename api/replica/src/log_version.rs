@@ -10,19 +10,19 @@ use seams::{NetworkError, Peer, RefusalCode};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The peers' method that asks a server which level it knows: four bytes, little endian.
+/// The peer RPC that returns the highest level that a server supports: four bytes, little endian.
 pub const METHOD_LOG_VERSION: &str = "level";
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a new cluster waits for what all its members say: servers that are started together are up by then.
+/// How long a new cluster waits for all members to answer. Servers that are started together are up by then.
 const BOOTSTRAP_WAIT: Duration = Duration::from_secs(5);
 const ASK_AGAIN: Duration = Duration::from_millis(50);
-/// Every program reads it, one that is too old to be asked too.
+/// Every release supports this level, including those without the RPC.
 const FIRST_LEVEL: u32 = 1;
 
-/// Never returns.
+/// Raises the level when possible, while this server leads. Never returns.
 pub async fn run(replica: Replica) {
     loop {
         sleep(LOOK_EVERY).await;
@@ -39,7 +39,7 @@ pub async fn run(replica: Replica) {
     }
 }
 
-/// The level that a new cluster, which this server leads, is founded at.
+/// The level at which this server, as the leader, bootstraps a new cluster.
 pub async fn first(replica: &Replica) -> u32 {
     let all_say = async {
         loop {
@@ -62,19 +62,19 @@ pub fn answer(replica: &Replica) -> Bytes {
     Bytes::copy_from_slice(&replica.max_supported_version().to_le_bytes())
 }
 
-/// The highest level that every member knows. None of a member: it does not say, and so neither can anybody.
+/// The highest level that every member supports; `None` if any member's level is unknown.
 fn common(known: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
     let known: Option<Vec<u32>> = known.into_iter().collect();
     known?.into_iter().min()
 }
 
-/// The level to which the log's is to be raised, if it is.
+/// The level to raise the log to, if all members support a higher one.
 fn due(level: u32, known: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
     common(known).filter(|common| *common > level)
 }
 
-/// Whether a member's program reads the log as it is now; why not, and what to do. One that votes and can't would stop, and might take the
-/// majority with it.
+/// Checks that a member supports the log's current level; the error gives the next step. A voter that does not would stop, which
+/// could cost the cluster its majority.
 pub async fn reads(replica: &Replica, member: &Peer) -> Result<(), String> {
     let level = replica.view().level;
     match knows(replica, member).await {
@@ -101,7 +101,7 @@ fn upgrade_first(member: &Peer, level: u32, knows: u32) -> String {
     )
 }
 
-/// None: it does not say.
+/// The highest level that a member supports; `None` without a valid answer.
 async fn knows(replica: &Replica, member: &Peer) -> Option<u32> {
     let asked = replica
         .node()
@@ -119,7 +119,7 @@ async fn knows(replica: &Replica, member: &Peer) -> Option<u32> {
     says
 }
 
-/// What each member knows, this one first; up to the first that does not say, for nobody can tell then.
+/// The supported level of each member, this server first. Stops at the first unknown one, which already decides the result.
 async fn known(replica: &Replica) -> Vec<Option<u32>> {
     let status = replica.node().status();
     let mut known = vec![Some(replica.max_supported_version())];
@@ -136,7 +136,7 @@ async fn known(replica: &Replica) -> Vec<Option<u32>> {
     known
 }
 
-/// The level that an answer names; None: it tells nothing.
+/// The level that a reply implies, if any.
 fn said(asked: &Result<Bytes, NetworkError>) -> Option<u32> {
     match asked {
         Ok(bytes) => Some(u32::from_le_bytes(bytes.as_ref().try_into().ok()?)),
@@ -153,7 +153,7 @@ async fn raise(replica: &Replica, level: u32) {
         name: replica.name().into(),
     };
     let draft = Draft {
-        // Said in words that a program of the level before can read.
+        // Uses an intent that servers of the previous level can decode.
         intent: Intent::Reconcile {
             what: format!("raise the log's level to {level}").into(),
         },
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn it_rises_to_what_all_know_and_stays_while_one_is_silent() {
         const SILENT: Option<u32> = None;
-        // the log's level, what each member knows, the next level
+        // (current level, each member's supported level, new level)
         let rows: &[Row] = &[
             (1, &[Some(2)], Some(2)),
             (1, &[Some(2), Some(2), Some(2)], Some(2)),
@@ -189,7 +189,7 @@ mod tests {
             (1, &[Some(2), Some(2), SILENT], None),
             (1, &[Some(4), Some(3), Some(5)], Some(3)),
             (2, &[Some(2), Some(2)], None),
-            // It never falls.
+            // The level is never lowered.
             (2, &[Some(3), Some(1)], None),
             (1, &[], None),
         ];
@@ -214,7 +214,7 @@ mod tests {
             (bytes(&[]), None),
             (bytes(&[2]), None),
             (bytes(&[2, 0, 0, 0, 0]), None),
-            // A program of the first level is not asked such things.
+            // A release that supports only level 1 does not have this RPC.
             (refused(RefusalCode::UnknownMethod), Some(1)),
             (refused(RefusalCode::Unavailable), None),
             (

@@ -9,7 +9,7 @@ use seams::{Directory, DiskError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The small file that names the database in use: a snapshot that was received takes the place of the one before.
+/// The pointer file that names the database in use. It changes when a received snapshot is installed.
 const POINTER: &str = "state.current";
 /// The database of a server that never received a snapshot.
 const FIRST: &str = "state";
@@ -20,7 +20,7 @@ pub(crate) struct StoreMachine {
     database: String,
     retired: Vec<Retired>,
     tamper: Option<Tamper>,
-    /// Of the entry at index 0, with which a cluster begins: the store counts from 1, so it goes in with the next.
+    /// The membership of the cluster's initial entry, at index 0. The store's indexes start at 1, so it is written with the next entry.
     first_membership: Option<Bytes>,
     installed: Arc<AtomicU64>,
 }
@@ -33,7 +33,7 @@ pub fn current_database(directory: &dyn Directory) -> Result<String, StoreError>
     let what = || format!("the file '{POINTER}'");
     let name = String::from_utf8(pointer)
         .map_err(|_| DiskError::corrupt(what(), "the database name is not UTF-8"))?;
-    // Opening one that is not there would make an empty one.
+    // Opening a missing database would create an empty one.
     if !directory.list()?.contains(&name) {
         let detail = format!("the database {name:?} does not exist");
         return Err(DiskError::corrupt(what(), detail).into());
@@ -64,7 +64,7 @@ impl StoreMachine {
         self.installed.clone()
     }
 
-    /// Removes the databases that a snapshot took the place of, once nobody reads them any more.
+    /// Removes the databases that snapshots replaced, once they have no readers.
     fn sweep(&mut self) -> Result<(), MachineError> {
         let (free, held): (Vec<_>, Vec<_>) = std::mem::take(&mut self.retired)
             .into_iter()
@@ -116,7 +116,8 @@ impl Machine for StoreMachine {
                 .payload
                 .map(|payload: Bytes| Store::read_entry(position, &payload))
                 .transpose();
-            // What can't be read may be of the level that one before it raises to: then that is what there is to say.
+            // An entry may be undecodable because an earlier one in the group raised the level. If so, report the unsupported
+            // level instead.
             let entry = match entry {
                 Ok(entry) => entry,
                 Err(error) => {
@@ -172,7 +173,7 @@ impl Machine for StoreMachine {
     }
 
     fn install(&mut self, from: &str) -> Result<(), MachineError> {
-        // Opened and read before the pointer names it: one that can't be opened changes nothing.
+        // Load the database before updating the pointer, so that an unreadable snapshot changes nothing.
         let retired = self.store.switch(from).map_err(failed)?;
         self.directory.write_file(POINTER, from.as_bytes())?;
         from.clone_into(&mut self.database);
@@ -197,7 +198,7 @@ mod tests {
     use raft_storage::FileDirectory;
     use seams::DiskOptions;
 
-    /// What a server's log may have at an index: one act.
+    /// A log entry with a single command.
     fn entry(index: u64, act: Command) -> Entry {
         let proposal = Proposal {
             id: ProposalId {
@@ -220,7 +221,7 @@ mod tests {
         }
     }
 
-    /// What the next release says after it has raised the level need not be readable here.
+    /// Entries that a newer release writes after raising the level may be undecodable here.
     #[test]
     fn a_level_too_high_is_said_before_what_that_level_says() {
         let unreadable = Bytes::from_static(b"of the next release");
@@ -239,7 +240,7 @@ mod tests {
         for (group, says) in [
             (vec![encoded(2, raise.clone())], upgrade.as_str()),
             (vec![encoded(2, raise), unreadable.clone()], &upgrade),
-            // Nothing explains this one.
+            // No level raise precedes this entry.
             (vec![unreadable], "entry 1.2: "),
         ] {
             let folder = tempfile::tempdir().unwrap();
@@ -270,7 +271,7 @@ mod tests {
         directory.open("received-07", &options).unwrap();
         directory.write_file(POINTER, b"received-07").unwrap();
         assert_eq!(current_database(&directory).unwrap(), "received-07");
-        // As it was written before there was a checksum, with a bit flipped and without.
+        // The older file format without a checksum: first intact, then corrupt.
         let pointer = folder.path().join(POINTER);
         std::fs::write(&pointer, "received-07").unwrap();
         assert_eq!(current_database(&directory).unwrap(), "received-07");

@@ -13,24 +13,24 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 
-/// The peers' method that says from which revision on history is read: eight bytes, little endian.
+/// The peer RPC that pins history from a revision on: eight bytes, little endian.
 pub const METHOD_PIN: &str = "pin";
 
-/// A page that was sent is written to an object store before the next is asked for.
+/// A pin's lifetime. It must cover uploading one page to an object store, which happens before the next read renews the pin.
 const LASTS: Duration = Duration::from_secs(60);
-/// Past it the newest are not held: they are the last that a horizon comes to.
+/// Beyond this limit the highest revisions are dropped, because a horizon reaches them last.
 const PINS_MAX: usize = 1_024;
-/// The leader answers once the horizon that is under way stands.
+/// The leader answers only after any horizon change in flight is applied.
 const ASK_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// From which revisions on history is read, and until when.
+/// The expiry time of each pinned revision.
 pub type Until = BTreeMap<u64, Instant>;
 
 #[derive(Default)]
 pub struct Pins(Mutex<Until>);
 
 impl Pins {
-    /// Whoever moves a horizon keeps this until it stands, so that what is pinned afterwards is before it or held.
+    /// Compaction holds this lock until its new horizon is applied, so a later pin is either already before the horizon or respected.
     pub async fn lock(&self) -> MutexGuard<'_, Until> {
         self.0.lock().await
     }
@@ -45,14 +45,14 @@ impl Pins {
     }
 }
 
-/// No horizon may go beyond this one.
+/// The oldest revision with an unexpired pin. No horizon may advance past it.
 pub fn floor(pins: &Until) -> Option<u64> {
     let now = Instant::now();
     let read = pins.iter().filter(|(_, until)| **until > now);
     read.map(|(revision, _)| *revision).next()
 }
 
-/// A page of the base off this server's store, or the first one.
+/// Pins and reads a page of a base from this server's store; the first page if `from` is `None`.
 pub async fn base_page(
     replica: &Replica,
     from: Option<Continue>,
@@ -61,7 +61,7 @@ pub async fn base_page(
     replica.store().base_page(from)
 }
 
-/// Before a page of the base is read.
+/// Pins a base's revision. Call it before reading each page.
 pub async fn of_base(replica: &Replica, from: Option<&Continue>) {
     let begins = match from {
         Some(from) => from.revision,
@@ -70,7 +70,7 @@ pub async fn of_base(replica: &Replica, from: Option<&Continue>) {
     pin(replica, begins).await;
 }
 
-/// The events behind a revision off this server's store.
+/// Pins a revision and reads the segment after it from this server's store.
 pub async fn segment_after(
     replica: &Replica,
     after: u64,
@@ -80,8 +80,8 @@ pub async fn segment_after(
     replica.store().segment_after(after, most_bytes)
 }
 
-/// Tells the leader. Where none can be told none moves a horizon either, or it is too old to know: what is read is refused then once it
-/// is pruned.
+/// Pins a revision on the leader, as a best effort. Without a leader no horizon moves anyway. If the leader is too old to support
+/// pins, the backup's reads fail once the revision is pruned.
 pub async fn pin(replica: &Replica, revision: u64) {
     let Some((_, leader)) = replica.node().led() else {
         return;
@@ -97,7 +97,7 @@ pub async fn pin(replica: &Replica, revision: u64) {
     }
 }
 
-/// The leader's side.
+/// The leader's handler of the pin RPC.
 pub async fn told(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let no_revision = |_| Refusal::new(RefusalCode::Invalid, "expected a revision of eight bytes");
     let revision = u64::from_le_bytes(body.try_into().map_err(no_revision)?);

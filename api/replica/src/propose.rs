@@ -14,28 +14,29 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// Between two tries to find a leader.
+/// The bounds of the back-off between attempts to reach a leader.
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_millis(200);
-/// What was sent to a leader, and came to nothing for so long, is sent again under the same id.
+/// A forwarded proposal with no outcome after this long is resent under the same id.
 const SENT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long it is waited for what is on its way into the log.
+/// The longest wait for the proposals in flight to be applied.
 const DECIDED_WAIT: Duration = Duration::from_secs(10);
-/// No object is of this resource.
+/// A resource that never has objects.
 const NOTHING: &str = "~nothing";
-/// What a caller is told to wait when the leader's queue is full.
+/// The `Retry-After` value when the leader's queue is full.
 const RETRY_AFTER_S: u32 = 1;
 
 impl Replica {
-    /// Proposes, and answers when this server's own fold holds the result. A rejection comes back for the caller to read afresh and
-    /// repeat; calling again with the same request is another attempt.
+    /// Proposes a draft, and returns once this server has applied it. After a rejection the caller can read again and retry with
+    /// the same request, which counts as a new attempt.
     pub async fn propose(
         &self,
         request: &mut Request,
         draft: Draft,
         deadline: Instant,
     ) -> Result<Arc<Event>, ProposeError> {
-        // Not as the log stood when it came: it may have waited, and this server caught up. Later tries keep it, for the oldest go first.
+        // Use the current index, because this server may have caught up since the request arrived. Retries keep it, because the
+        // leader orders the oldest requests first.
         if request.begins() {
             request.first_sent = self.store().position().index;
         }
@@ -55,8 +56,9 @@ impl Replica {
             result,
             Err(ProposeError::Rejected(Rejection::TooOld { .. }))
         );
-        // This server was far behind, and has folded the log up to that refusal by now. The log has no other copy of what was sent once, so
-        // it was never done, nor will be. Of several copies the first may have been done, and its outcome forgotten.
+        // This server was far behind, but has now applied the log up to the rejection. A proposal that was sent once has no other
+        // copy in the log, so it is safe to retry. If it was resent, an earlier copy may have been applied and its outcome
+        // expired.
         if too_old && is_new && !lost {
             request.first_sent = self.store().position().index;
             proposal.id = request.id();
@@ -67,7 +69,7 @@ impl Replica {
         result
     }
 
-    /// Proposes under the request's present number, and raises that after a rejection.
+    /// Makes one attempt, and increments the request's attempt number after a rejection.
     async fn attempt(
         &self,
         request: &mut Request,
@@ -81,7 +83,7 @@ impl Replica {
             .await?;
         match (settled.outcome, settled.event) {
             (Outcome::Accepted { .. }, Some(event)) => Ok(event),
-            // The event is older than what history keeps: it was done, and no more can be said.
+            // The proposal was applied, but its event is no longer in history.
             (Outcome::Accepted { .. }, None) => Err(ProposeError::Unknown(proposal.id.uuid)),
             (Outcome::Rejected(rejection), _) => {
                 request.attempt += 1;
@@ -91,8 +93,8 @@ impl Replica {
         }
     }
 
-    /// Returns once all is decided that the leader had in its queue and in its log, and is folded here: behind it goes a proposal that
-    /// can't be accepted, and so leaves no event.
+    /// Waits until this server has applied everything in the leader's queue and log. It sends a barrier: a proposal that is
+    /// always rejected, and so leaves no event.
     pub async fn decided(&self, deadline: Instant) -> Result<(), ProposeError> {
         let deadline = deadline.min(Instant::now() + DECIDED_WAIT);
         let name = self.name().into();
@@ -111,7 +113,8 @@ impl Replica {
         }
     }
 
-    /// `lost`: set once a leader may have taken it that did not say so. It is sent again, and the log may come to have several copies.
+    /// Sets `lost` if a leader may have queued the proposal without confirming it. The proposal is then resent, so the log may
+    /// contain duplicates.
     async fn send_until_applied(
         &self,
         proposal: &Proposal,
@@ -122,7 +125,7 @@ impl Replica {
         if let Some(why) = self.fenced() {
             return Err(ProposeError::Unavailable(why.to_string()));
         }
-        // It would be done, and the answer would come from a fold that stands still.
+        // The write would commit, but this server could not answer, because it has stopped applying entries.
         if let Some(why) = self.node().lags_for_room() {
             let why = format!("{} is lagging behind the other servers: {why}", self.name());
             return Err(ProposeError::Unavailable(why));
@@ -145,7 +148,7 @@ impl Replica {
             StoreError::TooMany { .. } => ProposeError::TooBusy {
                 retry_after_s: RETRY_AFTER_S,
             },
-            // What came of the first time can't be read.
+            // The outcome of an earlier send could not be read.
             error => unreadable(id, &error.into()),
         })?;
         let mut pause = RETRY_MIN;
@@ -159,7 +162,7 @@ impl Replica {
                     Ok(()) => break,
                     Err(failure) => failure,
                 },
-                // It was under way: whether a leader took it is not known.
+                // The send was in flight, so a leader may have queued it.
                 () = tokio::time::sleep_until(deadline) => return Err(ProposeError::Unknown(id.uuid)),
             };
             match failure {
@@ -181,7 +184,7 @@ impl Replica {
             }
             pause = (pause * 2).min(RETRY_MAX);
         }
-        // Committed: this server's own fold is on its way there.
+        // The proposal is committed. Wait for this server to apply it.
         match timeout_at(deadline, expecting.settled()).await {
             Ok(settled) => settled.map_err(|error| unreadable(id, &error)),
             Err(_) => Err(ProposeError::Unknown(id.uuid)),
@@ -198,7 +201,7 @@ impl Replica {
         }
     }
 
-    /// To the leader, wherever it is; returns when it has committed the proposal, or when it has to be sent again.
+    /// Sends a proposal to the local or remote leader. Returns when it is known to be committed, or must be resent.
     async fn send(
         &self,
         led: Option<(u64, Peer)>,
@@ -219,7 +222,7 @@ impl Replica {
         }
     }
 
-    /// Until a leader of a later term than this is known; of any, for None.
+    /// Waits until a leader of a later term is known, or any leader if `term` is `None`.
     async fn led_after(&self, term: Option<u64>) {
         let led = |status: &raft::Status| status.leader.is_some() && Some(status.term) > term;
         if self.node().watch().wait_for(led).await.is_err() {
@@ -228,22 +231,23 @@ impl Replica {
     }
 }
 
-/// It was done, and the event can't be read here: not to be called undone. The id tells its outcome, which needs no event.
+/// The proposal may have been applied, so a read error must not be reported as a failed write. The client can look up the outcome
+/// by its id, which does not need the event.
 fn unreadable(id: ProposalId, error: &ReadError) -> ProposeError {
     tracing::warn!(id = %id.uuid, %error, "failed to read the outcome of a proposal");
     ProposeError::Unknown(id.uuid)
 }
 
-/// Why a try to send did not end in a commit that is known of.
+/// Why a send did not end in a confirmed commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SendFailure {
-    /// The leader's queue is full; it was not taken.
+    /// Not queued: the leader's queue is full.
     Busy,
-    /// The disks are too full for it; it was not taken.
+    /// Not queued: disk space is low.
     NoSpace(String),
-    /// Nobody leads, or the one asked does not; it was not taken.
+    /// Not queued: there is no leader, or the receiver is not the leader.
     NoLeader,
-    /// It may have been taken.
+    /// The proposal may have been queued.
     Lost,
 }
 

@@ -17,18 +17,18 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-/// Entries under way at once: more than one, so that disk and network overlap.
+/// The most entries in flight. More than one lets disk and network overlap.
 const ENTRIES_IN_FLIGHT_MAX: usize = 2;
-/// What has to wait before another entry goes beside one that is under way.
+/// While an entry is in flight, another is sent only once this many proposals or bytes are queued.
 const GATHER_PROPOSALS: usize = 128;
 const GATHER_BYTES: usize = 256 << 10;
 
-/// Past either, callers are told to come again.
+/// The queue's capacity. Beyond either limit, callers are told to retry later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueLimits {
-    /// Waiting, beside those of the entries under way and of the next one: `Entry::MAX_PROPOSALS` each at most.
+    /// Queued proposals, excluding the entries in flight and the next entry, which hold up to `Entry::MAX_PROPOSALS` each.
     pub proposals: usize,
-    /// Waiting or under way.
+    /// The total size of the proposals that are queued or in flight.
     pub bytes: usize,
 }
 
@@ -52,33 +52,34 @@ pub struct Queue {
     meters: Arc<Meters>,
 }
 
-/// What is measured of the queue.
+/// The queue's metrics.
 #[derive(Default)]
 struct Meters {
-    /// Proposals that wait or are under way.
+    /// Proposals that are queued or in flight.
     under_way: UnderWay,
     commits: Durations,
 }
 
-/// How the queue stands.
+/// A snapshot of the queue's metrics.
 pub struct Depth {
-    /// Waiting or under way, and their bytes.
+    /// The number of proposals that are queued or in flight; `bytes` is their size.
     pub proposals: u64,
     pub bytes: u64,
-    /// How long proposals took from here until they were applied.
+    /// The latency from entering the queue to being applied.
     pub commits: Counted,
 }
 
 struct Waiting {
     encoded: Bytes,
-    /// It changes nothing, and is there to come behind all that was taken before it: entries beside one another may change places.
+    /// A proposal without changes, which must follow all proposals queued before it. It waits for the entries in flight, because
+    /// concurrent appends may be reordered.
     is_last: bool,
     /// An earlier attempt of its request was rejected: others write the same object.
     is_contended: bool,
-    /// Where the log stood when its request was first sent.
+    /// The applied log index when the request was first sent.
     first_sent: u64,
     since: Instant,
-    /// None: nobody waits for it here.
+    /// `None` for a forwarded proposal, whose sender reads the outcome from the log.
     reply: Option<oneshot::Sender<Result<(), SendError>>>,
     /// The follower that forwarded it.
     proposer: Option<Arc<Proposer>>,
@@ -88,13 +89,13 @@ struct Waiting {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SendError {
-    /// Not taken.
+    /// Not appended: the queue is full.
     Full,
-    /// Not taken: the disks are too full for users' writes.
+    /// Not appended: disk space is too low for user writes.
     NoSpace(Arc<str>),
-    /// Not taken.
+    /// Not appended: this server is not the leader, or is fenced.
     NotLeader,
-    /// Leadership was lost while it was under way.
+    /// Leadership was lost while the proposal was in flight, so it may still commit.
     Unknown,
 }
 
@@ -123,7 +124,7 @@ impl Queue {
         }
     }
 
-    /// Queues a proposal, whose bytes these are; returns when its entry is committed and applied here.
+    /// Queues a proposal with its encoding, and returns when its entry is committed and applied here.
     pub(crate) async fn submit(
         &self,
         proposal: &Proposal,
@@ -134,7 +135,8 @@ impl Queue {
         answer.await.unwrap_or(Err(SendError::Unknown))
     }
 
-    /// Queues a proposal and returns at once. What comes of it is told to whoever asks for `reply`, and is in the log for all.
+    /// Queues a proposal and returns at once. The result of the append goes to `reply`, if given; every server gets the outcome
+    /// from the log.
     pub fn push(
         &self,
         proposal: &Proposal,
@@ -199,11 +201,11 @@ impl Queue {
 }
 
 fn fits(count: usize, bytes: usize, len: usize) -> bool {
-    // The entry's own framing is a few bytes; a single proposal always fits, for it is bounded below an entry.
+    // 64 bytes cover the entry's framing. A single proposal always fits, because its size limit is below an entry's.
     count == 0 || (count < Entry::MAX_PROPOSALS && bytes + len + 64 <= Entry::MAX_BYTES)
 }
 
-/// Stamped by the log's clock and no other: all that lasts for some time would end by the hour by which a wall clock is wrong.
+/// Appends an entry stamped with the log's clock. With a wall clock, every timeout would be off by that clock's error.
 async fn append_entry(
     node: &Node,
     proposals: &[Bytes],
@@ -216,8 +218,9 @@ async fn append_entry(
     node.append(entry.into(), term).await
 }
 
-/// Makes entries of what waits. With none under way one goes at once; while one is, those that come wait for it together, or until
-/// there are so many that another is worth what an entry costs: a message to each follower and a sync on each disk.
+/// Batches queued proposals into entries. With no entry in flight, one is sent as soon as lingering allows. Otherwise proposals
+/// wait for the commit, or until there are enough to justify another entry's cost: a message to each follower and a sync on each
+/// disk.
 async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<Meters>) {
     let mut waiting = VecDeque::new();
     let mut received = Vec::new();
@@ -240,12 +243,12 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<M
         tokio::select! {
             biased;
             Some(done) = under_way.next() => {
-                // One that panicked says nothing of itself.
+                // A task that panicked counts as an empty entry.
                 linger.committed(done.unwrap_or_default(), waiting.len(), Instant::now());
             }
             () = sleep_until(linger.until), if linger.until > now && !waiting.is_empty() => {}
             count = receiver.recv_many(&mut received, room), if room > 0 => match count {
-                // Nobody asks any more; what is under way goes on.
+                // All senders are gone. The entries in flight finish in their own tasks.
                 0 => return,
                 _ => waiting.extend(received.drain(..)),
             },
@@ -265,10 +268,10 @@ fn may_go(waiting: &VecDeque<Waiting>, under_way: usize) -> bool {
     }
 }
 
-/// As many as fit into one entry. A caller that went away before its proposal was taken need not be served.
+/// Takes as many proposals as fit into one entry, skipping those whose callers have stopped waiting.
 ///
-/// Of those that write one object the first is accepted, and the others come again. So the oldest requests go first: else those through the
-/// leader, which know first what is new, could go on winning, and some others never would.
+/// Among conflicting writes the first wins and the others retry, so the oldest requests go first. Otherwise the leader's clients,
+/// which see new revisions first, could starve the followers' clients.
 fn take(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
     let (mut group, mut bytes) = (Vec::new(), 0);
     while let Some(next) = waiting.pop_front() {
@@ -302,7 +305,7 @@ async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appende
         Err(
             AppendError::NotLeader { .. } | AppendError::TermMoved { .. } | AppendError::Stopped,
         ) => Err(SendError::NotLeader),
-        // Each proposal is bounded below an entry: one that does not fit can't have come this far.
+        // `TooLarge` cannot occur, because a proposal's size limit is below an entry's.
         Err(AppendError::Full | AppendError::TooLarge { .. }) => Err(SendError::Full),
         Err(AppendError::Unknown) => Err(SendError::Unknown),
     };
@@ -311,7 +314,7 @@ async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appende
             meters.commits.since(waiting.since);
         }
         if let Some(reply) = waiting.reply {
-            // The one who asked may have gone; the proposal was appended all the same.
+            // The caller may have stopped waiting, which does not undo the append.
             let _ = reply.send(result.clone());
         }
     }
@@ -326,7 +329,7 @@ async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appende
 mod tests {
     use super::*;
 
-    /// So many that wait, of so many bytes each.
+    /// A queue of `count` proposals of `bytes` each.
     async fn waiting(count: usize, bytes: usize) -> VecDeque<Waiting> {
         let under_way = UnderWay::default();
         let permits = Arc::new(Semaphore::new(count));
@@ -349,7 +352,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_entry_goes_when_none_is_under_way_or_much_waits() {
-        // waiting, bytes each, entries under way, whether another goes
+        // (queued proposals, bytes each, entries in flight, whether another entry is sent)
         for (count, bytes, under_way, goes) in [
             (0, 1, 0, false),
             (1, 1, 0, true),
@@ -380,7 +383,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_too_much_for_an_entry_waits_for_the_next() {
-        // waiting, bytes each, how many go
+        // (queued proposals, bytes each, proposals taken)
         for (count, bytes, go) in [
             (3, 10, 3),
             (Entry::MAX_PROPOSALS + 1, 1, Entry::MAX_PROPOSALS),

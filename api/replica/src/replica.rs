@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-/// How long a read that names a revision beyond this server's fold waits for it (Kubernetes: 3 s).
+/// How long a read waits for a revision that this server has not applied yet (Kubernetes: 3 s).
 const NOT_YET_WAIT: Duration = Duration::from_secs(3);
 
 /// One server without sockets. Cheap to clone.
@@ -47,22 +47,22 @@ pub(crate) struct Inner {
     pub(crate) certificate_ends_s: AtomicI64,
 }
 
-/// How a server's inside is started.
+/// The settings for [`Replica::start`].
 pub struct ReplicaConfig {
     pub name: String,
     pub raft: raft::NodeConfig,
     pub store: eventstore_disk::StoreConfig,
     pub queue: QueueLimits,
     pub disk_reserve: DiskReserve,
-    /// None but in the simulation.
+    /// Set only by the simulation.
     pub tamper: Option<Tamper>,
 }
 
-/// Changes what this server's apply is given, so that the simulation can show that a broken apply is caught.
+/// Alters an entry before this server applies it, so that the simulation can show that a faulty apply is detected.
 pub type Tamper = Arc<dyn Fn(Position, &mut Entry) + Send + Sync>;
 
 impl Replica {
-    /// Opens the store, starts raft on it, and the leader's queue. Must be called within a tokio runtime.
+    /// Opens the store, and starts Raft and the proposal queue. Must be called within a tokio runtime.
     pub async fn start(mut config: ReplicaConfig, seams: Seams) -> Result<Self, StartError> {
         let fence = Fence::read(&*seams.directory).map_err(eventstore_disk::StoreError::from)?;
         config.raft.stepped_down = fence.why().is_some();
@@ -77,7 +77,7 @@ impl Replica {
             DiskMonitor::new(&config.name, config.disk_reserve, seams.directory.clone());
         config.raft.keep_free = disk_monitor.floor();
         let node = Node::start(config.raft, seams.clone(), machine).await;
-        // What is applied again on the way reads the state too.
+        // Raft's startup replays the log into the store, so its failure may be due to corrupt state.
         let node = node.map_err(|error| match store.damages().first() {
             Some(damage) => StartError::Damaged { damage, error },
             None => error.into(),
@@ -125,12 +125,12 @@ impl Replica {
         self.0.snapshots_installed.load(Ordering::Relaxed)
     }
 
-    /// Events whose replaced versions this server has removed for lying before the horizons, since its start.
+    /// The number of events that this server has pruned since it started.
     pub fn pruned_events(&self) -> u64 {
         self.0.pruning.read().events
     }
 
-    /// Watches, the past, history.
+    /// The event store, for watches and reads of history.
     pub fn store(&self) -> &Store {
         &self.0.store
     }
@@ -151,17 +151,17 @@ impl Replica {
         &self.0.forward
     }
 
-    /// What came of the proposals that were made here for callers.
+    /// Counts of this server's proposals, by result.
     pub fn outcomes(&self) -> &Outcomes {
         &self.0.outcomes
     }
 
-    /// What comparing digests with the other servers came to.
+    /// The results of comparing digests with the other servers.
     pub fn comparisons(&self) -> &HashCheckStats {
         &self.0.comparisons
     }
 
-    /// How removing what lies before the horizons goes here.
+    /// The progress and failures of pruning on this server.
     pub fn pruning(&self) -> &CompactionStats {
         &self.0.pruning
     }
@@ -170,17 +170,17 @@ impl Replica {
         &self.0.disk_monitor
     }
 
-    /// What backups read of the history, as they told this server when it led.
+    /// The revisions that backups have pinned on this server while it led.
     pub fn pins(&self) -> &Pins {
         &self.0.pins
     }
 
-    /// Ids, salts and the ends of generated names.
+    /// The source of ids, salts and the suffixes of generated names.
     pub fn ids(&self) -> &IdGenerator {
         &self.0.ids
     }
 
-    /// This server's fold as it stands.
+    /// This server's applied state, which may lag behind the leader's.
     pub fn view(&self) -> View {
         self.0.store.view()
     }
@@ -190,8 +190,8 @@ impl Replica {
         Time::from_ms(self.0.node.clock_estimate_ms() as i64).max(self.0.store.view().clock)
     }
 
-    /// What `resourceVersion=0` reads. Right after a start it is older than what this server served before; that is waited for, as long as
-    /// somebody can tell how far it was.
+    /// The view for a read with `resourceVersion=0`. Just after a restart, the state may be older than what this server served
+    /// before. So this waits for recovery, but only briefly, because recovery needs a leader to report the commit index.
     pub async fn local(&self, deadline: Instant) -> View {
         let until = deadline.min(self.0.started + NOT_YET_WAIT);
         let _ = timeout_at(until, self.0.node.recovered()).await;
@@ -225,7 +225,7 @@ impl Replica {
         let deadline = deadline.min(Instant::now() + NOT_YET_WAIT);
         match timeout_at(deadline, self.0.store.wait_revision(revision)).await {
             Ok(Ok(view)) => Ok(view),
-            // Too many wait: to the caller the same as not yet.
+            // Too many waiters is reported like a timeout.
             Ok(Err(_)) | Err(_) => Err(TooLarge {
                 asked: revision,
                 current: self.0.store.view().revision,
@@ -233,13 +233,13 @@ impl Replica {
         }
     }
 
-    /// Opens a request: its id, and where the log stood when it came.
+    /// Starts a request with a new id, at the current applied index.
     pub fn request(&self, actor: Actor, cause: Cause) -> Request {
         let id = self.0.ids.uuid_at(self.0.node.clock_estimate_ms());
         self.open(id, actor, cause)
     }
 
-    /// Opens a caller's request, which it may have given a name.
+    /// Starts a client's request. `name` is the audit id that the client chose, or empty.
     pub fn request_called(&self, name: &str, actor: Actor) -> Request {
         match name {
             "" => self.request(actor, Cause::default()),
@@ -262,7 +262,7 @@ impl Replica {
         }
     }
 
-    /// Stops: leadership is handed over first, what is folded is flushed, and what lives is left for the next start.
+    /// Stops gracefully: transfers leadership, flushes the state and writes the shutdown snapshot.
     pub async fn stop(&self) -> std::io::Result<()> {
         self.0.node.stop().await?;
         if let Err(error) = seams::blocking(|| self.0.store.write_shutdown_snapshot()) {

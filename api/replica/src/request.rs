@@ -6,24 +6,24 @@ use eventstore::{
 };
 use uuid::Uuid;
 
-/// One request of a caller: who, why, and the id under which it is done once.
+/// One request: its actor, its cause, and the id by which it is applied at most once.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The proposal's id, and the `Audit-Id` that the caller is told where it has named none.
+    /// The proposal's UUID. It is also the response's `Audit-Id`, unless the client chose one.
     pub audit_id: Uuid,
     pub actor: Actor,
     pub cause: Cause,
-    /// Which try: raised after each rejection, so that a repetition is a proposal of its own.
+    /// Incremented after each rejection, so that a retry is a new proposal.
     pub attempt: u32,
-    /// Whether this try was never sent.
+    /// Whether this attempt has not been sent yet.
     pub is_new: bool,
     /// The index that this server had applied when it first sent the id.
     pub first_sent: u64,
 }
 
-/// Tries that a request, or one part of it, can come to.
+/// The most attempts of a request, or of one part of it.
 pub const ATTEMPTS_MAX: u32 = 1_000;
-/// The numbers that those take: `Replica::propose` may try twice. There is room for two million parts.
+/// The attempt numbers reserved for each part, because `Replica::propose` may use two per call. A `u32` then allows two million parts.
 const NUMBERS_MAX: u32 = 2 * ATTEMPTS_MAX;
 
 impl Request {
@@ -34,12 +34,13 @@ impl Request {
         }
     }
 
-    /// Nothing of it was sent, or nothing of this part.
+    /// Whether no attempt of this request, or of this part, has been sent.
     pub fn begins(&self) -> bool {
         self.is_new && self.attempt.is_multiple_of(NUMBERS_MAX)
     }
 
-    /// For a part of it that is done by itself, beside the others: under the same id, so that by it all of them are told.
+    /// An independent part of this request, with its own range of attempt numbers. Parts share the id, so one lookup finds all
+    /// their outcomes.
     pub fn part(&self, number: u32) -> Self {
         Self {
             attempt: number * NUMBERS_MAX,
@@ -48,7 +49,7 @@ impl Request {
         }
     }
 
-    /// Goes on, after an event of this request, to the next: under the same id, as a try that was never sent, and caused by the one before.
+    /// Prepares the request's next proposal after `event`: the same id, a new attempt, and `event` as the cause.
     pub fn follow(&mut self, event: &Event, replica: &Replica) {
         self.attempt += 1;
         self.is_new = true;
@@ -57,7 +58,7 @@ impl Request {
     }
 }
 
-/// What is proposed: all of a proposal but who and why.
+/// The content of a proposal. Its id, actor and cause come from the [`Request`].
 #[derive(Clone, Debug)]
 pub struct Draft {
     pub intent: Intent,
@@ -77,13 +78,14 @@ impl Draft {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// Nothing changed. On `Rejection::Expectation` wait for `current`, read afresh, repeat; 409 at once when the caller named a version.
+    /// Nothing changed. On `Rejection::Expectation`, wait for `current`, read again and retry; or answer 409 if the client gave a
+    /// `resourceVersion`.
     #[error("{0}")]
     Rejected(Rejection),
     /// The leader's queue is full: HTTP 429.
     #[error("too many pending proposals; try again in {retry_after_s} s")]
     TooBusy { retry_after_s: u32 },
-    /// The leader keeps what room there is for what keeps the cluster going; nothing was done. HTTP 507.
+    /// The remaining disk space is reserved for the cluster's own writes; nothing was changed. HTTP 507.
     #[error("{0}")]
     NoSpace(String),
     /// HTTP 413.
@@ -92,7 +94,7 @@ pub enum ProposeError {
     /// No leader took it before the deadline; nothing was done. HTTP 503.
     #[error("{0}")]
     Unavailable(String),
-    /// It was sent, and the outcome is not known: HTTP 504 that says so.
+    /// The proposal was sent, but its outcome is unknown: HTTP 504.
     #[error("the outcome of {0} is unknown: it may have been applied, or may be applied later")]
     Unknown(Uuid),
 }
@@ -102,7 +104,7 @@ pub enum ProposeError {
 #[error("{0}")]
 pub struct Unavailable(pub String);
 
-/// The revision named is beyond this server's fold (Kubernetes: "Too large resource version").
+/// This server has not applied the requested revision (Kubernetes: "Too large resource version").
 #[derive(Debug, thiserror::Error)]
 #[error("Too large resource version: {asked}, current: {current}")]
 pub struct TooLarge {

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 
-/// What came of the proposals that this server made for its callers.
+/// Counts this server's proposals by result.
 #[derive(Debug, Default)]
 pub struct Outcomes {
     accepted: AtomicU64,
@@ -48,7 +48,7 @@ impl Outcomes {
     }
 }
 
-/// Counts what has begun and not ended. Cheap to clone; clones count together.
+/// A gauge of operations in flight. Clones share the count.
 #[derive(Clone, Default)]
 pub(crate) struct UnderWay(Arc<AtomicU64>);
 
@@ -63,7 +63,7 @@ impl UnderWay {
     }
 }
 
-/// Under way until it is dropped.
+/// Counts as one operation in flight until it is dropped.
 pub(crate) struct Begun(UnderWay);
 
 impl Drop for Begun {
@@ -90,7 +90,7 @@ impl CompactionStats {
         self.lock().clone()
     }
 
-    /// For how many seconds it has failed now, and why.
+    /// If compaction is failing: for how many seconds, and the last error.
     pub fn failing(&self) -> Option<(u64, String)> {
         let failing = self.lock().failing.clone();
         failing.map(|(since, error)| (since.elapsed().as_secs(), error))

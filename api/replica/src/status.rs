@@ -7,9 +7,9 @@ use raft::Role;
 use serde::Serialize;
 use std::sync::atomic::Ordering;
 
-/// By how much a wall clock may be off before it is said: what a network's delays explain is not worth a word.
+/// The clock offset above which a warning is given. Smaller offsets may be due to network delay.
 const CLOCK_OFF_MS: u64 = 5_000;
-/// For so long before its end a certificate is spoken of.
+/// How long before a certificate expires the warning starts.
 const CERTIFICATE_ENDS_S: i64 = 30 * 86_400;
 
 #[derive(Clone, Debug, Serialize)]
@@ -20,16 +20,16 @@ pub struct Status {
     pub term: u64,
     pub role: String,
     pub revision: u64,
-    /// The last log index folded.
+    /// The last applied log index.
     pub applied: u64,
     pub digest: String,
     /// The log's clock at the last entry, RFC 3339.
     pub clock: String,
-    /// Why it does not serve, when it does not.
+    /// The reason why the server is not serving, if any.
     pub fault: Option<String>,
-    /// It serves nobody, for its history is not the others'.
+    /// Whether the server is fenced because its history has diverged.
     pub fenced: bool,
-    /// What is wrong and does not keep it from serving.
+    /// Problems that do not stop the server from serving.
     pub warnings: Vec<String>,
     pub members: Vec<MemberStatus>,
 }
@@ -40,7 +40,7 @@ pub struct MemberStatus {
     pub name: String,
     pub address: String,
     pub voter: bool,
-    /// Whether the leader has heard of it lately; None: this server does not lead.
+    /// Whether the member has answered the leader recently; `None` if this server is not the leader.
     pub answers: Option<bool>,
 }
 
@@ -54,8 +54,8 @@ fn role(role: Role) -> &'static str {
     }
 }
 
-/// What is said of a wall clock that is ahead of the log's by so much. It may be the right one: where the whole cluster was suspended, the log's clock
-/// is behind all.
+/// The warning for a wall clock that is `offset_ms` ahead of the log's clock. The wall clock may be the correct one: after the
+/// whole cluster was suspended, the log's clock is behind on all servers.
 fn clock_off(name: &str, off_ms: i64) -> Option<String> {
     let off = off_ms.unsigned_abs();
     let way = if off_ms > 0 { "ahead of" } else { "behind" };
@@ -82,12 +82,12 @@ impl Replica {
         self.node().log_statistics().wal_syncs
     }
 
-    /// Takes in when the certificate ends that this server listens with.
+    /// Records when the serving certificate expires, in Unix seconds.
     pub fn set_certificate_expiry(&self, at_s: i64) {
         self.0.certificate_ends_s.store(at_s, Ordering::Relaxed);
     }
 
-    /// What is to be said of that certificate. By the wall clock, as its end is.
+    /// A warning if the serving certificate expires soon. It uses the wall clock, as certificate validation does.
     pub fn certificate_warning(&self) -> Option<String> {
         let ends_s = self.0.certificate_ends_s.load(Ordering::Relaxed);
         let now_s = self.seams().clock.wall_ms() as i64 / 1_000;

@@ -7,24 +7,23 @@ use seams::DiskOptions;
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
     pub disk: DiskOptions,
-    /// The highest level of the log that it applies: this program's own, but in tests of upgrades.
+    /// The highest log level to apply. Only upgrade tests set it below this binary's maximum.
     pub max_supported_version: u32,
-    /// Recent events kept in memory for watches: at most so many, and at most so many bytes of objects and envelopes. A watch that
-    /// falls behind them goes on from the disk.
+    /// The limits of the watch cache, in events and in bytes of objects and envelopes. A watch that falls behind the cache reads from disk.
     pub watch_cache_events: usize,
     pub watch_cache_bytes: usize,
-    /// Creations and deletions of a resource that never make a new key set worth while: so many are read quickly.
+    /// No new key set is written for up to this many creations and deletions of a resource, because they are quick to read.
     pub few_births: u64,
-    /// Changes whose keys' records of what lives are not written yet; a start reads their events.
+    /// The most changes that may be missing from the current-revision index on disk. Startup reads their events.
     pub max_warm: usize,
-    /// Outcomes kept in memory. Older ones are read from the disk for a proposal that was first sent so long ago.
+    /// The number of outcomes cached in memory. Older ones are read from disk when a delayed proposal needs them.
     pub max_outcomes: usize,
-    /// Callers that may wait at once for outcomes; as many again for revisions, and for indexes; and watches open at once.
+    /// A separate limit for each of: callers waiting for an outcome, for a revision, for a log index, and open watches.
     pub max_waiters: usize,
 }
 
 impl StoreConfig {
-    /// Some seconds of writes under full load: what is asked for again was sent within them, mostly.
+    /// A few seconds of writes at full load, which covers most retries.
     pub const MAX_OUTCOMES: usize = 16_384;
 }
 

@@ -8,7 +8,7 @@ use seams::DiskError;
 pub enum StoreError {
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// A record is not what was written. `what` names it: an object's key and revision, an event's revision.
+    /// A record is corrupt. `what` identifies it, for example by an object's key and revision.
     #[error("database {database}: {what}: corrupt: {detail}")]
     Corrupt {
         database: String,
@@ -25,7 +25,7 @@ pub enum StoreError {
     Level(#[from] UnsupportedVersion),
     #[error("log position {}.{} is out of order: position {}.{} is already applied", given.term, given.index, applied.term, applied.index)]
     OutOfOrder { applied: Position, given: Position },
-    /// An earlier write failed or was cut short; whether it happened is open. The store reads on, and writes once it is opened again.
+    /// An earlier write failed or was interrupted, and may or may not be on disk. The store is read-only until it is reopened.
     #[error("the store is read-only because an earlier write failed ({0}); restart the server")]
     Broken(String),
     #[error("too many waiting {what} (limit {limit}); retry later")]
@@ -33,7 +33,7 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// What was read is not what was written.
+    /// Whether stored data is corrupt or missing.
     pub fn is_corrupt(&self) -> bool {
         match self {
             Self::Corrupt { .. } => true,
@@ -49,15 +49,15 @@ impl StoreError {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// History before the horizon was removed: what is asked for would start with a change that is gone.
+    /// The revision is before the horizon, so its history may have been removed.
     #[error("revision {asked} has been compacted: history starts at revision {horizon}")]
     Compacted { asked: u64, horizon: u64 },
-    /// A cluster that this one was made of may have given it out, and what this one was made of lacks it: what was so then is not known here.
+    /// A restore skipped the revision. The previous cluster may have issued it, but the backup did not include it, so its state is unknown.
     #[error(
         "revision {asked} was lost in a restore: the history of the previous cluster ends at revision {ends}"
     )]
     Lost { asked: u64, ends: u64 },
-    /// What follows from there on would begin with half an event.
+    /// The revision is not an event's last, so reading from it would start with part of an event.
     #[error("revision {asked} is inside an event, which ends at revision {ends}")]
     Inside { asked: u64, ends: u64 },
     #[error("revision {asked} is in the future: this server is at revision {current}")]

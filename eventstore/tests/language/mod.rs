@@ -1,4 +1,4 @@
-//! What the tests say proposals with.
+//! Builders of proposals and an in-memory log, shared with the tests of `eventstore_disk`.
 
 #![allow(dead_code, reason = "each test program uses its own part")]
 
@@ -121,7 +121,7 @@ pub fn of(mut proposal: Proposal, actor: Actor) -> Proposal {
     proposal
 }
 
-/// A state, and where the next entry stands.
+/// A state, with the term and clock for its next entry.
 pub struct Log {
     pub state: State,
     pub term: u64,

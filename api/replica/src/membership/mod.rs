@@ -1,4 +1,4 @@
-//! The records of who is to be a member, and the loop that makes Raft's membership follow them.
+//! The records of the desired membership, and the loop that makes Raft's membership follow them.
 
 pub mod reconcile;
 pub mod record;

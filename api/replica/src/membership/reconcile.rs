@@ -16,12 +16,12 @@ use tokio::time::{Instant, sleep, timeout};
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Never returns.
+/// Reconciles the membership while this server leads. Never returns.
 pub async fn run(replica: Replica) {
     let mut unread = BTreeMap::new();
     loop {
         sleep(LOOK_EVERY).await;
-        // The records of one that is fenced are not the majority's, whom it may lead for a moment.
+        // A fenced server may lead briefly, but must not act on its records, which may differ from the majority's.
         let replication_status = replica.node().replication_status();
         let Some(replication_status) = replication_status.filter(|_| replica.fenced().is_none())
         else {
@@ -43,7 +43,7 @@ pub async fn run(replica: Replica) {
             !unread.contains_key(&id)
         });
         let Some(step) = step else {
-            // Two majorities would be needed until it is done.
+            // Complete any joint consensus, which needs two majorities while it lasts.
             match timeout(STEP_TIMEOUT, replica.node().finish_change()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
@@ -53,7 +53,7 @@ pub async fn run(replica: Replica) {
             }
             continue;
         };
-        // One that is not done by then is under way in Raft, and is looked at again.
+        // A step that times out continues in Raft, and the next iteration checks it again.
         match timeout(STEP_TIMEOUT, carry_out(&replica, &step)).await {
             Ok(Ok(())) => tracing::info!(?step, "changed the membership"),
             Ok(Err(error)) => {
@@ -69,13 +69,13 @@ enum Step {
     Take(Peer),
     Promote(u64),
     Remove(u64),
-    /// The leader itself is to go: another has to lead first.
+    /// The leader itself is to be removed, so another member must lead first.
     HandOver,
-    /// It was a member and is none: a recovery has left it out, and it can't come back.
+    /// Marks the record of a former member as gone. A recovery excluded it, and it cannot rejoin.
     Forget(u64),
 }
 
-/// Who could have the vote that it is to have, but for its program, which is not known to read the log; and why not.
+/// The learners that are ready for promotion but not known to support the log's level, each with the reason.
 async fn cannot_read(
     replica: &Replica,
     records: &[Record],
@@ -98,7 +98,7 @@ async fn cannot_read(
     cannot
 }
 
-/// The first thing that is to be done and may be.
+/// The first step that is both needed and safe.
 fn decide(
     records: &[Record],
     replication_status: &ReplicationStatus,
@@ -128,8 +128,8 @@ fn decide(
     })
 }
 
-/// Whether a member may be sent away when those have gone that are to go already; why not. Of two that may go each while the other stays, both
-/// would be let go otherwise, and whoever is left would go as soon as another votes.
+/// Checks that a member can be removed after all pending removals. Otherwise two removals that are each safe alone would both be
+/// accepted, and the remaining member would be removed as soon as another voter joined.
 pub fn may_remove(
     records: &[Record],
     replication_status: &ReplicationStatus,
@@ -243,7 +243,7 @@ mod tests {
                 address: format!("host-{id}:6443"),
             }))
         };
-        // records, members, who left, step
+        // (records, members, former members, expected step)
         let rows = [
             ("", "1v 2v 3v", "", None),
             ("4voter?", "1v", "", None),
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn who_is_to_go_already_counts_as_gone() {
-        // records, members, who is to go too, a part of why not; "" for yes
+        // (records, members, member to remove, part of the error or "" for success)
         let rows = [
             ("", "1v 2v", 2, ""),
             ("2gone", "1v 2v", 2, ""),

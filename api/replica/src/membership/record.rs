@@ -16,22 +16,22 @@ pub struct Record {
     /// `host:port`
     pub address: String,
     pub wanted: Wanted,
-    /// By what it may join; None for a first member.
+    /// The invitation to join; `None` for an initial member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invitation: Option<Invitation>,
-    /// It came, by token or by certificate.
+    /// Set once the server has joined, with a token or a certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub joined: Option<Joined>,
-    /// When it was last asked to lead, or to let another lead.
+    /// The last request to transfer leadership to or from this server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lead: Option<Lead>,
 }
 
-/// What a server is to be.
+/// A server's desired role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wanted {
     Learner,
-    /// As soon as it has caught up.
+    /// Promoted as soon as it has caught up.
     Voter,
     Gone,
 }
@@ -39,24 +39,24 @@ pub enum Wanted {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Invitation {
-    /// Of the token's secret, which is nowhere kept.
+    /// The digest of the token's secret. The secret itself is not stored.
     pub digest: String,
-    /// By the log's clock.
+    /// Unix time in milliseconds, by the log's clock.
     pub expires_ms: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Joined {
-    /// Digest of the public key that was signed, which alone may come again with the token; None for a certificate of one's own.
+    /// The digest of the public key that was signed; only that key may reuse the token. `None` if the server brought its own certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lead {
-    /// It is to lead.
+    /// Transfer leadership to this server.
     Take { at: String },
-    /// Another is to lead.
+    /// Transfer leadership away from this server.
     Leave { at: String },
 }
 
@@ -72,7 +72,7 @@ impl Record {
     }
 }
 
-/// Of a first member that nobody has acted on before.
+/// The record for an initial member that has no stored record yet.
 pub fn of_member(member: &raft::Member) -> Record {
     Record {
         id: member.peer.id,

@@ -1,9 +1,9 @@
-//! Small frames to one client go out together.
+//! Coalesces small writes to one client.
 //!
-//! h2 writes each frame of data by itself, and each write is a TLS record, a system call and a wake-up at the other end: of a change that
-//! fifty watches of one connection are sent, fifty. Here they gather: a connection that writes and writes again is let wait for one turn of
-//! what else is ready to run, and what all of that adds goes with it. The first few writes after a rest go at once: waiting a turn
-//! wakes another thread, which costs a lone answer more than it can gain.
+//! h2 writes each data frame separately, and each write costs a TLS record, a system call and a wake-up of the client: fifty of
+//! each for a change sent to fifty watches on one connection. So a busy connection yields to the other ready tasks once, and
+//! sends their frames together. The first few writes after an idle period are sent at once, because yielding wakes another
+//! thread, which costs a single response more than it saves.
 
 use bytes::{Buf, BytesMut};
 use std::io;
@@ -14,22 +14,22 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// What may wait; past it a connection's writes go on only as fast as its client reads.
+/// The buffer's limit. Beyond it, writes proceed only as fast as the client reads.
 const WAITING_BYTES_MAX: usize = 64 << 10;
-/// Without a write for so long, it has rested.
+/// A connection is idle after this long without a write.
 const REST: Duration = Duration::from_micros(500);
-/// Writes after a rest that go at once.
+/// The number of writes that are sent at once after an idle period.
 const AT_ONCE: u32 = 4;
 
-/// A connection's stream whose writes wait until `Sending` sends them.
+/// A stream that buffers writes until `Sending` sends them.
 pub(crate) struct Coalesced<T>(Arc<Mutex<Inner<T>>>);
 
 struct Inner<T> {
     stream: T,
     waiting: BytesMut,
-    /// The stream has taken bytes that it may keep until it is flushed, as TLS does where the socket has no room.
+    /// The inner stream may hold bytes until it is flushed, as TLS does when the socket's buffer is full.
     unflushed: bool,
-    /// Nobody sends for it any more: a flush does.
+    /// `Sending` has finished, so a flush must send the buffer itself.
     alone: bool,
 }
 
@@ -40,7 +40,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Coalesced<T> {
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Inner<T> {
-    /// Sends what waits, and what the stream has kept.
+    /// Writes the buffer and flushes the inner stream.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.waiting.has_remaining() {
             self.unflushed = true;
@@ -50,7 +50,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Inner<T> {
             }
             self.waiting.advance(sent);
         }
-        // An idle connection holds no memory for it.
+        // Free the buffer, so that an idle connection holds no memory.
         self.waiting = BytesMut::new();
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         self.unflushed = false;
@@ -70,7 +70,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Inner<T> {
     }
 }
 
-/// A stream for a connection to write to, and what sends it while it runs that connection.
+/// Wraps a stream. Returns the buffered stream for the connection, and the driver that runs the connection and sends the buffer.
 pub(crate) fn coalesced<T>(stream: T) -> (Coalesced<T>, Sending<T>) {
     let inner = Arc::new(Mutex::new(Inner {
         stream,
@@ -81,7 +81,7 @@ pub(crate) fn coalesced<T>(stream: T) -> (Coalesced<T>, Sending<T>) {
     (Coalesced(inner.clone()), Sending(Coalesced(inner)))
 }
 
-/// The other end of a `Coalesced`.
+/// The driver that sends a `Coalesced` stream's buffer.
 pub(crate) struct Sending<T>(Coalesced<T>);
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Sending<T> {
@@ -94,7 +94,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sending<T> {
             let polled = connection.as_mut().poll(context);
             let mut inner = self.0.lock();
             if polled.is_ready() {
-                // It was shut down, with all sent; or upgraded, and is another task's now, which flushes as it likes.
+                // The connection was shut down with everything sent, or was upgraded and now belongs to another task, which does
+                // its own flushing.
                 inner.alone = true;
                 let _ = inner.poll_send(context);
             } else if inner.is_sent() {
@@ -103,7 +104,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Sending<T> {
                 waited = true;
                 context.waker().wake_by_ref();
             } else if inner.poll_send(context).is_ready() {
-                // The connection itself sees what went wrong, as it reads or writes on.
+                // An error is ignored here, because the connection sees it on its next read or write.
                 waited = false;
                 in_a_row = if sent.elapsed() < REST {
                     in_a_row + 1
@@ -179,7 +180,7 @@ mod tests {
     use tokio::task::yield_now;
     use tokio::time::timeout;
 
-    /// What one read of the other end gives.
+    /// The number of bytes that one read by the client returns.
     async fn read(end: &mut DuplexStream) -> usize {
         let mut into = vec![0; 1 << 20];
         end.read(&mut into).await.unwrap()
@@ -196,7 +197,7 @@ mod tests {
                 stream.flush().await.unwrap();
                 yield_now().await;
             }
-            // Stays open, and is polled no more.
+            // Keep the connection open without further wake-ups.
             std::future::pending::<()>().await;
         }));
         let mut reads = Vec::new();
@@ -206,7 +207,7 @@ mod tests {
         serving.abort();
         let (first, rest) = reads.split_at(AT_ONCE as usize);
         assert!(first.iter().all(|read| *read == 10), "{first:?}");
-        // Each waits one turn, and here a turn brings one more.
+        // Each write waits for one yield, during which one more write arrives.
         assert_eq!(rest.len(), (WRITES - first.len()) / 2, "{rest:?}");
     }
 
@@ -231,7 +232,8 @@ mod tests {
         serving.await.unwrap();
     }
 
-    /// The last of an answer, for which nothing else will be written: a `BufWriter` keeps what has no room, as TLS does.
+    /// The end of a response must be sent even though no write follows. Like TLS, a `BufWriter` holds the bytes that the socket
+    /// cannot take.
     #[tokio::test(start_paused = true)]
     async fn what_the_stream_keeps_is_sent_as_its_client_reads() {
         const ANSWER: usize = 5_000;

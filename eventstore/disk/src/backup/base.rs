@@ -9,22 +9,22 @@ use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
 const KIND: &str = "reckon base 1\n";
-/// Objects of a page, and their bytes before compression.
+/// A page ends at this many objects, or this many uncompressed bytes.
 const PAGE_OBJECTS: usize = 2_000;
 const PAGE_BYTES: usize = 8 << 20;
 
-/// What a page has. Frozen: format 1.
+/// The header of one page of a base. Frozen: format 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BaseHead {
     pub beginning: Beginning,
-    /// The envelope of the event whose end that is.
+    /// The encoded envelope of the event that ends at the base's revision.
     pub event: Bytes,
-    /// From 0.
+    /// The page number, starting at 0.
     pub page: u32,
-    /// Where the next page begins; None: this is the last.
+    /// The start of the next page; `None` on the last page.
     pub next: Option<Continue>,
     pub objects: u64,
-    /// Resources whose past does not reach back so far.
+    /// Resources that are omitted because they were pruned past the base's revision.
     pub without: Vec<Text>,
 }
 
@@ -34,7 +34,7 @@ pub struct Base {
     pub objects: Vec<Object>,
 }
 
-/// What is written of an object.
+/// An object as stored in a base.
 #[derive(Serialize, Deserialize)]
 struct Written {
     key: Key,
@@ -58,7 +58,7 @@ impl Base {
         })
     }
 
-    /// What a file says of itself, from its first few thousand bytes.
+    /// Reads the header from the first few kilobytes of a file, without verifying the checksum.
     pub fn read_head(beginning: &[u8]) -> Result<BaseHead, FileError> {
         Ok(file::head(KIND, beginning)?.0)
     }
@@ -71,7 +71,7 @@ pub struct Continue {
     pub revision: u64,
     page: u32,
     resource: String,
-    /// Behind this one.
+    /// The page starts after this (namespace, name).
     after: Option<(String, String)>,
 }
 
@@ -88,8 +88,8 @@ impl Continue {
 }
 
 impl Store {
-    /// A page of what lived at the horizon, as a file, with its head. None: history goes back to the founding,
-    /// and an archive needs no base.
+    /// Encodes one page of a base, and returns its header and the file. Without `from`, the base is taken at the horizon; the
+    /// result is then `None` if history is complete, because the archive needs no base.
     pub fn base_page(
         &self,
         from: Option<Continue>,
@@ -180,7 +180,7 @@ impl Store {
     }
 }
 
-/// Packing into memory fails only if memory does.
+/// Compressing into a buffer fails only if memory runs out.
 fn packed(error: &FileError) -> StoreError {
     StoreError::Broken(format!("failed to encode a backup base: {error}"))
 }

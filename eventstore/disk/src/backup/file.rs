@@ -11,10 +11,10 @@ use std::io::{Read, Write};
 
 const SUM_BYTES: usize = 32;
 const LEN_BYTES: usize = 4;
-/// Above what an item may have: an event of the largest entry, with its bodies.
+/// The size limit of an item: enough for an event of the largest entry, with its bodies.
 const MAX_ITEM_BYTES: usize = eventstore::DECODE_LIMIT;
 
-/// Why a file is not what was written.
+/// Why a backup file is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("wrong file type: expected `{0}`")]
@@ -31,7 +31,7 @@ pub enum FileError {
     Head(String),
 }
 
-/// Builds a file item by item; the head comes last, for it tells of them.
+/// Builds a file item by item. The header is supplied last, because it describes the items.
 pub(super) struct Builder {
     items: GzEncoder<Vec<u8>>,
 }
@@ -43,7 +43,7 @@ impl Builder {
         }
     }
 
-    /// Says how many bytes it is before compression.
+    /// Appends an item and returns its uncompressed size.
     pub fn add<T: Serialize>(&mut self, item: &T) -> Result<usize, FileError> {
         let bytes = encode(item);
         self.items.write_all(&(bytes.len() as u32).to_be_bytes())?;
@@ -66,7 +66,7 @@ impl Builder {
     }
 }
 
-/// The head, and the items one after the other. The checksum is looked at first.
+/// Verifies the checksum, then decodes the header and the items.
 pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
     kind: &'static str,
     file: &[u8],
@@ -99,7 +99,7 @@ pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
     }
 }
 
-/// The head alone, from the beginning of a file; its checksum is not looked at.
+/// Decodes the header from the start of a file and returns the remaining bytes. Does not verify the checksum.
 pub(super) fn head<'a, H: DeserializeOwned>(
     kind: &'static str,
     file: &'a [u8],

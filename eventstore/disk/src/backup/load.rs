@@ -30,14 +30,14 @@ pub enum LoadError {
 pub struct Loader {
     writer: Writer,
     state: State,
-    /// Resources whose past the archive does not have whole: none of it is loaded.
+    /// Resources whose history is incomplete in the archive. They are not loaded at all.
     left_out: BTreeSet<Text>,
-    /// Events behind it are not loaded.
+    /// Events after this revision are not loaded.
     last: u64,
 }
 
 impl Loader {
-    /// Into a database that is not there yet.
+    /// Creates the database `name`, which must not exist.
     pub fn new(
         directory: &dyn Directory,
         name: &str,
@@ -56,7 +56,7 @@ impl Loader {
         })
     }
 
-    /// Ends at this event, though the files have more.
+    /// Stops loading after this revision, even if the files contain more.
     #[must_use]
     pub fn up_to(self, last: u64) -> Self {
         Self { last, ..self }
@@ -66,7 +66,7 @@ impl Loader {
         self.state.view()
     }
 
-    /// A page of the base, in order.
+    /// Loads the next page of the base.
     pub fn base(&mut self, page: Base) -> Result<(), LoadError> {
         let beginning = page.head.beginning;
         check_level(beginning.level)?;
@@ -100,7 +100,7 @@ impl Loader {
         Ok(())
     }
 
-    /// Who lived then, and that nothing before can be read.
+    /// Writes the base's key sets, and a horizon that makes earlier revisions unreadable.
     fn end_base(&mut self, batch: &mut Batch) {
         let horizons = Horizons {
             all: self.view().revision + 1,
@@ -123,7 +123,7 @@ impl Loader {
         }
     }
 
-    /// The next segment, which may begin before what is loaded; says how many events it added.
+    /// Loads the next segment, which may overlap the loaded events. Returns the number of events added.
     pub fn segment(&mut self, segment: Segment) -> Result<u64, LoadError> {
         let head = &segment.head;
         check_level(head.level)?;
@@ -142,7 +142,7 @@ impl Loader {
         for archived in segment.events {
             if known {
                 digest = digest.chain(&archived.envelope);
-                // Where the base stands inside of this segment.
+                // Skip events up to the one with the loaded state's digest.
                 known = digest != self.view().digest;
                 continue;
             }
@@ -185,13 +185,13 @@ impl Loader {
         Ok(())
     }
 
-    /// Makes it durable. What was left out can be read from here on only.
+    /// Flushes the database. Excluded resources get a horizon after the last loaded revision.
     pub fn finish(mut self) -> Result<View, LoadError> {
         let mut batch = Batch::new();
-        // A start must not take from the events what was left out.
+        // Write the whole current-revision index, or startup would rebuild it from events that mention excluded objects.
         let all = self.view().revision + 1;
         self.writer.warm.cool(&mut batch, all);
-        // Of a base alone nothing has said it yet.
+        // If only a base was loaded, the metadata has not been written yet.
         self.writer.put_meta(&mut batch, self.state.view(), &[]);
         if !self.left_out.is_empty() {
             let view = self.state.view();

@@ -17,20 +17,20 @@ use uuid::Uuid;
 
 const KIND: &str = "reckon events 1\n";
 
-/// What a segment has. Frozen: format 1.
+/// The header of a segment. Frozen: format 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SegmentHead {
-    /// Whose archive it is.
+    /// The cluster that wrote the segment.
     pub cluster: Uuid,
-    /// The level that must be known to read it.
+    /// The log level that a reader must support.
     pub level: u32,
-    /// The first event's first revision, and the last's last.
+    /// The segment covers the revisions `first..=last`.
     pub first: u64,
     pub last: u64,
     pub events: u64,
     /// The last event's time.
     pub time: Time,
-    /// Of the chain before the first event, and to the end of the last.
+    /// The chain's digest before the first event; `digest` is that after the last.
     pub before: Digest,
     pub digest: Digest,
     /// Resources some of whose bodies were pruned before they were archived.
@@ -58,12 +58,12 @@ impl Segment {
         Ok(Self { head, events })
     }
 
-    /// What a file says of itself, from its first few thousand bytes.
+    /// Reads the header from the first few kilobytes of a file, without verifying the checksum.
     pub fn read_head(beginning: &[u8]) -> Result<SegmentHead, FileError> {
         Ok(file::head(KIND, beginning)?.0)
     }
 
-    /// How many of its events there are up to where the chain has this digest. None: it is of none of them.
+    /// The number of events after which the chain has this digest; `None` if the digest does not occur in this segment.
     pub fn events_to(&self, digest: Digest) -> Option<usize> {
         let mut events = self.events.iter();
         let (mut reached, mut count) = (self.head.before, 0);
@@ -74,8 +74,8 @@ impl Segment {
         Some(count)
     }
 
-    /// Of the chain before the first event and after each. Another segment of which both digests are among them has no event that this one
-    /// has not.
+    /// The chain's digests before the first event and after each event. If they include both digests of another segment's header,
+    /// this segment contains all of that segment's events.
     pub fn digests(&self) -> BTreeSet<Digest> {
         let mut digest = self.head.before;
         let after = self.events.iter().map(|event| {
@@ -86,7 +86,7 @@ impl Segment {
     }
 }
 
-/// Makes one segment of several in a row. It is made of them and not of a store, which may have pruned since what they have.
+/// Merges consecutive segments into one. It reads the segments and not the store, which may have pruned their events since.
 pub struct Merge {
     head: SegmentHead,
     without: BTreeSet<Text>,
@@ -107,7 +107,7 @@ impl Merge {
         Ok(merge)
     }
 
-    /// Adds the next one, which may begin before the end of those that are there. False: it does not go on from there, and is left out.
+    /// Appends a segment, which may overlap the merged events. Returns false and adds nothing if it does not extend them.
     pub fn add(&mut self, next: Segment) -> Result<bool, FileError> {
         let Some(known) = next.events_to(self.head.digest) else {
             return Ok(false);
@@ -132,7 +132,7 @@ impl Merge {
         Ok(())
     }
 
-    /// What it has so far, before compression.
+    /// The uncompressed size so far.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -148,8 +148,8 @@ impl Merge {
 }
 
 impl Store {
-    /// The events after a revision (an event's end), as a file, with its head: up to about so many bytes before compression, one event at
-    /// least. None: there is none yet.
+    /// Encodes the events after `after`, which must be an event's last revision, and returns the header and the file. The segment
+    /// has at least one event, and ends at about `max_bytes` uncompressed. `None` if there is no later event.
     pub fn segment_after(
         &self,
         after: u64,
@@ -232,8 +232,9 @@ impl Published {
         Ok(event.ok_or_else(missing)?.digest)
     }
 
-    /// What these events made, read at once. None: some of it can't be read, which may lie behind the end of this file; whoever comes to it is
-    /// told. `left`: the bytes that the file may still take.
+    /// Reads the versions that these events wrote in one batch. `left` is the file's remaining capacity in bytes. Returns `None`
+    /// on an error: the bad record may lie past the end of this file, so the caller reads event by event and fails only if it
+    /// reaches it.
     fn bodies_ahead(
         &self,
         events: &[Recorded],
@@ -246,7 +247,7 @@ impl Published {
         Some(objects.into_iter())
     }
 
-    /// The versions that events made, as far as they are kept.
+    /// The retained versions that these events wrote.
     fn made_by(&self, events: &[Recorded]) -> Vec<(Key, u64)> {
         let records = events
             .iter()
@@ -292,7 +293,7 @@ impl Published {
     }
 }
 
-/// Packing into memory fails only if memory does.
+/// Compressing into a buffer fails only if memory runs out.
 fn packed(error: &FileError) -> StoreError {
     StoreError::Broken(format!("failed to encode a backup segment: {error}"))
 }

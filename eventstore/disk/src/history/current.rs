@@ -14,19 +14,20 @@ use seams::{Batch, Reader};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
-/// `u` is written once it has moved by this part of what stays warm: with every group it would be one more insert.
+/// `u` is rewritten once it lags by more than the limit on pending changes divided by this. Writing it with every group would
+/// cost an extra insert.
 const MOVES: u64 = 16;
 
-/// Changes whose keys' records are not written yet.
+/// Recent changes whose `c` records are not written yet.
 #[derive(Debug, Default)]
 pub(crate) struct Warm {
-    /// How many stay so.
+    /// The most changes that stay pending.
     most: usize,
     /// In the order of their revisions.
     changes: VecDeque<Change>,
-    /// All up to here has cooled.
+    /// No change up to this revision is pending.
     up_to: u64,
-    /// What `u` says; None: there is no such record.
+    /// The stored value of `u`, if the record exists.
     written: Option<u64>,
 }
 
@@ -37,18 +38,18 @@ struct Change {
     then: Then,
 }
 
-/// What was so of a key after a change.
+/// The state of a key after a change.
 #[derive(Debug)]
 enum Then {
     Lived,
-    /// It may have come again since; that change is warm still.
+    /// The key was removed. If it was created again, that change is also pending.
     Gone,
-    /// It lived, and a later change is warm still.
+    /// A later pending change supersedes this version.
     Replaced,
 }
 
 impl Warm {
-    /// `before`: the revision of the version that lived until then.
+    /// Records a change. `before` is the revision of the version that it replaces.
     pub fn changed(&mut self, key: &Key, revision: u64, lives: bool, before: Option<u64>) {
         if let Some(at) = before.and_then(|before| self.find(before)) {
             self.changes[at].then = Then::Replaced;
@@ -60,8 +61,8 @@ impl Warm {
         });
     }
 
-    /// Where a change is, if it is warm. Revisions follow one another nearly without gaps, so that its distance from either end says
-    /// where to look: over all of them a search would wait for memory a dozen times.
+    /// The index of a pending change. Revisions are nearly consecutive, so the distances from both ends narrow the binary search.
+    /// Searching the whole queue would cost about a dozen cache misses.
     fn find(&self, revision: u64) -> Option<usize> {
         let (first, last) = (
             self.changes.front()?.revision,
@@ -82,7 +83,7 @@ impl Warm {
         None
     }
 
-    /// Writes what has cooled, and what changed before the horizon, for its events are about to go.
+    /// Writes the oldest changes beyond the limit, and those before the horizon, whose events are about to be pruned.
     pub fn cool(&mut self, batch: &mut Batch, horizon: u64) {
         while let Some(change) = self.next(horizon) {
             self.put(batch, change);
@@ -113,7 +114,7 @@ impl Warm {
         }
     }
 
-    /// Writes all of it, up to with the last event: the next start reads none.
+    /// Writes all pending changes and sets `u` to `revision`, so that the next start reads no events.
     pub fn cool_all(&mut self, batch: &mut Batch, revision: u64) {
         while let Some(change) = self.changes.pop_front() {
             self.put(batch, change);
@@ -127,7 +128,7 @@ impl Warm {
             .pop_front_if(|change| over || change.revision < horizon)
     }
 
-    /// The records of all that lived at this revision were written otherwise.
+    /// Sets `u`. The caller has written the `c` records of all objects that existed at this revision.
     pub fn begin(&mut self, batch: &mut Batch, up_to: u64) {
         self.up_to = up_to;
         self.write(batch);
@@ -140,7 +141,7 @@ impl Warm {
     }
 }
 
-/// Nothing is warm where all that changed up to the last event is written.
+/// An empty pending set if the index on disk is complete up to `revision`, otherwise `None`.
 pub(crate) fn all_cool(
     history: &History,
     revision: u64,
@@ -163,14 +164,14 @@ fn written(history: &History, reader: &(impl Reader + ?Sized)) -> Result<Option<
         .map_err(|damage| history.corrupt("checkpoint of the current-revision index", damage))
 }
 
-/// What lives, as a database says.
+/// The current-revision index as loaded from a database.
 pub(crate) struct Current {
-    /// Each key's living version.
+    /// The current revision of each key.
     pub living: BTreeMap<Key, u64>,
     pub warm: Warm,
 }
 
-/// As of a reader's moment, at which the last event was `revision`.
+/// Loads the index from `reader`, whose last event is `revision`.
 pub(crate) fn read(
     history: &History,
     reader: &(impl Reader + ?Sized),
@@ -184,7 +185,7 @@ pub(crate) fn read(
         living.insert(key, revision);
     }
     let written = written(history, reader)?;
-    // A database of before has each change's record.
+    // An older database has no `u` record, because it wrote a `c` record with every change.
     let up_to = written.unwrap_or(revision);
     let mut warm = Warm {
         most: max_warm,
@@ -225,7 +226,7 @@ fn read_record(history: &History, record: &Bytes, value: &Bytes) -> Result<(Key,
 mod tests {
     use super::*;
 
-    /// Without gaps, with some, and with hardly anything but gaps.
+    /// Covers consecutive, nearly consecutive and sparse revisions.
     #[test]
     fn a_change_is_found_by_its_revision() {
         let rows: [&[u64]; 5] = [

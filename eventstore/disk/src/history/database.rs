@@ -17,7 +17,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 const MISSING: &str = "record is missing";
 /// Versions fetched at once.
 pub(crate) const FETCH_KEYS: usize = 512;
-/// Who looks for what was at a revision, and how many objects one of them takes at least: as the disk's own readers (`seams`).
+/// The most threads that look up past versions, and the fewest keys for each. They match the disk's parallel reads in `seams`.
 const READERS: usize = 8;
 const KEYS_OF_A_READER: usize = 64;
 
@@ -25,14 +25,14 @@ const KEYS_OF_A_READER: usize = 64;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recorded {
     pub envelope: Envelope,
-    /// Of the chain up to and with this event.
+    /// The digest of the chain up to and including this event.
     pub digest: Digest,
-    /// The envelope as the chain covers it.
+    /// The encoded envelope, which the digest chain covers.
     pub encoded: Bytes,
 }
 
 impl Recorded {
-    /// The revision that names it.
+    /// The event's last revision, which identifies it.
     pub fn revision(&self) -> u64 {
         self.envelope.last
     }
@@ -42,7 +42,7 @@ impl Recorded {
 pub(crate) struct History {
     pub disk: Arc<dyn Disk>,
     pub name: Arc<str>,
-    /// What was found damaged since it was opened.
+    /// The corruption found since the database was opened.
     pub damages: Arc<Damages>,
 }
 
@@ -66,12 +66,12 @@ impl History {
         error
     }
 
-    /// What should be there is not. Not noted yet: whoever reads knows whether retention has taken it meanwhile.
+    /// The error for a missing record. It is not counted as corruption yet, because the caller must first rule out concurrent pruning.
     pub fn missing(&self, what: impl Display) -> StoreError {
         self.named(what, MISSING)
     }
 
-    /// It was not retention.
+    /// Counts a missing record as corruption, once the caller has ruled out pruning.
     pub fn note_missing<T>(&self, result: &Result<T, StoreError>) {
         if let Err(error @ StoreError::Corrupt { detail, .. }) = result
             && detail == MISSING
@@ -80,7 +80,7 @@ impl History {
         }
     }
 
-    /// What the disk could not give back whole: its error names the file, and what should have stood there is known here.
+    /// Adds the affected record to a corruption error from the disk, which names only the file.
     fn unread(&self, what: impl Display, error: DiskError) -> StoreError {
         if !error.is_corrupt() {
             return error.into();
@@ -98,7 +98,7 @@ impl History {
         }
     }
 
-    /// The version that an object had at a revision: the newest not above it. None: it was never there up to then.
+    /// An object's newest version at or before a revision, if it has one.
     pub fn version_at(
         &self,
         key: &Key,
@@ -126,9 +126,9 @@ impl History {
             .collect()
     }
 
-    /// These objects as they were at a revision, in order. One that was not there then is missing.
+    /// The objects at a revision, in the order of `keys`. It is an error if one did not exist then.
     ///
-    /// Which versions these are has to be looked for, one by one; so readers share the keys, as the disk's do where versions are named.
+    /// Each key needs its own seek, so the keys are divided among threads, as the disk does for `multi_get`.
     pub fn objects_at(&self, keys: &[Key], revision: u64) -> Result<Vec<Arc<Object>>, StoreError> {
         let read = |keys: &[Key]| self.seek_objects(keys, revision);
         let each = keys.len().div_ceil(READERS).max(KEYS_OF_A_READER);
@@ -139,7 +139,7 @@ impl History {
             let readers = keys.chunks(each).map(|part| {
                 let read = move || read(part);
                 let reader = std::thread::Builder::new().name("read".to_owned());
-                // Who gets no thread reads here.
+                // If no thread can be spawned, read on this one.
                 reader.spawn_scoped(threads, read).map_err(|_| read())
             });
             let readers: Vec<_> = readers.collect();
@@ -206,7 +206,7 @@ impl History {
         Ok(objects)
     }
 
-    /// Which of several versions it was.
+    /// Rereads a failed batch key by key, to name the unreadable version.
     fn unread_among(
         &self,
         wanted: &[(Key, u64)],
@@ -263,8 +263,8 @@ impl History {
             .collect()
     }
 
-    /// The next events up to `to`, in order, until they have so many changes together: one at least, if there is one. They end before one that
-    /// is damaged: whoever goes on from there is told.
+    /// Reads events in `from..=to` until they total `changes` changes; at least one, if any exists. Stops before a corrupt event,
+    /// which the next call then reports.
     pub fn next_events(
         &self,
         from: u64,
@@ -283,7 +283,7 @@ impl History {
                 .and_then(|(disk_key, value)| self.read_event(&disk_key, &value));
             match event {
                 Ok(event) => {
-                    // One without changes takes its room too.
+                    // An event without changes also takes memory.
                     counted += event.envelope.happened.changes().len().max(1);
                     events.push(event);
                 }
@@ -314,7 +314,7 @@ impl History {
         })
     }
 
-    /// An event with the objects before and after each of its changes, as far as these are kept.
+    /// Loads the versions before and after each of an event's changes, omitting pruned changes.
     pub fn whole(&self, recorded: Recorded, retention: &Retention) -> Result<Event, StoreError> {
         let records: Vec<_> = recorded
             .envelope
@@ -351,7 +351,7 @@ impl History {
         })
     }
 
-    /// Who of a resource began (true) or ceased to live after one revision, up to and with another; in order.
+    /// A resource's creations and deletions in the revisions `after + 1..=to`, in order.
     pub fn births(&self, resource: &str, after: u64, to: u64) -> Result<Vec<Birth>, StoreError> {
         let mut births = Vec::new();
         for pair in self
@@ -375,7 +375,7 @@ impl History {
         Ok(births)
     }
 
-    /// The pairs of a range, read as they are asked for.
+    /// Iterates lazily over the keys and values of a range.
     pub fn pairs<'a>(
         &'a self,
         reader: &'a (impl Reader + ?Sized),
@@ -387,13 +387,13 @@ impl History {
     }
 }
 
-/// A simulation has one thread, and reads in one order.
+/// False in a simulation, which runs on one thread so that its reads have a deterministic order.
 fn has_threads() -> bool {
     let runtime = Handle::try_current();
     runtime.is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
 }
 
-/// Names events to people: those named by a revision of a range, or the first of them.
+/// Describes a read of events (from, to, limit) in an error message.
 struct Events(u64, u64, usize);
 
 impl Display for Events {
@@ -407,7 +407,7 @@ impl Display for Events {
     }
 }
 
-/// Names a version to people.
+/// Describes an object version in an error message.
 pub(crate) struct OfVersion<'a>(pub &'a Key, pub u64);
 
 impl Display for OfVersion<'_> {

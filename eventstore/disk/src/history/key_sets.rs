@@ -1,8 +1,8 @@
 //! Which keys of a resource existed at a revision, at a cost proportional to their number.
 //!
-//! A key set lists all keys at the end of one event. Creations and deletions ("births") are separate records, so the keys at revision R are
-//! the newest set at or before R plus the births up to R. A new set is written when the births outnumber the keys, which bounds the cost
-//! of a read and adds a constant cost to each birth.
+//! A key set lists all keys at the end of one event. Creations and deletions ("key changes") are separate records, so the keys at
+//! revision R are the newest set at or before R plus the key changes up to R. A new set is written when the key changes outnumber
+//! the keys, which bounds the cost of a read and adds a constant amortized cost to each key change.
 
 use crate::StoreError;
 use crate::history::database::History;
@@ -13,14 +13,14 @@ use seams::{Batch, Order, Range};
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
 
-/// Names in one piece of a set.
+/// The number of names in one record of a key set.
 const PIECE_NAMES: usize = 1_000;
 
 pub(crate) fn due(stats: &ResourceStats, living: usize, few_births: u64) -> bool {
     stats.births > few_births.max(living as u64)
 }
 
-/// Writes the set of what lives in this view.
+/// Writes the key set of a resource at the view's revision.
 pub(crate) fn write(batch: &mut Batch, view: &View, resource: &str) {
     let names: Vec<Name> = view
         .list(resource, None)
@@ -39,7 +39,7 @@ pub(crate) fn write(batch: &mut Batch, view: &View, resource: &str) {
     }
 }
 
-/// The first `limit` names that lived at a revision, in order.
+/// The first `limit` names in `range` that existed at a revision, in order.
 pub(crate) fn living(
     history: &History,
     resource: &str,
@@ -64,7 +64,7 @@ pub(crate) fn living(
     let mut living = Vec::new();
     let mut births = births.into_iter().peekable();
     if let Some(set) = set {
-        // One moment for all the pieces, for the iterator reads on while others write.
+        // One iterator reads all chunks, so concurrent writes cannot change them midway.
         for pair in history.pairs(&*history.disk, &pieces_from(history, resource, set, range)?)? {
             let (key, value) = pair?;
             let names: Vec<Name> = unseal_coded(&key, &value).map_err(|damage| {
@@ -95,7 +95,7 @@ pub(crate) fn living(
     Ok(living)
 }
 
-/// The pieces of a set from the one on where the range begins.
+/// The database range of a key set's chunks, starting with the chunk that contains the start of `range`.
 fn pieces_from(
     history: &History,
     resource: &str,
@@ -105,7 +105,7 @@ fn pieces_from(
     let mut pieces = layout::key_set_pieces(resource, set);
     if let Bound::Included(first) | Bound::Excluded(first) = range.start_bound() {
         let mut up_to = layout::key_set(resource, set, Some(first));
-        // A range ends before its end: the piece that begins with the very name must be in it.
+        // The end bound is exclusive, but a chunk that starts with exactly this name must be included.
         up_to.push(0);
         let before = Range {
             from: pieces.from.clone(),
@@ -118,7 +118,7 @@ fn pieces_from(
     Ok(pieces)
 }
 
-/// Whether a name lies behind a range's end.
+/// Whether a name sorts after the end of a range.
 pub(crate) fn is_behind(range: &impl RangeBounds<Name>, name: &Name) -> bool {
     match range.end_bound() {
         Bound::Included(end) => name > end,

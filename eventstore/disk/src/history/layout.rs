@@ -23,7 +23,7 @@ use seams::Range;
 
 /// (namespace, name), as objects of a resource are ordered.
 pub(crate) type Name = (Text, Text);
-/// Which name began (true) or ceased (false) to live.
+/// A name that was created (true) or deleted (false).
 pub(crate) type Birth = (Name, bool);
 
 pub(crate) const META: &[u8] = b"m";
@@ -40,7 +40,7 @@ const OUTCOMES: u8 = b'q';
 const SESSION: u8 = b's';
 const RESOURCE: u8 = b'r';
 
-/// Letters whose keys are written in their order.
+/// The prefixes whose keys are written in ascending order.
 pub(crate) const IN_ORDER: [u8; 1] = [EVENT];
 
 pub(crate) fn current(key: &Key) -> Vec<u8> {
@@ -64,14 +64,14 @@ pub(crate) fn version(key: &Key, revision: u64) -> Vec<u8> {
     bytes
 }
 
-/// Whose version it is, and of which revision.
+/// Decodes a version's database key into the object's key and the revision.
 pub(crate) fn key_of_version(bytes: &[u8]) -> Option<(Key, u64)> {
     let (key, revision) = bytes.strip_prefix(&[VERSION])?.split_last_chunk::<8>()?;
     let key = Key::from_bytes(key.strip_suffix(&[0])?)?;
     Some((key, u64::from_be_bytes(*revision)))
 }
 
-/// A key's versions up to and with a revision.
+/// A key's versions up to and including a revision.
 pub(crate) fn versions_to(key: &Key, revision: u64) -> Range {
     Range::new(version(key, 0), version(key, revision.saturating_add(1)))
 }
@@ -80,7 +80,7 @@ pub(crate) fn event(last: u64) -> Vec<u8> {
     numbered(EVENT, last)
 }
 
-/// Events whose last revision is `from` or later, up to and with `to`.
+/// Events whose last revision is in `from..=to`.
 pub(crate) fn events(from: u64, to: u64) -> Range {
     Range::new(event(from), event(to.saturating_add(1)))
 }
@@ -89,7 +89,7 @@ pub(crate) fn birth(resource: &str, revision: u64) -> Vec<u8> {
     of_resource(BIRTH, resource, revision)
 }
 
-/// A resource's births and deaths after one revision, up to and with another.
+/// A resource's creations and deletions in the revisions `after + 1..=to`.
 pub(crate) fn births(resource: &str, after: u64, to: u64) -> Range {
     Range::new(
         birth(resource, after.saturating_add(1)),
@@ -97,7 +97,7 @@ pub(crate) fn births(resource: &str, after: u64, to: u64) -> Range {
     )
 }
 
-/// A piece of a key set. The first piece begins at nothing, so that an empty set has a piece too.
+/// The key of one chunk of a key set. The first chunk's key contains no name, so that an empty set also has a chunk.
 pub(crate) fn key_set(resource: &str, revision: u64, first: Option<&Name>) -> Vec<u8> {
     let mut bytes = of_resource(KEY_SET, resource, revision);
     if let Some((namespace, name)) = first {
@@ -108,7 +108,7 @@ pub(crate) fn key_set(resource: &str, revision: u64, first: Option<&Name>) -> Ve
     bytes
 }
 
-/// The pieces of a resource's key sets up to and with a revision.
+/// The chunks of a resource's key sets up to and including a revision.
 pub(crate) fn key_sets_to(resource: &str, revision: u64) -> Range {
     Range::new(
         key_set(resource, 0, None),
@@ -116,7 +116,7 @@ pub(crate) fn key_sets_to(resource: &str, revision: u64) -> Range {
     )
 }
 
-/// The pieces of one key set.
+/// The chunks of one key set.
 pub(crate) fn key_set_pieces(resource: &str, revision: u64) -> Range {
     Range::new(
         key_set(resource, revision, None),
@@ -141,7 +141,7 @@ pub(crate) fn outcomes_to(end: u64) -> Range {
     Range::new(outcomes(0), outcomes(end))
 }
 
-/// Outcomes that are alone in their records: from a sequence number on, and before another.
+/// The legacy single-outcome records with sequence numbers in `from..end`.
 pub(crate) fn lone_outcomes(from: u64, end: Option<u64>) -> Range {
     Range {
         from: numbered(OUTCOME, from),
@@ -172,19 +172,19 @@ pub(crate) fn all_resources() -> Range {
     Range::prefix([RESOURCE])
 }
 
-/// What follows the letter of a session's or resource's key.
+/// The name in the key of a session or resource record.
 pub(crate) fn name_of(bytes: &[u8]) -> Option<Text> {
     std::str::from_utf8(bytes.get(1..)?).ok().map(Text::from)
 }
 
-/// The number that ends the key of an event, a version or a birth.
+/// The number that ends the key of an event, a version, a key change or an outcome record.
 pub(crate) fn last_number(bytes: &[u8]) -> Option<u64> {
     bytes
         .last_chunk::<8>()
         .map(|number| u64::from_be_bytes(*number))
 }
 
-/// The revision in a key set's piece.
+/// The revision in the key of a key set's chunk.
 pub(crate) fn key_set_revision(resource: &str, bytes: &[u8]) -> Option<u64> {
     let number = bytes.get(resource.len() + 2..)?.first_chunk::<8>()?;
     Some(u64::from_be_bytes(*number))

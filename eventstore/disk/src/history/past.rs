@@ -16,10 +16,10 @@ pub(crate) type Bounds = (Bound<Name>, Bound<Name>);
 #[derive(Clone, Debug)]
 pub struct Version {
     pub revision: u64,
-    /// The event that made it.
+    /// The event that contains the change.
     pub event: Recorded,
     pub before: Option<Arc<Object>>,
-    /// None: it went.
+    /// `None` for a removal.
     pub after: Option<Arc<Object>>,
 }
 
@@ -49,7 +49,7 @@ impl Published {
         bounds: &Bounds,
         limit: usize,
     ) -> Result<Vec<Arc<Object>>, StoreError> {
-        // Each as it lives still, if it does; the others are in history.
+        // Objects unchanged since that revision come from memory; the others are read from disk.
         let (mut objects, mut replaced) = (Vec::new(), Vec::new());
         for (namespace, name) in key_sets::living(&self.history, resource, revision, bounds, limit)?
         {
@@ -89,7 +89,7 @@ impl Published {
         let horizon = self.view.retention.horizon_of(&key.resource);
         let mut history = Vec::new();
         for ((revision, after), before) in versions.iter().zip(before).take(limit) {
-            // What stands before the horizon is kept only for what it was then; who made it is gone.
+            // A version before the horizon is kept only as the object's state at the horizon. Its event may be pruned.
             if *revision < horizon {
                 break;
             }
@@ -108,7 +108,7 @@ impl Published {
         Ok(history)
     }
 
-    /// Events' times only grow, so a search by halves finds it in one seek for each doubling of history. None: before `first`.
+    /// The last revision at or before `time`, or `None` if that precedes `first`. Event times never decrease, so this is a binary search.
     pub fn last_stamped(&self, time: Time, first: u64) -> Result<Option<u64>, StoreError> {
         let (mut low, mut high) = (first - 1, self.view.revision);
         while low < high {

@@ -17,31 +17,31 @@ use seams::{Batch, Order};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Changes that one step goes through, and bytes of events that it reads, before it ends at an event's end: one event may have a thousand
-/// changes.
+/// A step ends with the event that reaches this many changes or bytes read. A limit on events is not enough, because one event
+/// may have a thousand changes.
 const CHANGES_MAX: usize = 2_000;
 const BYTES_MAX: usize = 1 << 20;
 
-/// How far what may go is gone.
+/// How far pruning has progressed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Progress {
-    /// The last event whose replaced versions are gone; the events before it are forgotten themselves.
+    /// The last event whose replaced versions were deleted. The envelopes before it are dropped too.
     all: u64,
     /// The same for the resources with horizons of their own.
     resources: BTreeMap<Text, u64>,
 }
 
-/// What one step came to.
+/// The result of one pruning step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pruned {
-    /// Events looked at.
+    /// The number of events scanned.
     pub events: u64,
     pub records: u64,
     /// There may be more to do.
     pub more: bool,
 }
 
-/// Plans one step over at most `most` events. The caller writes the batch.
+/// Plans one step over at most `limit` events for each horizon. The caller writes the batch.
 pub(crate) fn step(published: &Published, most: usize) -> Result<(Batch, Pruned), StoreError> {
     let mut step = Step::new(published)?;
     step.resources(most)?;
@@ -81,7 +81,7 @@ impl<'a> Step<'a> {
         })
     }
 
-    /// Bodies of resources that are kept for a shorter time than all history.
+    /// Prunes the bodies of resources that have their own horizon.
     fn resources(&mut self, most: usize) -> Result<(), StoreError> {
         let retention = self.published.view.retention.clone();
         self.progress
@@ -104,7 +104,7 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Everything before all history's horizon.
+    /// Prunes everything before the global horizon.
     fn all(&mut self, most: usize) -> Result<(), StoreError> {
         let horizon = self.published.view.retention.horizon();
         let (events, more) = self.replaced_before(horizon, self.progress.all, most)?;
@@ -112,7 +112,7 @@ impl<'a> Step<'a> {
             return Ok(());
         };
         self.progress.all = last.revision();
-        // The last of these stays.
+        // The last event stays, because the digest chain continues from it.
         let before = layout::events(0, last.revision().saturating_sub(1));
         if let Some(to) = before.to {
             self.batch.forget(before.from, to);
@@ -129,7 +129,7 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Events after one revision that lie wholly before a horizon, as many as are for one step; and whether there may be more.
+    /// One step's worth of the events after `after` that end before the horizon, and whether there may be more.
     fn replaced_before(
         &self,
         horizon: u64,
@@ -170,7 +170,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Who lived at the horizon follows from the newest set of keys before it, and the births since.
+    /// Removes the key sets and key changes that precede the newest key set at or before the horizon. Reads need only that set
+    /// and later records.
     fn remove_births(&mut self, resource: &Text, horizon: u64) -> Result<(), StoreError> {
         let history = &self.published.history;
         let sets = layout::key_sets_to(resource, horizon);

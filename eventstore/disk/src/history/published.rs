@@ -37,7 +37,7 @@ impl Latest {
 }
 
 impl Published {
-    /// Whether this revision is there, and its past is kept: of one resource, or of all.
+    /// Checks that a revision is neither in the future nor before the horizon: the resource's if one is given, otherwise the global one.
     pub fn readable(&self, resource: Option<&str>, revision: u64) -> Result<(), ReadError> {
         let current = self.view.revision;
         if revision > current {
@@ -63,7 +63,7 @@ impl Published {
         Ok(())
     }
 
-    /// Whether what changed after a revision is kept whole.
+    /// Checks that all changes after a revision are retained: those of one resource, or of every resource.
     pub fn reached_back(&self, resource: Option<&str>, after: u64) -> Result<(), ReadError> {
         let retention = &self.view.retention;
         let horizon = resource.map_or(retention.whole_from(), |resource| {

@@ -4,7 +4,7 @@
 use crate::history::database::FETCH_KEYS;
 
 const FIRST: usize = 8;
-/// So many times as many may follow.
+/// The largest factor by which the size grows from one batch to the next.
 const GROWTH: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,9 +19,9 @@ impl Default for ReadBatchSize {
 }
 
 impl ReadBatchSize {
-    /// What follows so many versions of so many bytes together, if it is to have no more than `max_bytes`; one version at least.
+    /// The next batch size, given that the last batch had `versions` versions totalling `bytes`. It aims at `max_bytes`, and is at least 1.
     pub fn after(self, versions: usize, bytes: usize, max_bytes: usize) -> Self {
-        // None tell nothing of the next.
+        // An empty batch gives no size estimate.
         let Some(each) = bytes.checked_div(versions) else {
             return self;
         };
@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn fewer_follow_large_ones() {
-        // (versions before, how many there were, their bytes, the most that the next may have) -> versions
+        // (previous batch size, versions read, bytes read, byte limit of the next batch, next batch size)
         for (before, versions, bytes, max_bytes, expected) in [
             (8, 8, 8_000, 1_000_000, 64),
             (64, 64, 64_000, 1_000_000, 512),
@@ -48,7 +48,7 @@ mod tests {
             (8, 8, 80_000_000, 8_000_000, 1),
             (1, 1, 1_000, 1_000_000, 8),
             (64, 64, 64_000, 0, 1),
-            // Only deletions, and nothing at all.
+            // A batch of only deletions, and an empty batch.
             (64, 64, 0, 1_000_000, 512),
             (64, 0, 0, 1_000_000, 64),
         ] {

@@ -17,7 +17,7 @@ const OBJECT_1: u8 = 1;
 const GONE_1: u8 = 2;
 const EVENT_1: u8 = 1;
 
-/// Why a value is not what was written; the reader says of what.
+/// How a value is corrupt. The caller adds which record it is.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Damage {
     #[error("checksum mismatch")]
@@ -32,7 +32,7 @@ pub(crate) enum Damage {
     Codec(#[from] CodecError),
 }
 
-/// Where a database stands. Written with every group.
+/// The applied state of a database. Written with every group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Meta {
     pub position: Position,
@@ -45,16 +45,16 @@ pub(crate) struct Meta {
     pub round: u64,
     /// How many events there are.
     pub events: u64,
-    /// History is whole from this revision on; 0: from the beginning.
+    /// The oldest readable revision; 0 if nothing was pruned.
     pub horizon: u64,
     pub forgotten_up_to: u64,
-    /// The sequence number of the oldest outcome kept: where a start begins to read them.
+    /// The sequence number of the oldest retained outcome.
     pub outcomes_from: u64,
-    /// Raft's own, opaque.
+    /// Raft's metadata, opaque to the store.
     pub raft: Vec<u8>,
 }
 
-/// A resource's books.
+/// The stored counters of one resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ResourceStats {
     pub last_change: u64,
@@ -62,7 +62,7 @@ pub(crate) struct ResourceStats {
     pub births: u64,
 }
 
-/// One version of an object, or that it went.
+/// One version of an object, or a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Versioned {
     Object(Arc<Object>),
@@ -115,7 +115,7 @@ pub(crate) fn unseal_number(key: &[u8], value: &Bytes) -> Result<u64, Damage> {
     ))
 }
 
-/// Which name began (true) or ceased (false) to live.
+/// Encodes a creation (`exists`) or a deletion.
 pub(crate) fn seal_birth(key: &[u8], namespace: &str, name: &str, lives: bool) -> Bytes {
     seal(key, 2 + namespace.len() + name.len(), |out| {
         out.push(u8::from(lives));
@@ -143,7 +143,7 @@ pub(crate) fn seal_event(key: &[u8], digest: Digest, envelope: &[u8]) -> Bytes {
     })
 }
 
-/// The digest, and the envelope as the chain covers it.
+/// Returns the digest and the encoded envelope.
 pub(crate) fn unseal_event(key: &[u8], value: &Bytes) -> Result<(Digest, Bytes), Damage> {
     let rest = unseal(key, value)?;
     let mut fields = Fields(&rest);
@@ -157,7 +157,7 @@ pub(crate) fn seal_gone(key: &[u8]) -> Bytes {
     seal(key, 1, |out| out.push(GONE_1))
 }
 
-/// The object as it was served, headed by what is known of it without reading JSON.
+/// Encodes an object's served bytes after a fixed-size header, so that loading it needs no JSON parsing.
 pub(crate) fn seal_object(key: &[u8], object: &Object) -> Bytes {
     seal(key, OBJECT_HEAD_BYTES + object.bytes.len(), |out| {
         let stamps = &object.stamps;

@@ -15,22 +15,22 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Beside the databases.
+/// A sibling of the database directories.
 const FOLDER: &str = "living";
 const FILE: &str = "versions";
-/// Written and read at once.
+/// The size of each read and write.
 const PIECE: usize = 1 << 20;
 /// No snapshot is written if it would take more than the free space divided by this.
 const FREE_SPACE_DIVISOR: u64 = 4;
 
-/// Versions by their keys in the database, as they are written there.
+/// Object versions, with the same keys and values as in the database.
 #[derive(Default)]
 pub(crate) struct ShutdownSnapshot {
     header: Option<Header>,
     versions: HashMap<Bytes, Bytes>,
 }
 
-/// The last event and the number of objects. Written first, under the key `OF`.
+/// The last event and the number of objects. Written first, under `HEADER_KEY`.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Header {
     revision: u64,
@@ -72,7 +72,7 @@ pub(crate) fn write(directory: &dyn Directory, view: &View) -> Result<(), StoreE
     Ok(())
 }
 
-/// It has been read, or is of no more use.
+/// Removes the snapshot, once it has been read or is obsolete.
 pub(crate) fn remove(directory: &dyn Directory) -> Result<(), DiskError> {
     directory.remove(FOLDER)
 }
@@ -112,7 +112,7 @@ impl ShutdownSnapshot {
         }
     }
 
-    /// All that lives, in the order of keys, if this is it: of this last event, and whole.
+    /// All objects in key order, if the snapshot is complete, intact and taken at this revision and digest.
     pub fn all(&self, revision: u64, digest: Digest) -> Option<Vec<Arc<Object>>> {
         let header = Header {
             revision,
@@ -134,7 +134,7 @@ impl ShutdownSnapshot {
         Some(objects)
     }
 
-    /// Takes out a version, if it is here and whole. That it is damaged is noted among what was found so in `history`.
+    /// Removes and returns a version if it is present and intact. Corruption is counted in `history`.
     pub fn take(&mut self, history: &History, key: &Key, revision: u64) -> Option<Arc<Object>> {
         let disk_key = layout::version(key, revision);
         let value = self.versions.remove(&disk_key[..])?;
@@ -156,7 +156,7 @@ fn put(piece: &mut Vec<u8>, key: &[u8], value: &[u8]) {
     }
 }
 
-/// The first key and value, and what is behind them. None: they are not whole.
+/// Splits off the first key and value, and returns the rest too. `None` if they are incomplete.
 fn next(bytes: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     fn part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
         let (len, rest) = bytes.split_first_chunk()?;

@@ -69,13 +69,13 @@ impl OutcomeWaiters {
         drop(waiting);
         for (senders, outcome, event) in told {
             for sender in senders {
-                // Whoever gave up meanwhile will ask again under the same id.
+                // A caller that has stopped waiting retries under the same id.
                 let _ = sender.send((outcome.clone(), event.clone()));
             }
         }
     }
 
-    /// The requests that are waited for.
+    /// The ids of the requests that have waiters.
     pub fn requests(&self) -> BTreeSet<Uuid> {
         let waiting = self.lock();
         waiting.by_id.keys().map(|(id, _)| id.uuid).collect()

@@ -13,15 +13,15 @@ use std::fmt::Display;
 use std::ops;
 use uuid::Uuid;
 
-/// What is read of the oldest at once ends with the record that holds so many, or so many outcomes.
+/// A read of the oldest outcomes ends once it has this many records or outcomes.
 const CHUNK_RECORDS: usize = 512;
 const CHUNK_OUTCOMES: u64 = 2_048;
 
-/// Outcomes of one entry, or of older databases a single one.
+/// The outcomes of one entry, or a single outcome in the legacy format.
 #[derive(Debug)]
 pub(crate) struct Record {
     pub key: Bytes,
-    /// In order, without a gap, at least one.
+    /// Never empty; the sequence numbers are consecutive.
     pub kept: Vec<Kept>,
 }
 
@@ -81,7 +81,7 @@ fn records<'a>(
     }))
 }
 
-/// Those of numbers below this one, newest first.
+/// The records that start before sequence number `end`, newest first.
 fn below<'a>(
     history: &'a History,
     reader: &'a (impl Reader + ?Sized),
@@ -97,7 +97,7 @@ fn below<'a>(
     Ok(of_entries.chain(lone))
 }
 
-/// The numbers of those kept, the oldest of which is known once one was forgotten.
+/// The sequence numbers of the retained outcomes. `oldest` comes from the metadata, and is 0 until an outcome has expired.
 pub(crate) fn numbers(
     history: &History,
     reader: &(impl Reader + ?Sized),
@@ -105,7 +105,7 @@ pub(crate) fn numbers(
 ) -> Result<ops::Range<u64>, StoreError> {
     let last = below(history, reader, u64::MAX)?.next().transpose()?;
     let next = last.map_or(1, |record| record.last().sequence + 1);
-    // The first of all has the number 1.
+    // Sequence numbers start at 1.
     let oldest = oldest.max(1);
     if next < oldest {
         return Err(missing(history, oldest));
@@ -113,7 +113,7 @@ pub(crate) fn numbers(
     Ok(oldest..next)
 }
 
-/// Some of the oldest records, in order: from the one that holds the first of these numbers on.
+/// Reads one chunk of records in order, starting with the record that contains the first of `sequences`.
 pub(crate) fn oldest(
     history: &History,
     numbers: ops::Range<u64>,
@@ -125,7 +125,7 @@ pub(crate) fn oldest(
         layout::lone_outcomes(from, None),
         Order::Ascending,
     )?;
-    // It may stand in the middle of a record.
+    // `from` may be in the middle of a record.
     let first = history.disk.scan(
         &layout::outcomes_to(from.saturating_add(1)),
         Order::Descending,
@@ -156,16 +156,16 @@ pub(crate) fn oldest(
     Ok(oldest)
 }
 
-/// What came back.
+/// Outcomes read from disk for the cache.
 #[derive(Debug, Default)]
 pub(crate) struct Recalled {
-    /// In order.
+    /// In ascending order.
     pub kept: Vec<Kept>,
-    /// None that was left has a log index above this one.
+    /// An upper bound on the log indexes of the outcomes that were not loaded.
     pub left_up_to: u64,
 }
 
-/// Of these numbers all that have a higher log index than `first_sent`.
+/// Loads the outcomes in `sequences` whose log index is above `first_sent`.
 pub(crate) fn recall(
     history: &History,
     reader: &(impl Reader + ?Sized),
@@ -202,8 +202,8 @@ pub(crate) fn recall(
     Ok(recalled)
 }
 
-/// What came of these requests, of all their tries, as far as it has one of these numbers and a higher log index than `first_sent`. What
-/// was forgotten meanwhile is passed over.
+/// The outcomes of all attempts of the matching requests, searching `sequences` back to the log index `first_sent`. Outcomes that
+/// expire during the search are skipped.
 pub(crate) fn of_requests(
     history: &History,
     numbers: ops::Range<u64>,
@@ -257,7 +257,7 @@ mod tests {
         }
     }
 
-    /// A database with outcomes alone and outcomes of entries.
+    /// A database with legacy single-outcome records and per-entry records.
     fn history(folder: &tempfile::TempDir, alone: Numbers, entries: &[Numbers]) -> History {
         let directory = FileDirectory::open(folder.path()).unwrap();
         let disk = directory
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn they_come_from_the_records_of_entries_and_from_those_of_before() {
         let two = "outcome 2: corrupt: record is missing";
-        // alone; of entries; which are asked for; and first sent at; those recalled, and what was left; how many records the oldest are in
+        // (legacy records, per-entry records, sequences, first_sent, result of `load`, number of records from `oldest`)
         let cases: [Case; 11] = [
             (&[], &[], 1..1, 0, Ok((&[], 0)), Ok(0)),
             (&[1, 2, 3], &[], 2..4, 0, Ok((&[2, 3], 0)), Ok(2)),

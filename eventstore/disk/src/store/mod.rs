@@ -31,7 +31,7 @@ use tokio::sync::Notify;
 use wait::Waits;
 use write::Writer;
 
-/// Of the oldest outcomes it is known of which entries they are for so many proposals to come at least.
+/// The log indexes of expiring outcomes are read ahead for at least this many future proposals.
 const OLDEST_AHEAD: usize = 512;
 
 /// Cheap to clone; all clones are the same store.
@@ -53,7 +53,7 @@ pub(crate) struct Inner {
     pub counters: Counters,
 }
 
-/// A database that another took the place of. It can be removed once no reader holds it.
+/// A database that was replaced by a snapshot. It can be removed once no reader holds it.
 pub struct Retired {
     pub name: String,
     disk: Weak<dyn Disk>,
@@ -66,7 +66,7 @@ impl Retired {
 }
 
 impl Store {
-    /// Opens a database, an empty one where there is none. Reads what lives and not what was.
+    /// Opens a database, creating it if necessary. Loads the current objects, but not their history.
     pub fn open(
         directory: Arc<dyn Directory>,
         name: &str,
@@ -92,7 +92,8 @@ impl Store {
         })))
     }
 
-    /// The state as a database has it, and Raft's own metadata, for a server that does not run: to be folded further without a write.
+    /// Reads the state and Raft's metadata from a stopped server's database. All outcomes are loaded, so further entries can be
+    /// applied in memory.
     pub fn read_state(
         directory: &dyn Directory,
         name: &str,
@@ -109,13 +110,14 @@ impl Store {
         Ok((opened.state, metadata))
     }
 
-    /// Reads a committed entry. One that cannot be read is fatal: the leader bounds and decodes what it appends.
+    /// Decodes a committed entry. A failure is fatal, because the leader checks the size and encoding of everything that it appends.
     pub fn read_entry(position: Position, bytes: &Bytes) -> Result<Entry, StoreError> {
         decode_shared(bytes).map_err(|error| StoreError::Entry { position, error })
     }
 
-    /// Applies a group of log entries, writes it as one batch, and publishes it. None: an entry that carries nothing of ours.
-    /// `metadata` is Raft's own as of the group's last entry. One result an entry. After an error nothing of the group is seen.
+    /// Applies a group of log entries, writes it as one batch, and publishes it. `None` is a blank or membership entry.
+    /// `metadata` is Raft's metadata as of the last entry. Returns one result per entry. After an error, no part of the group is
+    /// visible.
     ///
     /// An entry of a level above this program's is refused together with its whole group, before any of it is applied.
     pub fn apply(
@@ -152,8 +154,9 @@ impl Store {
         Ok(applied)
     }
 
-    /// Whether a small group would be applied in a moment: nobody else is writing, the disk takes it at once, and nothing is to be read
-    /// before. But for a proposal that is long under way, which is rare, and needs what was written last and lies in memory mostly.
+    /// Whether a small group can be applied without blocking: the writer lock is free, the disk is not stalled, and no read-ahead
+    /// is due. A long-delayed proposal may still need a read, but that is rare, and concerns recent records that are usually in
+    /// memory.
     pub fn takes_at_once(&self) -> bool {
         let Ok(writer) = self.0.writer.try_lock() else {
             return false;
@@ -162,7 +165,7 @@ impl Store {
         told && writer.history.disk.takes_at_once()
     }
 
-    /// Brings into memory what a group may need of the outcomes that are on disk alone. Nothing is in it that readers see.
+    /// Loads the uncached outcomes and log indexes that applying this group may need. Changes nothing that readers see.
     fn fetch_outcomes(
         &self,
         writer: &mut Writer,
@@ -177,7 +180,7 @@ impl Store {
         }
         let away = {
             let mut state = self.state();
-            // All that was kept up to now is written.
+            // Eviction is safe here, because all cached outcomes have been written.
             state
                 .outcomes_mut()
                 .cool(self.0.config.max_outcomes, coming);
@@ -205,12 +208,12 @@ impl Store {
         }
     }
 
-    /// Entries without proposals were applied up to here.
+    /// Records that entries without proposals were applied up to this position.
     pub fn advance(&self, position: Position, metadata: &[u8]) -> Result<(), StoreError> {
         self.apply(vec![(position, None)], metadata).map(drop)
     }
 
-    /// What `apply` refuses before anything is touched: a group that does not go on from what is applied, or of too high a level.
+    /// The checks that `apply` makes before any change: positions must increase, and this binary must support the level.
     pub fn admit(&self, group: &[(Position, Option<Entry>)]) -> Result<(), StoreError> {
         let state = self.state();
         let mut applied = state.view().position;
@@ -235,7 +238,7 @@ impl Store {
         (published.view.position, published.raft.clone())
     }
 
-    /// Makes all that is applied durable. Blocks for as long as the disk takes; applying goes on meanwhile.
+    /// Makes all applied entries durable. Blocks until the disk is done, but does not block apply.
     pub fn flush(&self) -> Result<Position, StoreError> {
         let published = self.published();
         published.history.disk.flush()?;
@@ -255,7 +258,7 @@ impl Store {
         shutdown_snapshot::write(&*self.0.directory, &self.view())
     }
 
-    /// What a crash cannot take back: the log is needed only from here on.
+    /// The last durable position. Crash recovery needs only the log after it.
     pub fn flushed(&self) -> Position {
         *self
             .0
@@ -264,7 +267,7 @@ impl Store {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a durable copy beside, under a name not yet used, and tells where it stands. Applying waits.
+    /// Makes a durable copy of the database under an unused name, and returns its position and Raft metadata. Blocks apply meanwhile.
     pub fn checkpoint(&self, name: &str) -> Result<(Position, Bytes), StoreError> {
         let writer = self.writer();
         writer.usable()?;
@@ -272,8 +275,8 @@ impl Store {
         Ok(self.applied())
     }
 
-    /// Puts another database in this one's place, under running readers: a snapshot that was received. Those who read the old one
-    /// finish there; watches go on from the new one's history; who waits for an outcome is told if it is known there.
+    /// Switches to another database, a received snapshot. Reads in progress finish on the old database, watches continue from the
+    /// new one's history, and waiters receive the outcomes that it contains.
     pub fn switch(&self, name: &str) -> Result<Retired, StoreError> {
         let opened = open::open(&*self.0.directory, name, &self.0.config)?;
         let published = opened.published();
@@ -315,7 +318,7 @@ impl Store {
         self.0.published.get()
     }
 
-    // A panic in apply leaves the writer marked as broken, so a poisoned lock tells nothing more.
+    // Poisoning can be ignored, because a panic in apply already leaves the writer marked as broken.
     pub(crate) fn writer(&self) -> MutexGuard<'_, Writer> {
         self.0.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }

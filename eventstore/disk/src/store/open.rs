@@ -20,11 +20,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Objects that are read as fast one by one.
+/// Up to this many objects, point reads are as fast as prefetching.
 const FEW: usize = 500;
-/// Of so many versions one has to live for all to be worth reading.
+/// Prefetching a range pays off if at least one in this many of its versions is current.
 const WORTH_READING: u64 = 4;
-/// Objects whose size tells that of the others.
+/// The number of objects sampled to estimate the average size.
 const SAMPLES: usize = 32;
 
 pub(crate) struct Opened {
@@ -112,7 +112,7 @@ pub(crate) fn open(
     })
 }
 
-/// What lives, as the database says; versions that are among the copies are not read.
+/// Loads the objects in the current-revision index, taking versions from the shutdown snapshot where possible.
 fn read_living(
     history: &History,
     mut snapshot: ShutdownSnapshot,
@@ -135,7 +135,7 @@ fn read_living(
     Ok((living, current.warm))
 }
 
-/// Of what was written last, how much is to be read whole.
+/// Estimates how many of the most recently written bytes to prefetch.
 fn newest_bytes(history: &History, living: &[(Key, u64)]) -> Result<u64, StoreError> {
     let versions = newest_versions(living.iter().map(|(_, revision)| *revision));
     let every = living.len().div_ceil(SAMPLES).max(1);
@@ -145,8 +145,8 @@ fn newest_bytes(history: &History, living: &[(Key, u64)]) -> Result<u64, StoreEr
     Ok(versions * (bytes / objects.len().max(1)) as u64)
 }
 
-/// As many versions as are worth reading whole: as far back as one in four lives still. Behind that, what lives is read piece by piece,
-/// which reads no more: a piece takes as much of the disk as some four versions.
+/// How many of the newest versions to prefetch: the longest run in which at least one in four is current. For older objects,
+/// point reads transfer no more data, because each reads about four versions' worth from disk.
 fn newest_versions(living: impl Iterator<Item = u64>) -> u64 {
     let mut revisions: Vec<u64> = living.collect();
     revisions.sort_unstable_by_key(|revision| Reverse(*revision));

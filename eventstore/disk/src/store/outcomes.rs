@@ -11,15 +11,15 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-/// What came of a proposal.
+/// A proposal's outcome, with its event.
 #[derive(Clone, Debug)]
 pub struct Settled {
     pub outcome: Outcome,
-    /// The event, when it was accepted; also of a repetition, which gets the first one's.
+    /// The event of an accepted proposal. A duplicate gets the original's event.
     pub event: Option<Arc<Event>>,
 }
 
-/// A proposal whose outcome is waited for. Dropping it gives up waiting, which changes nothing about the proposal.
+/// A registration for a proposal's outcome. Dropping it stops the wait, but does not cancel the proposal.
 pub struct Expecting {
     store: Store,
     place: Place,
@@ -32,7 +32,7 @@ impl Expecting {
         self.place.0
     }
 
-    /// Waits for the outcome; the caller bounds it. Cancelled, it may be awaited again.
+    /// Waits for the outcome; the caller sets the timeout. Cancel-safe.
     pub async fn settled(&mut self) -> Result<Settled, ReadError> {
         let (outcome, event) = match self.known.clone() {
             Some(outcome) => (outcome, None),
@@ -41,7 +41,7 @@ impl Expecting {
                     self.known = Some(outcome.clone());
                     (outcome, event)
                 }
-                // The sender goes with the store, which is held here, or by telling.
+                // The sender is dropped only after sending, or with the store, which `self` keeps alive.
                 Err(_) => unreachable!("an outcome is sent once and remembered afterwards"),
             },
         };
@@ -60,17 +60,17 @@ impl Drop for Expecting {
 }
 
 impl Store {
-    /// Registers for a proposal's outcome; to be called before the proposal is sent. One that is known already is told at once.
-    /// `first_sent` is the proposal's own.
+    /// Registers for a proposal's outcome. Call it before sending the proposal, with the proposal's `first_sent`. An outcome that
+    /// is already known is available at once.
     pub fn expect_outcome(&self, id: ProposalId, first_sent: u64) -> Result<Expecting, StoreError> {
         let mut expecting = self.expect_new_outcome(id)?;
-        // Looked up after registering: what is applied in between is told by the one or the other.
+        // Look up after registering, so that an outcome applied in between is not missed.
         expecting.known = self.known_outcome(id, first_sent)?;
         Ok(expecting)
     }
 
-    /// The same of a proposal that was never sent: nothing can be known of it, and to look would be to wait for the entry that is being
-    /// applied.
+    /// Like [`Self::expect_outcome`], for a proposal that was never sent. It cannot have an outcome yet, so this skips the
+    /// lookup, which would wait for the entry being applied.
     pub fn expect_new_outcome(&self, id: ProposalId) -> Result<Expecting, StoreError> {
         let limit = self.0.config.max_waiters;
         let (place, receiver) = self.0.outcomes.register(id, limit)?;
@@ -82,7 +82,7 @@ impl Store {
         })
     }
 
-    /// What came of a proposal that was first sent when `first_sent` was applied, as far as it is kept, and published.
+    /// The outcome of a proposal first sent at the log index `first_sent`, if it is published and still retained.
     pub fn known_outcome(
         &self,
         id: ProposalId,
@@ -92,8 +92,8 @@ impl Store {
         Ok(known.remove(&id))
     }
 
-    /// What came of all tries of these requests, as far as it is kept, and published. What is not in memory is searched as far back as
-    /// the log index with which they were first sent: all that is kept, where that is not known and 0.
+    /// The published, retained outcomes of all attempts of these requests. The disk is searched back to the log index
+    /// `first_sent`; pass 0 if that is unknown, to search all outcomes.
     pub fn outcomes_of(
         &self,
         uuids: &BTreeSet<Uuid>,
@@ -106,7 +106,7 @@ impl Store {
         self.outcomes(each, first_sent, |uuid| uuids.contains(uuid))
     }
 
-    /// The same of all requests whose ids lie in one of these ranges.
+    /// Like [`Self::outcomes_of`], for all requests with an id in one of these ranges.
     pub fn outcomes_among(
         &self,
         ranges: &[RangeInclusive<Uuid>],

@@ -13,16 +13,16 @@ use seams::blocking;
 use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::Arc;
 
-/// Part of a list of the past.
+/// One page of a list at a past revision.
 #[derive(Clone, Debug)]
 pub struct Page {
     pub objects: Vec<Arc<Object>>,
-    /// There are more behind the last.
+    /// Whether more objects follow.
     pub more: bool,
 }
 
 impl Store {
-    /// The first revision whose past can be read; 0: all of it.
+    /// The oldest readable revision; 0 if nothing was pruned.
     pub fn horizon(&self) -> u64 {
         self.published().view.retention.horizon()
     }
@@ -38,8 +38,8 @@ impl Store {
         })
     }
 
-    /// A resource's objects as they were at a revision, in the order of namespace, then name: those of one namespace if one is named,
-    /// inside a range of (namespace, name), and at most `limit`. Its cost follows what lived then.
+    /// Up to `limit` of a resource's objects at a revision, ordered by (namespace, name), within `range` and optionally one
+    /// namespace. The cost depends on the number of objects that existed then.
     pub fn list_at(
         &self,
         resource: &str,
@@ -81,7 +81,7 @@ impl Store {
         })
     }
 
-    /// The same without the objects.
+    /// Like [`Self::event_at`], without loading the objects.
     pub fn recorded_at(&self, revision: u64) -> Result<Option<Recorded>, ReadError> {
         if revision > self.published().view.revision {
             return Ok(None);
@@ -91,7 +91,7 @@ impl Store {
         })
     }
 
-    /// The end of the event that holds a revision: where a read of the past stands.
+    /// The last revision of the event that contains `revision`. Only such revisions were ever visible to clients.
     pub fn event_end(&self, revision: u64) -> Result<u64, ReadError> {
         self.reading(None, revision, |published| {
             if revision == 0 || revision == published.view.revision {
@@ -107,7 +107,7 @@ impl Store {
         })
     }
 
-    /// Refuses a revision inside an event, where nothing can begin or go on.
+    /// Checks that a revision is an event's last, because a backup cannot start or resume inside an event.
     pub(crate) fn ends_event(&self, revision: u64) -> Result<(), ReadError> {
         match self.event_end(revision)? {
             end if end == revision => Ok(()),
@@ -118,7 +118,7 @@ impl Store {
         }
     }
 
-    /// Whether what was so at a revision can be known: it is none of those that a restore passed over.
+    /// Fails with [`ReadError::Lost`] if a restore skipped this revision.
     pub fn not_lost(&self, revision: u64) -> Result<(), ReadError> {
         let published = self.published();
         if revision == 0 || revision >= published.view.revision {
@@ -128,7 +128,7 @@ impl Store {
             let recorded = blocking(|| published.event_holding(revision))?;
             Ok::<_, StoreError>(recorded.map(|recorded| recorded.envelope))
         };
-        // What retention has removed is refused as such.
+        // A pruned revision is reported by the horizon check instead.
         let Some(event) = holding(revision)?.filter(|event| event.first <= revision) else {
             return Ok(());
         };
@@ -150,10 +150,11 @@ impl Store {
         })
     }
 
-    /// Where what is known ends, if a time lies behind that: `revision` is the last event stamped at or before it, and a restore follows. What the
-    /// cluster before did in between is lost, like its revisions ([`Self::not_lost`]).
+    /// If `time` is in the period that a restore lost, returns the time of the last known event. `revision` is the last event at
+    /// or before `time`. The previous cluster's changes between that event and the restore are unknown, like its revisions
+    /// ([`Self::not_lost`]).
     pub fn lost_since(&self, revision: u64, time: Time) -> Result<Option<Time>, ReadError> {
-        // Nothing follows; of a history that was just made of a backup's base, the event itself is not there.
+        // No event follows. Also, in a database just loaded from a backup's base, this event cannot be read.
         if revision == self.published().view.revision {
             return Ok(None);
         }
@@ -170,7 +171,7 @@ impl Store {
         Ok((restored && last.time < time).then_some(last.time))
     }
 
-    /// Events named by a revision in this range, in order.
+    /// Up to `limit` events whose last revision is in this range, in order.
     pub fn events(
         &self,
         range: RangeInclusive<u64>,
@@ -190,7 +191,7 @@ impl Store {
         })
     }
 
-    /// The same without the objects.
+    /// Like [`Self::events`], without loading the objects.
     pub fn recorded(
         &self,
         range: RangeInclusive<u64>,
@@ -218,7 +219,7 @@ impl Store {
             });
             let horizon = published.view.retention.horizon_of(&key.resource);
             let history = blocking(|| published.history_of(key, newest, limit));
-            // A horizon that moved meanwhile may have taken what was being read.
+            // Retry if the horizon moved, because pruning may have removed records during the read.
             if self.published().view.retention.horizon_of(&key.resource) == horizon {
                 published.history.note_missing(&history);
                 return Ok(history?);
@@ -245,7 +246,7 @@ impl Store {
         }
     }
 
-    /// Reads as of a revision. What retention takes away while it is read is no wrong answer and no corruption.
+    /// Runs a read at a revision. If pruning overtakes it, the result is `Compacted`, never wrong data or a corruption report.
     pub(crate) fn reading<T>(
         &self,
         resource: Option<&str>,
@@ -255,7 +256,7 @@ impl Store {
         let published = self.published();
         published.readable(resource, revision)?;
         let result = read(&published);
-        // Records go only after their horizon was published: one that is not yet behind it has been there all the while.
+        // Records are deleted only after their horizon is published, so a revision that is still retained was intact throughout the read.
         self.published().kept(resource, revision)?;
         published.history.note_missing(&result);
         Ok(result?)
@@ -268,8 +269,7 @@ impl Store {
     }
 }
 
-/// Whether the log was raised to the level that can say the next event, a restore, by that restore: it stands where the cluster before may
-/// have gone on, too.
+/// Whether `event` is the level raise that the restore `next` needed. The previous cluster may have issued that event's revision too.
 fn raised_for(event: &Envelope, next: &Envelope) -> bool {
     matches!(event.happened, EventKind::VersionRaised { .. })
         && matches!(next.happened, EventKind::Restored { .. })
@@ -284,7 +284,7 @@ fn within(namespace: Option<&str>, range: &impl RangeBounds<Name>) -> Bounds {
         if !matches!(&start, Bound::Included(name) | Bound::Excluded(name) if *name >= first) {
             start = Bound::Included(first);
         }
-        // The first name behind all of a namespace's, for no namespace holds a NUL.
+        // This sorts directly after every name in the namespace, because namespaces contain no NUL.
         let behind = (Text::from(format!("{namespace}\0")), Text::from(""));
         if !matches!(&end, Bound::Included(name) | Bound::Excluded(name) if *name < behind) {
             end = Bound::Excluded(behind);

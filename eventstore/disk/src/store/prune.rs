@@ -7,7 +7,7 @@ use seams::{Batch, Synced};
 use std::sync::Arc;
 
 impl Store {
-    /// Removes what `most` events at the most replaced before the horizons; fewer, where they have many changes.
+    /// Runs one pruning step over at most `limit` events for each horizon, or fewer if they have many changes.
     pub fn prune(&self, most: usize) -> Result<Pruned, StoreError> {
         let published = self.published();
         let (batch, pruned) = prune::step(&published, most)?;
@@ -17,7 +17,7 @@ impl Store {
         Ok(pruned)
     }
 
-    /// Writes what apply has no part in, unless another database has taken this one's place meanwhile.
+    /// Writes a batch outside apply, unless a snapshot has replaced the database meanwhile.
     fn write_beside(&self, published: &Published, batch: Batch) -> Result<(), StoreError> {
         let mut writer = self.writer();
         writer.usable()?;

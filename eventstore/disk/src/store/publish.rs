@@ -7,15 +7,15 @@ use crate::watch::block::Block;
 use eventstore::{Applied, Event, State};
 use std::sync::Arc;
 
-/// What was published before, and what has happened since.
+/// The previously published view, and the events applied since.
 pub(crate) struct Replaced {
     published: Arc<Published>,
     events: Vec<Arc<Event>>,
 }
 
 impl Replaced {
-    /// Lets the state go on in the view of before. By the time that a group comes, those who read it have mostly gone; where one has
-    /// not, the state goes on from what it shares with its readers.
+    /// Lets the state reuse the previous view, which usually has no readers left when the next group arrives. If it still has
+    /// one, the state keeps its current view and copies nodes on write.
     pub fn take_back(self, state: &mut State) {
         if let Ok(published) = Arc::try_unwrap(self.published) {
             state.go_on_in(published.view, &self.events);
@@ -46,7 +46,7 @@ impl Store {
         }
     }
 
-    /// Another database took this one's place.
+    /// Publishes the state of a newly installed database.
     pub(crate) fn publish_switched(&self, published: Published) {
         let (revision, index) = (published.view.revision, published.view.position.index);
         let view = published.view.clone();

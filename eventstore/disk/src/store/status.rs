@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use uuid::Uuid;
 
-/// Where a store stands, what it holds, and what it has done since it was opened.
+/// A store's position and size, and its counters since it was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     pub cluster: Uuid,
@@ -20,15 +20,15 @@ pub struct Status {
     /// The log's clock at the last entry.
     pub clock: Time,
     pub horizon: u64,
-    /// Of resources that are kept for a shorter time than the rest.
+    /// The horizons of resources with shorter retention.
     pub horizons: Vec<(Text, u64)>,
-    /// Objects that live, hidden ones too.
+    /// The number of current objects, including hidden ones.
     pub objects: usize,
     /// Events since the beginning.
     pub events: u64,
     pub watch_cache_events: usize,
     pub watch_cache_bytes: usize,
-    /// Watches open now, and callers that wait for an outcome.
+    /// The number of open watches.
     pub watches: u64,
     pub expected: usize,
     pub entries: u64,
@@ -94,12 +94,12 @@ impl Store {
         }
     }
 
-    /// What was found damaged of the database since it was opened.
+    /// The corruption found in the database since it was opened.
     pub fn damages(&self) -> Arc<Damages> {
         self.published().history.damages.clone()
     }
 
-    /// What the database has counted since it was opened.
+    /// The database's counters since it was opened.
     pub fn disk_statistics(&self) -> Statistics {
         self.published().history.disk.statistics()
     }

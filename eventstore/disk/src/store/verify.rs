@@ -19,12 +19,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::vec::IntoIter;
 
-/// What is read at once should have no more.
+/// The target size of one batch of reads.
 const CHUNK_BYTES: usize = 8 << 20;
-/// Current objects looked at between two questions whether to go on.
+/// The number of current objects verified between two checks for cancellation.
 const CHUNK_OBJECTS: usize = 256;
 
-/// What was found whole.
+/// The extent of the history that passed verification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Verified {
     pub events: u64,
@@ -34,14 +34,14 @@ pub struct Verified {
     pub digest: Digest,
 }
 
-/// Records that were read at once, in the order of changes.
+/// Version records that were read ahead, in the order of their changes.
 type Ahead = IntoIter<Option<Bytes>>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     #[error("verification failed at revision {revision}: {what}")]
     Wrong { revision: u64, what: String },
-    /// Whoever asked wants no more of it.
+    /// The caller's callback returned false.
     #[error("verification was cancelled")]
     BrokenOff,
     #[error(transparent)]
@@ -62,7 +62,7 @@ fn ask(go_on: &mut impl FnMut(u64) -> bool, revision: u64) -> Result<(), VerifyE
     }
 }
 
-/// Damage found on the way belongs to the revision at hand; a disk that fails does not.
+/// Attributes corruption to the revision being verified. Other errors, such as I/O failures, pass through.
 fn at(revision: u64) -> impl Fn(StoreError) -> VerifyError {
     move |error| match error {
         error if error.is_corrupt() => wrong(revision, error),
@@ -71,8 +71,8 @@ fn at(revision: u64) -> impl Fn(StoreError) -> VerifyError {
 }
 
 impl Store {
-    /// Verifies all events named by a revision in this range, and, when it reaches the newest, what is current. `progress` is told the
-    /// revision reached, again and again. Reads all of it: minutes for a large history.
+    /// Verifies the events whose last revision is in `range`, and also the current state if the range includes the newest event.
+    /// Calls `progress` periodically with the revision reached. It reads every record, which takes minutes for a large history.
     pub fn verify(
         &self,
         range: RangeInclusive<u64>,
@@ -84,7 +84,7 @@ impl Store {
         })
     }
 
-    /// The same for as long as `go_on` says so, which is asked every few milliseconds.
+    /// Like [`Self::verify`], but stops when `should_continue` returns false. It is called every few milliseconds.
     pub fn verify_while(
         &self,
         range: RangeInclusive<u64>,
@@ -95,7 +95,7 @@ impl Store {
         loop {
             let published = self.published();
             match blocking(|| published.verify(from, to, &mut verified, &mut go_on)) {
-                // What retention took meanwhile is not missing: on from where it still is.
+                // Pruning may have removed the record meanwhile, so resume within retained history.
                 Err(VerifyError::Wrong { revision, .. })
                     if self.published().view.retention != published.view.retention =>
                 {
@@ -128,7 +128,7 @@ impl Published {
                 .next_events(next, to, batch_size.versions)
                 .map_err(at(next))?;
             if chunk.is_empty() {
-                // An event that reaches behind the range ends it, unless there is none.
+                // The next event may end after the range. If the range reaches the newest revision, it must be missing instead.
                 if to == newest {
                     return Err(wrong(next, "the event is missing"));
                 }
@@ -157,7 +157,7 @@ impl Published {
         Ok(())
     }
 
-    /// The link before the first event to verify, revision and digest: that of the event that ends before it.
+    /// The revision and digest of the event that precedes the first one to verify.
     fn before(&self, first: u64, newest: u64) -> Result<(u64, Digest), VerifyError> {
         let holding = self
             .history
@@ -187,7 +187,8 @@ impl Published {
         Ok(())
     }
 
-    /// What stands for each change of these events. None: some can't be read; whoever comes to it is told.
+    /// Reads the version record of each change. Returns `None` on an error; the caller then reads them one by one, and reports
+    /// the exact revision.
     fn read_ahead(&self, events: &[Recorded], batch_size: &mut ReadBatchSize) -> Option<Ahead> {
         let records = events
             .iter()
@@ -205,7 +206,7 @@ impl Published {
         Some(values.into_iter())
     }
 
-    /// Every version that an event made is there, and is what the event says.
+    /// Checks that every version that an event wrote exists and matches the event.
     fn versions_of(
         &self,
         recorded: &Recorded,
@@ -214,7 +215,7 @@ impl Published {
         let (first, last) = (recorded.envelope.first, recorded.envelope.last);
         let records = recorded.envelope.happened.changes();
         let numbers = match &recorded.envelope.happened {
-            // It passes over what another cluster may have given out.
+            // A restore skips the revisions that the previous cluster may have issued.
             EventKind::Restored { gap, .. } => (*gap).max(1),
             _ => records.len().max(1) as u64,
         };
@@ -291,7 +292,7 @@ impl Published {
         }
     }
 
-    /// On the disk, as of one moment: what is current is the newest version of its key; in memory: the same.
+    /// Checks, on one snapshot of the disk, that each key's current revision is its newest version and agrees with the state in memory.
     fn current(&self, go_on: &mut impl FnMut(u64) -> bool) -> Result<(), VerifyError> {
         let moment = self.history.disk.view().map_err(StoreError::from)?;
         let current = self.current_at(&*moment).map_err(at(0))?;
@@ -335,7 +336,7 @@ impl Published {
         })
     }
 
-    /// All outcomes that should be kept are there.
+    /// Checks that every retained outcome is readable.
     fn outcomes(&self) -> Result<(), StoreError> {
         let moment = self.history.disk.view()?;
         let oldest = self.meta_at(&*moment)?.outcomes_from;
@@ -343,7 +344,7 @@ impl Published {
         records::recall(&self.history, &*moment, kept, 0).map(drop)
     }
 
-    /// What lives by births and deaths is what is current.
+    /// Checks that the key sets and key changes yield exactly the current keys.
     fn living(&self, go_on: &mut impl FnMut(u64) -> bool) -> Result<(), VerifyError> {
         for resource in self.view.resources() {
             ask(go_on, self.view.revision)?;
@@ -379,7 +380,7 @@ impl Published {
         ))
     }
 
-    /// What exists in memory but not on disk must have gone since.
+    /// Checks that an object which is in the view but not current on disk was deleted after the view was taken.
     fn went(&self, moment: &dyn Reader, object: &Object) -> Result<(), VerifyError> {
         match newest_version(&self.history, moment, &object.key)? {
             Some(revision) if revision > self.view.revision => Ok(()),

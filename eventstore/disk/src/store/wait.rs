@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot};
 
-/// Those who wait for a number to be reached, each woken once, when it is; in order.
+/// Callers that wait for a counter to reach a value. Each is woken once, in the order of their values.
 #[derive(Default)]
 pub(crate) struct Waits {
     queue: Mutex<Queue>,
@@ -55,7 +55,7 @@ impl Waits {
         let due = std::mem::replace(&mut queue.waiting, later);
         drop(queue);
         for sender in due.into_values() {
-            // One that gave up meanwhile needs nothing.
+            // The waiter may have been cancelled.
             let _ = sender.send(());
         }
     }
@@ -67,7 +67,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// Tells of each group that was applied, the newest only: who looks late sees the latest.
+/// A subscription to the applied index and revision. A slow subscriber sees only the latest values.
 pub struct Progress {
     store: Store,
     moved: Arc<Notify>,
@@ -81,7 +81,7 @@ impl Progress {
         (published.view.position.index, published.view.revision)
     }
 
-    /// Waits until index or revision differ from what was told last, and tells them. Cancelling it loses nothing.
+    /// Waits until the index or revision differs from the last one returned, and returns both. Cancel-safe.
     pub async fn changed(&mut self) -> (u64, u64) {
         let moved = self.moved.clone();
         loop {
@@ -121,7 +121,7 @@ impl Store {
         }
     }
 
-    /// Tells of progress from now on.
+    /// Subscribes to the progress of apply.
     pub fn changed(&self) -> Progress {
         let published = self.published();
         let seen = (published.view.position.index, published.view.revision);
@@ -140,9 +140,9 @@ async fn wait(
     reached: impl Fn(&View) -> u64,
 ) -> Result<(), StoreError> {
     let mut waiting = waits.register(at, store.0.config.max_waiters)?;
-    // It may have been reached between the look and the registration.
+    // The value may have been reached between the caller's check and the registration.
     if reached(&store.published().view) < at {
-        // The sender goes only with the store, which is held here.
+        // The sender cannot be dropped unsent while the store is alive.
         let _ = (&mut waiting.reached).await;
     }
     Ok(())

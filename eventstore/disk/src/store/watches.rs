@@ -13,7 +13,7 @@ impl Store {
         Ok(Watch::new(&self.0.watches, request)?)
     }
 
-    /// Whole events after a revision, and as they come. A revision inside an event gets that event whole.
+    /// Streams the events after a revision, past and future. A revision inside an event starts with that whole event.
     pub fn all_events(&self, from: u64) -> Result<Events, ReadError> {
         self.reaches(None, from)?;
         Ok(Events::new(&self.0.watches, from)?)

@@ -1,4 +1,4 @@
-//! Writes a group of entries as one batch: events, versions, current revisions, births, outcomes, sessions and the position.
+//! Writes a group of entries as one batch: events, versions, current revisions, key changes, outcomes, sessions and the position.
 
 use crate::StoreError;
 use crate::history::current::Warm;
@@ -15,19 +15,19 @@ use eventstore::{Applied, Event, EventKind, Position, Text, View};
 use seams::{Batch, Range, Synced};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The writing side's own books.
+/// The state that only the writer uses.
 pub(crate) struct Writer {
     pub history: History,
     pub meta: Meta,
     pub stats: BTreeMap<Text, ResourceStats>,
     pub warm: Warm,
-    /// The oldest records of outcomes, as far as they were read: the key of each, and the last sequence number in it.
+    /// The key and last sequence number of the oldest outcome records that were read ahead, for deleting them when they expire.
     pub outcomes: VecDeque<(Bytes, u64)>,
     /// The view that readers had before the last group.
     pub replaced: Option<Replaced>,
-    /// As configured.
+    /// See `StoreConfig::key_set_threshold`.
     pub few_births: u64,
-    /// Why nothing more may be written.
+    /// The failure that made the store read-only.
     pub broken: Option<String>,
 }
 
@@ -39,7 +39,8 @@ impl Writer {
         }
     }
 
-    /// From here to the end of `write` the fold is ahead of the disk: what cuts it short leaves the store unusable for writing.
+    /// Marks the writer as broken until `write` succeeds. Memory is ahead of the disk in between, so an interruption must leave
+    /// the store read-only.
     pub fn begin(&mut self) {
         self.broken = Some("the write was interrupted".to_owned());
     }
@@ -59,10 +60,10 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes which version of each key lives, so that the next start finds it without reading what changed last.
+    /// Completes the current-revision index, so that the next start need not read recent events.
     pub fn cool_all(&mut self) -> Result<(), StoreError> {
         self.usable()?;
-        // One that has applied nothing yet has no record that says where it stands: with any other it would look damaged.
+        // A store that has applied nothing has no metadata record, so any other record would make it look corrupt.
         if self.meta.position == Position::default() {
             return Ok(());
         }
@@ -164,7 +165,7 @@ impl Writer {
         }
     }
 
-    /// One record an entry: one a proposal would cost a put each, and in the end a deletion, as dear as its event's.
+    /// Writes one record per entry. A record per proposal would cost a put and later a delete each, as much as the event itself.
     fn put_outcomes(&mut self, batch: &mut Batch, applied: &Applied) {
         if let Some(first) = applied.kept.first() {
             let key = layout::outcomes(first.sequence);

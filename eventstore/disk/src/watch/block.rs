@@ -5,13 +5,13 @@ use eventstore::{Event, Text};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-/// What one group brought, or what was read of history at one time.
+/// The events of one applied group, or of one read of history.
 pub(crate) struct Block {
     pub last: u64,
     pub events: Vec<Arc<Event>>,
-    /// The last change of each resource in it, in the order of resources.
+    /// The revision of each resource's last change in this block.
     pub resources: BTreeMap<Text, u64>,
-    /// Changes by resource; each in the order of revisions. Made for the first watch that takes the block: most blocks nobody watches.
+    /// The changes of each resource, in order. Built on first use, because most blocks are never watched.
     lanes: OnceLock<BTreeMap<Text, Vec<Arc<Change>>>>,
     pub bytes: usize,
 }
@@ -71,6 +71,6 @@ impl Block {
     }
 }
 
-/// Roughly what an event and a change take beside their objects' bytes.
+/// The approximate memory overhead of an event and of a change, excluding the objects' bytes.
 const EVENT_BYTES: usize = 1_024;
 const CHANGE_BYTES: usize = 512;

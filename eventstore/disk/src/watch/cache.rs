@@ -12,15 +12,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
-/// So many of the newest blocks are looked through before all are searched.
+/// The number of newest blocks that are scanned before falling back to a binary search.
 const NEAR_BLOCKS: usize = 16;
 
-/// What a watch finds behind its cursor.
+/// The result of looking up the changes after a cursor.
 pub(crate) enum Next {
     Block(Arc<Block>),
-    /// Nothing of its own up to this revision, an event's end.
+    /// There is no matching change up to this revision, which is an event's last.
     Nothing(u64),
-    /// It missed what has left the cache: the disk has it.
+    /// The next changes were evicted, and must be read from disk.
     Behind,
 }
 
@@ -39,22 +39,23 @@ struct Inner {
     last: u64,
     events: usize,
     bytes: usize,
-    /// The number of the next cursor.
+    /// The last cursor id issued.
     cursors: u64,
 }
 
 #[derive(Default)]
 struct Lane {
     blocks: VecDeque<Arc<Block>>,
-    /// The revision of the last change that left.
+    /// The revision of the last evicted change.
     left: u64,
-    /// How many cursors go along it, and those of them that wait.
+    /// The number of open cursors on this lane.
     cursors: usize,
     sleepers: Sleepers,
 }
 
 impl Lane {
-    /// The first block that ends behind this revision. Most cursors are near the end, and a search of all would meet cold memory.
+    /// The first block that ends after this revision. Most cursors are near the end, where a short scan avoids a binary search's
+    /// cache misses.
     fn first_after(&self, after: u64) -> Option<&Arc<Block>> {
         let passed = |block: &Arc<Block>| block.last <= after;
         let at = match self.blocks.iter().rev().take(NEAR_BLOCKS).position(passed) {
@@ -109,7 +110,7 @@ impl WatchCache {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Empties it: all up to this view has to be read from the disk.
+    /// Empties the cache. Changes up to this view must then be read from disk.
     pub fn restart(&self, view: &View) {
         let mut guard = self.lock();
         let inner = &mut *guard;
@@ -139,7 +140,7 @@ impl WatchCache {
         self.dispatcher.wake(watches);
     }
 
-    /// Adds a group's events and wakes those who watch for them.
+    /// Adds a group's events and wakes their watches.
     pub fn push(&self, block: Block) {
         let block = Arc::new(block);
         let mut gone = Vec::new();
@@ -176,7 +177,7 @@ impl WatchCache {
         }
         drop(guard);
         self.wake(projections, watches);
-        // Freed here, where no one waits for it.
+        // Free the evicted blocks outside the lock.
         drop(gone);
         self.catch_up.forget_unused();
     }
@@ -186,7 +187,7 @@ impl WatchCache {
         self.lock().next(resource, after)
     }
 
-    /// The same; when there is nothing yet, the cursor of this number is woken once there may be.
+    /// Like [`Self::next`], but if there is nothing yet, registers `waker` for the lane's next change.
     pub fn next_or_wait(
         &self,
         resource: Option<&Text>,
@@ -203,7 +204,7 @@ impl WatchCache {
         next
     }
 
-    /// Begins a cursor along the changes of one resource, or of all; its number.
+    /// Registers a cursor on one resource, or on all, and returns its id.
     pub fn begin(&self, resource: Option<&Text>) -> u64 {
         let mut inner = self.lock();
         inner.lane(resource).cursors += 1;
@@ -211,7 +212,8 @@ impl WatchCache {
         inner.cursors
     }
 
-    /// A cursor has ended. A lane that no one needs any more goes, for clients may name any resource; and so does what was read for it.
+    /// Unregisters a cursor. An unused lane is removed, because clients can watch arbitrary resource names. A resource's last
+    /// cursor also frees its catch-up blocks.
     pub fn end(&self, resource: Option<&Text>, cursor: u64) {
         let mut inner = self.lock();
         let lane = inner.lane(resource);

@@ -13,13 +13,13 @@ use std::task::Waker;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What is kept of the history that watches have read: at most so many blocks, of so many bytes, each for so long after its last use.
+/// The limits of the catch-up cache: blocks, total bytes, and the time since a block's last use.
 const READ_BLOCKS: usize = 64;
 const READ_BYTES: usize = 8 << 20;
 const READ_UNUSED: Duration = Duration::from_secs(10);
 
-/// History that was read for watches behind the ring. Whoever comes first to a piece reads it, for all who are behind there. What was
-/// committed never changes, so a piece stays right when another database takes this one's place.
+/// History read for watches that are behind the watch cache. The first watch to need a block reads it for all others. Committed
+/// events never change, so a block stays valid when a snapshot replaces the database.
 #[derive(Default)]
 pub(crate) struct CatchUp {
     inner: Mutex<Pieces>,
@@ -27,9 +27,9 @@ pub(crate) struct CatchUp {
 
 #[derive(Default)]
 struct Pieces {
-    /// The one that was used last comes last.
+    /// Least recently used first.
     read: Vec<Piece>,
-    /// Who waits for what is being read, by its resource and the revision behind which it begins.
+    /// The waiters of each read in progress, by its resource and the revision after which it starts.
     under_way: BTreeMap<(Text, u64), Sleepers>,
 }
 
@@ -41,23 +41,23 @@ struct Piece {
     used: Instant,
 }
 
-/// What there is for a watch behind the ring.
+/// The result of a lookup in the catch-up cache.
 pub(crate) enum Read<'a> {
     Block(Arc<Block>),
     /// Another watch is reading it.
     UnderWay,
-    /// Nobody has read it: the caller does.
+    /// The caller must read the block.
     Nobody(Reading<'a>),
 }
 
-/// However it ends, those who wait are woken: one of them reads it, where this one could not.
+/// A read in progress. Dropping it wakes the waiters, so that one of them retries if this read failed.
 pub(crate) struct Reading<'a> {
     catch_up: &'a CatchUp,
     place: (Text, u64),
 }
 
 impl Pieces {
-    /// A block with a resource's changes from right behind a revision on.
+    /// A block with the resource's changes directly after a revision.
     fn find(&mut self, resource: &Text, after: u64) -> Option<Arc<Block>> {
         let place = self.read.iter().rposition(|piece| {
             piece.resource == *resource && (piece.after..piece.block.last).contains(&after)
@@ -68,7 +68,7 @@ impl Pieces {
         Some(piece.block.clone())
     }
 
-    /// What has to leave for it is returned, to be freed where no one waits for it.
+    /// Inserts a block. Returns the evicted ones, to be freed outside the lock.
     fn keep(&mut self, piece: Piece) -> Vec<Piece> {
         self.read.push(piece);
         let mut bytes = 0;
@@ -77,7 +77,7 @@ impl Pieces {
             bytes += piece.block.bytes;
             bytes <= READ_BYTES
         });
-        // The newest stays however large it is: others may wait for it.
+        // The newest block stays whatever its size, because other watches may be waiting for it.
         let staying = fitting.count().max(1);
         let leaving = self.read.len() - staying;
         self.read.drain(..leaving).collect()
@@ -89,7 +89,7 @@ impl CatchUp {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A resource's history behind a revision. While another watch reads it, the cursor of this number is woken once that is over.
+    /// Looks up a resource's changes after a revision. If another watch is reading them, `waker` is woken when that read ends.
     pub fn next(
         &self,
         resource: &Text,
@@ -138,7 +138,7 @@ impl CatchUp {
 }
 
 impl Reading<'_> {
-    /// It was read whole.
+    /// Caches the block that was read, and wakes the waiters.
     pub fn done(self, block: Arc<Block>) {
         let (resource, after) = self.place.clone();
         let piece = Piece {
@@ -179,7 +179,7 @@ mod tests {
         Arc::new(block)
     }
 
-    /// Up to where another has read for this cursor; None where it has to read itself.
+    /// The last revision of the block that another watch read for this cursor; `None` if the cursor must read it itself.
     fn read_by_another(catch_up: &Arc<CatchUp>, cursor: u64) -> JoinHandle<Option<u64>> {
         let catch_up = catch_up.clone();
         let next = move |context: &mut Context<'_>| {

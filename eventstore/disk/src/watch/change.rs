@@ -3,7 +3,7 @@
 use eventstore::{Event, Folded, Key, Object};
 use std::sync::{Arc, OnceLock};
 
-/// One change, shared by all who watch it.
+/// One change, shared by all watches.
 #[derive(Debug)]
 pub struct Change {
     pub key: Key,
@@ -42,7 +42,7 @@ impl Change {
         }
     }
 
-    /// What a watch shows of it: the new version, or the last one at the revision of its going.
+    /// The object that a watch delivers: the new version or, for a deletion, the last version with the deletion's revision.
     pub fn object(&self) -> &Arc<Object> {
         match (&self.after, &self.before) {
             (Some(after), _) => after,

@@ -21,12 +21,12 @@ pub struct WatchRequest {
     pub resource: Text,
     pub namespace: Option<Text>,
     pub name: Option<Text>,
-    /// Changes after this revision are delivered. Inside an event: the rest of it, then what follows.
+    /// Changes after this revision are delivered. If it is inside an event, the watch starts with the rest of that event.
     pub from: u64,
 }
 
-/// Changes in order. `revision`: all that the watch asked for up to it has been delivered. `whole`: it is an event's end, where a
-/// bookmark may stand.
+/// Changes in order. Every matching change up to `revision` has been delivered. `at_event_end` is set if that revision is an
+/// event's last, and so valid for a bookmark.
 #[derive(Debug)]
 pub struct WatchBatch {
     pub changes: Vec<Arc<Change>>,
@@ -38,7 +38,7 @@ pub struct WatchBatch {
 pub struct Watch {
     request: WatchRequest,
     cursor: u64,
-    /// The cursor is an event's end.
+    /// Whether the cursor is at an event's last revision.
     whole: bool,
     /// History that was read and not yet delivered.
     loaded: Option<Arc<Block>>,
@@ -74,7 +74,7 @@ impl Watch {
         })
     }
 
-    /// The next changes, one at least and at most `max`; waits until there are some. Cancelling it loses nothing.
+    /// Waits for the next changes, and returns between one and `max`. Cancel-safe.
     pub async fn next_batch(&mut self, max: usize) -> Result<WatchBatch, ReadError> {
         loop {
             let next = poll_fn(|context| match self.step(max, Some(context.waker())) {
@@ -99,7 +99,8 @@ impl Watch {
         }
     }
 
-    /// What there is, without waiting: None when nothing is pending in memory. It may say None while it reads history: then ask again.
+    /// The available changes, without waiting. While the watch catches up from history, `None` does not mean that it is up to
+    /// date; call again.
     pub fn ready(&mut self, max: usize) -> Result<Option<WatchBatch>, ReadError> {
         match self.step(max, None)? {
             Step::Deliver(batch) => Ok(Some(batch)),
@@ -107,7 +108,7 @@ impl Watch {
         }
     }
 
-    /// Where a bookmark may stand now: all up to this revision was delivered, and it is an event's end. None while something is pending.
+    /// A revision for a bookmark: an event's last revision, up to which all changes were delivered. `None` while changes are pending.
     pub fn bookmark(&mut self) -> Option<u64> {
         let behind = self
             .loaded
@@ -122,7 +123,7 @@ impl Watch {
         }
     }
 
-    /// All up to this revision was delivered.
+    /// The revision up to which all changes were delivered.
     pub fn cursor(&self) -> u64 {
         self.cursor
     }
@@ -133,14 +134,14 @@ impl Watch {
         }
     }
 
-    /// `waker`: of the task that waits, should there be nothing.
+    /// Collects up to `max` changes. If there are none yet, `waker` is registered.
     fn step(&mut self, max: usize, waker: Option<&Waker>) -> Result<Step, ReadError> {
         let mut changes = Vec::new();
         let mut read_history = false;
         while changes.len() < max.max(1) {
             let block = match self.loaded.take().filter(|block| block.last > self.cursor) {
                 Some(block) => block,
-                // Who has something to deliver does not wait.
+                // Register the waker only if there is nothing to deliver.
                 None => match self
                     .open
                     .next(self.cursor, waker.filter(|_| changes.is_empty()))
@@ -150,7 +151,7 @@ impl Watch {
                         self.pass(up_to);
                         break;
                     }
-                    // One piece of history a step, so that no other task waits for long, and none while there is something to deliver.
+                    // Read at most one block of history per step, so that other tasks can run, and none while changes await delivery.
                     Next::Behind if read_history || !changes.is_empty() => break,
                     Next::Behind => {
                         let Some(block) = self.history(waker)? else {
@@ -179,7 +180,7 @@ impl Watch {
         })
     }
 
-    /// The next piece of history. None while another watch reads it: then `waker` is woken once it has.
+    /// The next block of history. `None` while another watch is reading it; `waker` is woken when that read ends.
     fn history(&self, waker: Option<&Waker>) -> Result<Option<Arc<Block>>, ReadError> {
         let (resource, after) = (&self.request.resource, self.cursor);
         let source = &self.open.source;
@@ -200,7 +201,7 @@ impl Watch {
         }
     }
 
-    /// Takes what it asked for out of a block, and moves the cursor behind it.
+    /// Collects the matching changes of a block, and advances the cursor past them.
     fn take(&mut self, block: &Block, max: usize, changes: &mut Vec<Arc<Change>>) {
         let mut mine = block
             .changes(&self.request.resource, self.cursor)
@@ -226,7 +227,7 @@ impl Watch {
             self.whole = false;
         }
         let Some(last) = changes.last() else { return };
-        // Full. The cursor stands at an event's end if the rest of this event is not for this watch.
+        // The batch is full. The cursor moves to the event's end if no other change of this event matches.
         match mine.next() {
             None => (self.cursor, self.whole) = (block.last, true),
             Some(next) if next.event.revision() > last.event.revision() => {

@@ -15,13 +15,12 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
-/// Woken at once.
+/// The number of watches woken together.
 const AT_ONCE: usize = 32;
-/// A write is answered within this, once it is applied here. On two cores and 1,000 watches a write's p50 is 3.2 ms so, and 4.8 ms without
-/// it, and a change is 1.3 ms later with a watch.
+/// The delay before a pass, within which an applied write is answered. It trades a little watch latency for lower write latency.
 const ANSWERS_FIRST: Duration = Duration::from_millis(1);
 
-/// No watch rests longer than this, however many there are.
+/// The longest rest between two passes, whatever the number of watches.
 const REST_MAX: Duration = Duration::from_millis(100);
 
 /// Batch size while a pass yields to writes: about 0.2 ms of work, which is what a write may have to wait for.
@@ -29,10 +28,10 @@ const AT_ONCE_YIELDING: usize = 8;
 /// The total time for which a pass yields: per watch, and at most.
 const YIELD_PER_WATCH: Duration = Duration::from_micros(250);
 const YIELD_MAX: Duration = Duration::from_millis(100);
-/// Writes that leave no gap within this follow each other, or hang: it is no use to wait for them.
+/// If writes leave no gap within this time, they are continuous or stuck, and the pass stops yielding to them.
 const GAP_WITHIN: Duration = Duration::from_millis(10);
 
-/// Those who wait in a lane, each under the number of its cursor.
+/// The wakers of waiting cursors, by cursor id.
 pub(crate) type Sleepers = BTreeMap<u64, Waker>;
 
 #[derive(Default)]
@@ -73,9 +72,9 @@ impl Dispatcher {
         }
     }
 
-    /// Wakes those who are due now; how long their turns took.
+    /// Wakes the queued watches. Returns the time that they ran, excluding pauses for writes.
     async fn round(&self, writing: &impl Fn() -> bool) -> Duration {
-        // Who comes while it lasts is of the next round: under load it would have no end.
+        // Watches queued during this pass wait for the next one; otherwise a pass would never end under load.
         let mut left = self.due().len();
         let mut budget = YieldBudget::of(left);
         let mut took = Duration::ZERO;
@@ -90,7 +89,7 @@ impl Dispatcher {
         took
     }
 
-    /// Wakes the next so many.
+    /// Wakes the next `count` watches.
     fn turn(&self, count: usize) {
         let mut due = self.due();
         let count = due.len().min(count);
@@ -109,7 +108,7 @@ impl YieldBudget {
         Self((YIELD_PER_WATCH * watches).min(YIELD_MAX))
     }
 
-    /// Returns when it is the watches' turn, and of how many.
+    /// Waits for a gap in the writes, within the budget. Returns the size of the next batch.
     async fn give_way(&mut self, writing: &impl Fn() -> bool) -> usize {
         if self.0.is_zero() {
             return AT_ONCE;
@@ -187,7 +186,7 @@ mod tests {
         assert_eq!(count(), 1_000, "the dispatcher has stopped");
     }
 
-    /// Writes have the other half of the time, however many watch.
+    /// Writes get half of the time, whatever the number of watches.
     #[tokio::test(start_paused = true)]
     async fn after_a_round_watches_rest_for_as_long_as_it_took() {
         let (dispatcher, woken) = (Arc::new(Dispatcher::default()), Arc::new(Woken::default()));
@@ -218,7 +217,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_round_waits_for_writes_but_not_for_ever() {
         type Writing = fn(u32) -> bool;
-        // (whether a write is under way, by the number of the look; how long the round lasts)
+        // (whether a write is in progress at the nth check, duration of the pass)
         let rows: [(Writing, Duration); 5] = [
             (|_| false, Duration::ZERO),
             (|look| look < 4, ANSWERS_FIRST * 4),

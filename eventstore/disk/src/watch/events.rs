@@ -26,7 +26,7 @@ impl Events {
         })
     }
 
-    /// The next events, one at least and at most `max`; waits until there are some. Cancelling it loses nothing.
+    /// Waits for the next events, and returns between one and `max`. Cancel-safe.
     pub async fn next_batch(&mut self, max: usize) -> Result<Vec<Arc<Event>>, ReadError> {
         poll_fn(|context| match self.step(max, Some(context.waker())) {
             Ok(events) if events.is_empty() => Poll::Pending,
@@ -35,7 +35,7 @@ impl Events {
         .await
     }
 
-    /// What there is, without waiting.
+    /// Up to `max` available events, without waiting.
     pub fn ready(&mut self, max: usize) -> Result<Vec<Arc<Event>>, ReadError> {
         self.step(max, None)
     }

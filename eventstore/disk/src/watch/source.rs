@@ -40,8 +40,8 @@ impl Source {
         }
     }
 
-    /// Reads the events behind a revision. Of events that change nothing of the resource only the range is passed over; the block has those
-    /// that do, whole.
+    /// Reads a block of the events after a revision. Events that do not change the resource are omitted, but count towards the
+    /// block's range. The others are included with all their changes.
     pub fn read_block(&self, after: u64, resource: Option<&str>) -> Result<Arc<Block>, ReadError> {
         let published = self.published.get();
         self.history_reads.fetch_add(1, Relaxed);
@@ -51,7 +51,7 @@ impl Source {
         let mut bytes = 0;
         let mut events = Vec::new();
         let read = history.recorded(after + 1, published.view.revision, CATCH_UP_EVENTS);
-        // As for any read of the past: what went meanwhile is told apart from what is missing.
+        // Check the horizon again, to tell concurrent pruning from missing records.
         self.published.get().reached_back(resource, after)?;
         for recorded in read? {
             if recorded.envelope.first > last + 1 {
@@ -108,7 +108,7 @@ impl Open {
             number: source.cache.begin(resource.as_ref()),
             resource,
         };
-        // Counted first and looked at after: its drop takes it off again.
+        // On an error, dropping `open` undoes the increment.
         if source.cursors.fetch_add(1, Relaxed) >= limit as u64 {
             return Err(StoreError::TooMany {
                 what: "watches",
@@ -118,7 +118,7 @@ impl Open {
         Ok(open)
     }
 
-    /// What the cache has after a revision; if it is nothing, `waker` is woken once there may be something.
+    /// Looks up the cache after a revision. If it has nothing yet, `waker` is registered for the next change.
     pub fn next(&self, after: u64, waker: Option<&Waker>) -> Next {
         let (cache, resource) = (&self.source.cache, self.resource.as_ref());
         match waker {

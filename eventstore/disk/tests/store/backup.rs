@@ -1,4 +1,4 @@
-//! A database made from a backup's files is the one that they were made of; files that are damaged, missing or another's are refused.
+//! Loading a backup reproduces its database. Corrupt or missing files, and files of another history, are refused.
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
@@ -17,7 +17,7 @@ pub struct Files {
 }
 
 impl Files {
-    /// Of all that the store has.
+    /// Backs up the store's whole retained history.
     pub fn of(store: &Store, most_bytes: usize) -> Self {
         let mut files = Self::default();
         let mut from = None;
@@ -33,7 +33,7 @@ impl Files {
         files
     }
 
-    /// What came since.
+    /// Adds segments for the events since the last file.
     pub fn go_on(&mut self, store: &Store, most_bytes: usize) {
         let base = self.base.first().map(|page| Base::read(page).unwrap().head);
         let last = self
@@ -88,7 +88,7 @@ fn change(number: u64) -> Proposal {
     )
 }
 
-/// A store with events 1 to 41, its files in pieces of some events each.
+/// A store with events 1 to 41, and its backup in segments of a few events each.
 fn some() -> (tempfile::TempDir, Arc<dyn Directory>, Kept, Files) {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
@@ -120,10 +120,10 @@ fn it_is_the_same_again() {
     assert_eq!((verified.events, verified.digest), (41, was.digest));
 }
 
-/// A disk gives many at once in little more time than one; but what large ones take in memory has to be bounded.
+/// A batched read takes little longer than a single one, but the memory for large objects must be bounded.
 #[test]
 fn versions_are_read_many_at_once() {
-    // How many are named at once for the first file, and then to verify all of them.
+    // Checks the batch sizes for writing the first segment, and for verifying the whole history.
     let check = |bytes, events, most_bytes, archived: &[usize], verified: &[usize]| {
         let folder = tempfile::tempdir().unwrap();
         let (faults, directory) = faulty(folder.path());
@@ -153,7 +153,7 @@ fn segments_become_one() {
     let digests = |segment: &Segment| (segment.head.before, segment.head.digest);
     let (whole, _) = kept.store.segment_after(0, usize::MAX).unwrap().unwrap();
     let mut merge = Merge::begin(segments[0].clone()).unwrap();
-    // One that is not the next has no place, nor one that is there already.
+    // A segment that leaves a gap, or is already merged, is refused.
     assert!(!merge.add(segments[2].clone()).unwrap());
     assert!(!merge.add(segments[0].clone()).unwrap());
     for segment in &segments[1..] {
@@ -181,7 +181,7 @@ fn segments_become_one() {
     };
     one.load(&directory, "of-one").unwrap();
 
-    // The next may begin before the end of those that are there.
+    // The next segment may overlap the merged ones.
     let inside = segments[0].head.last - 1;
     let (_, more) = kept
         .store
@@ -192,7 +192,7 @@ fn segments_become_one() {
     assert!(merge.add(Segment::read(&more).unwrap()).unwrap());
     assert_eq!(merge.finish().unwrap(), (head, file.clone()));
 
-    // Loading may end inside of it.
+    // Loading may stop inside a segment.
     let loader = Loader::new(&*directory, "to-ten", &StoreConfig::default(), []).unwrap();
     let mut loader = loader.up_to(10);
     let added = loader.segment(merged).unwrap();
@@ -205,7 +205,7 @@ fn segments_become_one() {
     assert_eq!(added, 10);
 }
 
-/// Another cluster goes on from the events of this one.
+/// A restore starts a new cluster on this one's events.
 #[test]
 fn it_goes_on_as_another_cluster() {
     let (_folder, directory, mut kept, _) = some();
@@ -229,10 +229,10 @@ fn it_goes_on_as_another_cluster() {
         let view = store.view();
         assert_eq!(view.cluster, uuid::Uuid::from_u128(99));
         assert!(view.session("n1").is_none());
-        // Any revision that was passed over is that event.
+        // Every skipped revision belongs to the restore's event.
         let passed = store.event_at(before.revision + 500).unwrap().unwrap();
         assert_eq!(passed.revision(), revision);
-        // Who stands at one of them saw what is lost; before and behind them all is known.
+        // A client at a skipped revision has seen lost changes. Revisions before and after the gap are valid.
         let ends = before.revision;
         for (from, lost) in [
             (ends, false),
@@ -265,7 +265,7 @@ fn it_goes_on_as_another_cluster() {
     check(&files.load(&directory, "again").unwrap());
 }
 
-/// Whoever names another revision than an event's end is told so; it is no damage of the disk's.
+/// A revision inside an event is the caller's error, and is not counted as corruption.
 #[test]
 fn nothing_begins_inside_an_event() {
     let (_folder, _directory, mut kept, _) = some();
@@ -283,7 +283,7 @@ fn nothing_begins_inside_an_event() {
     assert_eq!(kept.store.damages().first(), None);
 }
 
-/// From a base and without one, and where some resource's past is not all there.
+/// Covers backups with and without a base, and with a partly pruned resource.
 #[test]
 fn what_was_held_is_held() {
     let (_folder, directory, mut kept, _) = some();
@@ -301,7 +301,7 @@ fn what_was_held_is_held() {
         assert_eq!(holds, [(&Text::from("audit"), 20)], "{name}");
     };
     check("whole", &Files::of(&kept.store, 2_000));
-    // A resource alone, and then all, as far as it is held.
+    // Prune one resource, and then all history up to the hold.
     let maps = vec![("configmaps".into(), 10)];
     for (number, all, resources, bases) in [(63, 0, maps, 0), (64, 30, vec![], 1)] {
         kept.take(proposal(
@@ -324,7 +324,7 @@ fn what_is_wrong_is_named() {
         let error = error.map(|error| error.to_string()).unwrap_or_default();
         assert!(error.contains(expected), "{name}: {error}");
     };
-    // A bit anywhere: in what it is, the head, the items, the sum.
+    // Flip a bit in each part: the file type, the header, the items and the checksum.
     let len = files.segments[1].len();
     for at in (0..len).step_by(7).chain([len - 1]) {
         check(
@@ -362,7 +362,7 @@ fn what_is_wrong_is_named() {
         &|files| files.base.push(files.segments[0].clone()),
         "wrong file type: expected `reckon base 1`",
     );
-    // Another history from some event on.
+    // A segment of a different history.
     let elsewhere = tempfile::tempdir().unwrap();
     let mut other = Kept::open(
         &crate::folder::directory(elsewhere.path()),
@@ -382,7 +382,7 @@ fn what_is_wrong_is_named() {
         &|files| files.segments.push(file.clone()),
         "do not continue the earlier events",
     );
-    // Whose checksum is right, for it was written so.
+    // Files with wrong contents but a valid checksum.
     let written = |name: &str, change: &dyn Fn(&mut Segment), expected: &str| {
         let mut segment = Segment::read(&files.segments[1]).unwrap();
         change(&mut segment);
@@ -418,7 +418,7 @@ fn what_is_wrong_is_named() {
         &|segment| segment.events[1].bodies[0] = None,
         "is missing",
     );
-    // What is there twice does no harm.
+    // A duplicate segment is harmless.
     let mut twice = files.clone();
     twice.segments.insert(2, files.segments[1].clone());
     assert!(twice.load(&directory, "twice").is_ok());
@@ -428,7 +428,7 @@ fn what_is_wrong_is_named() {
     );
 }
 
-/// A bit anywhere in a base: in what it is, the head, the objects, the sum.
+/// Flips every bit of a base, and truncates it at every length.
 fn every_flip_is_seen(files: &Files) {
     for (page, good) in files.base.iter().enumerate() {
         for bit in 0..8 * good.len() {
@@ -482,7 +482,7 @@ fn what_was_pruned_before_it_was_archived() {
     while kept.store.prune(8).unwrap().more {}
     kept.take(change(72));
 
-    // An archive that had begun before has the whole past of what goes by the main horizon.
+    // An archive started before pruning has the full history of the resources under the global horizon.
     before.go_on(&kept.store, 2_000);
     let again = before.load(&directory, "before").unwrap();
     assert_eq!(again.view().digest, kept.store.view().digest);
@@ -497,7 +497,7 @@ fn what_was_pruned_before_it_was_archived() {
     );
     again.verify(0..=u64::MAX, |_| {}).unwrap();
 
-    // One that begins now begins at the horizon.
+    // An archive started now begins at the horizon.
     let now = Files::of(&kept.store, 2_000);
     assert!(!now.base.is_empty());
     every_flip_is_seen(&now);
@@ -520,7 +520,7 @@ fn what_was_pruned_before_it_was_archived() {
     again.verify(again.horizon()..=u64::MAX, |_| {}).unwrap();
 }
 
-/// A base has them whole, but of what follows some went before it was archived.
+/// The base contains the resource, but some later versions were pruned before they were archived.
 #[test]
 fn what_is_left_out_is_not_loaded_from_the_base_either() {
     let (_folder, directory, mut kept, _) = some();
@@ -554,7 +554,7 @@ fn what_is_left_out_is_not_loaded_from_the_base_either() {
     again.verify(again.horizon()..=u64::MAX, |_| {}).unwrap();
 }
 
-/// Whoever archives may be stopped behind it.
+/// The archiver may be stopped right after writing the base.
 #[test]
 fn a_base_alone_is_a_database() {
     let (_folder, directory, mut kept, _) = some();

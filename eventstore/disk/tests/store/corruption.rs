@@ -1,4 +1,4 @@
-//! A disk that lies: each record's damage is an error that names it, and verify finds what a checksum can't.
+//! Silent corruption: a corrupt record gives an error that names it, and verify finds what checksums cannot.
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
@@ -7,7 +7,7 @@ use eventstore_disk::{Store, StoreConfig, VerifyError, WatchRequest};
 use seams::{Batch, Disk, DiskOptions, Order, Range, Synced};
 use std::path::Path;
 
-/// Revisions: 1 the founding, 2 and 3 the map `a`, 4 a session, 5 and 6 the maps `b` and `c`, 7 `a` again, 8 `c` gone.
+/// Revisions: 1 bootstrap, 2 and 3 the ConfigMap `a`, 4 a session, 5 and 6 `b` and `c`, 7 `a` again, 8 the removal of `c`.
 fn history(kept: &mut Kept) {
     let open = Command::OpenSession {
         node: "n1".into(),
@@ -22,7 +22,7 @@ fn history(kept: &mut Kept) {
     kept.store.flush().unwrap();
 }
 
-/// What is current is written with each change.
+/// Writes the current-revision index with every change.
 fn all_records() -> StoreConfig {
     StoreConfig {
         max_warm: 0,
@@ -50,7 +50,7 @@ fn event(revision: u64) -> Vec<u8> {
 fn a_flipped_bit_is_an_error_that_names_its_record() {
     let folder = tempfile::tempdir().unwrap();
     let (faults, faulty) = faulty(folder.path());
-    // So many births make no key set, and the smallest ring keeps one group.
+    // There are too few creations for a key set, and the watch cache holds only one group.
     let config = StoreConfig {
         watch_cache_events: 1,
         ..all_records()
@@ -185,9 +185,9 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
     check("an outcome", &outcome(3), &known, "outcome 3");
 }
 
-/// What is done to the database behind the store's back.
+/// A change made directly in the database, bypassing the store.
 enum Tamper {
-    /// Changes the value under a key, and mends its checksum.
+    /// Changes a key's value and recomputes its checksum.
     Value(Vec<u8>, fn(&mut Vec<u8>)),
     Lose(Vec<u8>),
     /// Puts one key's value under another's.
@@ -222,7 +222,7 @@ fn verify_finds_what_no_checksum_can() {
             Some(Tamper::Value(version(&a, 3), last)),
             "verification failed at revision 3: object configmaps/default/a at revision 3: the body does not match the hash in the event",
         ),
-        // Behind the checksum, format, uid and revision: the seconds of the creation.
+        // The last byte of the creation time, which follows the checksum, format, uid and revision.
         (
             "a stamp",
             Some(Tamper::Value(version(&b, 5), |value| {
@@ -301,7 +301,7 @@ fn verify_finds_what_no_checksum_can() {
     }
 }
 
-/// Versions are read many at once; the one that can't be is named all the same, by whoever comes to it and nobody before.
+/// Although versions are read in batches, the error names the unreadable one, and only a read that reaches it fails.
 #[test]
 fn what_can_not_be_read_is_named_where_it_lies() {
     let folder = tempfile::tempdir().unwrap();
@@ -318,7 +318,7 @@ fn what_can_not_be_read_is_named_where_it_lies() {
                 "verification failed at revision {revision}: reading a block: corrupt: as the test wants"
             )
         );
-        // A file for each event, from one's end to the next's.
+        // One segment per event.
         for (after, end) in [(0, 1), (1, 2), (2, 3), (3, 4), (4, 6), (6, 7), (7, 8)] {
             let error = kept.store.segment_after(after, 1).err();
             let has_it = after < revision && revision <= end;
@@ -332,7 +332,7 @@ fn what_can_not_be_read_is_named_where_it_lies() {
             );
         }
     }
-    // What is wrong before it comes first.
+    // Earlier corruption is reported first.
     faults.flip(Some(&version(&map("a"), 3)));
     let verified = kept.store.verify(0..=u64::MAX, |_| {});
     let error = verified.unwrap_err().to_string();
@@ -394,7 +394,7 @@ fn verify_goes_by_ranges() {
     let folder = tempfile::tempdir().unwrap();
     let mut kept = Kept::open(&directory(folder.path()), all_records());
     history(&mut kept);
-    // (range, events, versions, up to): an event that holds the start is verified whole; one that reaches behind the end is not.
+    // (range, events, versions, last revision). An event that contains the range's start is verified; one that extends past its end is not.
     for (range, events, versions, revision) in [
         (0..=8, 7, 6, 8),
         (3..=7, 4, 4, 7),
@@ -414,7 +414,7 @@ fn verify_goes_by_ranges() {
     }
 }
 
-/// Wherever it is told so, and it does not ask again.
+/// Verification can be cancelled at every callback, and makes no further call.
 #[test]
 fn verify_ends_when_it_is_told() {
     let folder = tempfile::tempdir().unwrap();

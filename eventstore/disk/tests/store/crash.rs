@@ -1,4 +1,4 @@
-//! Crashes and disks that fail: what is not flushed is replayed and gives the same; what failed is not seen.
+//! Crashes and disk failures: replaying unflushed entries gives the same state, and a failed write is never visible.
 
 use crate::folder::{Kept, crash_image, directory, faulty};
 use crate::language::*;
@@ -65,7 +65,7 @@ fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
                 )
                 .unwrap();
         }
-        // Replayed in other groups than at first.
+        // Replay with a different grouping.
         for (group, number) in log.into_iter().filter(|(group, _)| group[0].0 > flushed) {
             for entry in group {
                 again
@@ -148,14 +148,14 @@ fn a_write_that_fails_is_not_seen_and_nothing_is_written_after_it() {
     );
     assert!(is.objects().eq(was.objects()));
     assert!(watch.ready(9).unwrap().is_none());
-    // Its outcome is not known, though the fold had it.
+    // The outcome is not reported, although the proposal was applied in memory.
     let mut expecting = kept.store.expect_outcome(change(2).id, 0).unwrap();
     assert!(now(expecting.settled()).is_none());
     faults.full.store(false, SeqCst);
     let error = kept.try_apply(vec![vec![change(2)]]).unwrap_err();
     assert!(matches!(error, StoreError::Broken(_)), "{error}");
     drop((expecting, watch, kept));
-    // Opened again it goes on.
+    // After reopening, writes work again.
     let mut kept = Kept::open(&faulty, StoreConfig::default());
     assert_eq!(kept.store.view().digest, was.digest);
     assert_eq!(kept.take(change(2)), 3);

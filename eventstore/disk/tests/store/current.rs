@@ -1,4 +1,4 @@
-//! What lives comes back after a restart, from its records and from the events behind them.
+//! A restart recovers the current objects from the current-revision index and the events after it.
 
 use crate::folder::{Kept, directory};
 use crate::language::*;
@@ -14,7 +14,7 @@ fn keeping_warm(max_warm: usize) -> StoreConfig {
     }
 }
 
-/// Closes the store, does something to what it left, and opens it again.
+/// Closes the store, runs `between` on its directory, and reopens it.
 fn reopened(
     kept: Kept,
     directory: &Arc<dyn Directory>,
@@ -31,7 +31,7 @@ fn living(kept: &Kept) -> Vec<Arc<Object>> {
     kept.store.view().objects().cloned().collect()
 }
 
-/// The names that have records of what is current, while no store is open.
+/// The names in the current-revision index. The store must be closed.
 fn records(directory: &dyn Directory) -> Vec<String> {
     let disk = directory
         .open("state", &DiskOptions::without_wal())
@@ -60,12 +60,12 @@ fn a_key_is_written_once_it_has_cooled() {
     let before = living(&kept);
     assert_eq!(before.len(), 21);
     let mut kept = reopened(kept, &directory, 8, |directory| {
-        // The last eight changes are warm: four of them of the key that changes often.
+        // The last eight changes are pending; four of them are to the hot key.
         let cold: Vec<String> = (0..16).map(|number| format!("cold-{number:02}")).collect();
         assert_eq!(records(directory), cold);
     });
     assert_eq!(living(&kept), before);
-    // One that has cooled goes, one that is warm goes, and both are warm again.
+    // Remove one indexed key and one pending key. Both removals are then pending.
     for (number, name) in [(100, "cold-00"), (101, "hot")] {
         kept.take(objects(number, vec![remove(&map(name))]));
     }

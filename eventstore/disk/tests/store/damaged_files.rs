@@ -1,5 +1,5 @@
-//! The real files of current state, history and snapshots, with a bit flipped or the end torn off: an error that names the file, and what
-//! should have stood there, or the same history as before, and never another one.
+//! Flips bits in, and truncates, the RocksDB files of the state and of snapshots. Each read must give the original history or an
+//! error that names the file and the record, never different data.
 
 use crate::folder::{Kept, crash_image, directory};
 use crate::language::*;
@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Two flushes, so that there is more than one table, and a snapshot of it all. Objects that lie beside their keys, and larger ones that lie in
-/// a file of their own.
+/// Writes a database with two flushes, so that it has several tables, and a snapshot of it. Small objects go into tables, large
+/// ones into blob files.
 fn written(folder: &Path) {
     let mut kept = Kept::open(&directory(folder), StoreConfig::default());
     for number in 2..=12 {
@@ -27,7 +27,7 @@ fn written(folder: &Path) {
     kept.store.checkpoint("snapshot").unwrap();
 }
 
-/// All of it, read the ways a server does: what is current at the start, all events, every version of every object.
+/// Reads everything as a server would: the current state at startup, all events, and every version of every object.
 fn read(folder: &Path, name: &str) -> Result<(u64, Vec<String>), String> {
     let store = Store::open(directory(folder), name, StoreConfig::default())
         .map_err(|error| error.to_string())?;
@@ -54,7 +54,7 @@ fn read(folder: &Path, name: &str) -> Result<(u64, Vec<String>), String> {
 fn files(folder: &Path, name: &str) -> Vec<PathBuf> {
     let files = fs::read_dir(folder.join(name)).unwrap();
     let files = files.map(|file| file.unwrap().path());
-    // What RocksDB writes for people, and its lock, are not read.
+    // RocksDB never reads its info log or its lock file.
     let mut files: Vec<_> = files
         .filter(|path| !["LOG", "LOCK"].contains(&path.file_name().unwrap().to_str().unwrap()))
         .collect();
@@ -78,7 +78,7 @@ fn damaged(name: &str) {
     written(folder.path());
     let good = read(folder.path(), name).unwrap();
     assert_eq!(good.0, 12);
-    // What was there before it was opened again.
+    // Start from a fresh database, because reopening changes the files.
     let folder = tempfile::tempdir().unwrap();
     written(folder.path());
     let mut refused: BTreeMap<String, usize> = BTreeMap::new();
@@ -106,15 +106,15 @@ fn damaged(name: &str) {
                     let kind = file_name.split(['-', '.']).next_back().unwrap();
                     *refused.entry(kind.to_owned()).or_default() += 1;
                     let named = error.contains(&reported(&path));
-                    // What a table says of itself has no checksum when it is opened, and RocksDB only sees that it makes no sense.
+                    // A table's properties are not checksummed on open, so RocksDB only reports them as invalid.
                     let by_sense = file_name.ends_with(".sst") && error.contains("properties");
                     assert!(named || by_sense, "{what}: {error}");
                     assert!(error.contains("corrupt"), "{what}: {error}");
                 }
-                // Where nothing of it is: a filter, what RocksDB notes of itself.
+                // The damage hit no data, but a filter or RocksDB's own metadata.
                 Ok(read) if read == good => unharmed += 1,
-                // The record of the last flush is the last of the MANIFEST: torn, it never was. The Raft log is kept from the flush
-                // before on until there is a snapshot of this one, and one of both is gone back to.
+                // Truncating the MANIFEST drops its last record, which undoes the last flush. That is recoverable, because the
+                // Raft log is kept from the previous flush on until a snapshot covers this one.
                 Ok((revision, said)) => {
                     older += 1;
                     let manifest = file_name.starts_with("MANIFEST") && how.starts_with("torn");
@@ -141,13 +141,13 @@ fn a_damaged_snapshot_is_never_served() {
     damaged("snapshot");
 }
 
-/// What is read by its revision: the file it is in, and which it is.
+/// A failed read of history names both the file and the revision.
 #[test]
 fn what_can_not_be_read_of_the_past_is_named_by_file_and_revision() {
     let folder = tempfile::tempdir().unwrap();
     written(folder.path());
     let mut names = BTreeSet::new();
-    // Every read is of the file.
+    // Disable the block cache, so that every read goes to the file.
     let mut uncached = StoreConfig::default();
     uncached.disk.cache_bytes = 0;
     for file in files(folder.path(), "state") {
@@ -161,7 +161,7 @@ fn what_can_not_be_read_of_the_past_is_named_by_file_and_revision() {
             crash_image(folder.path(), copy.path());
             let path = copy.path().join("state").join(&file_name);
             let store = Store::open(directory(copy.path()), "state", uncached.clone()).unwrap();
-            // While it runs: what lives is in memory, and what was is not.
+            // Corrupt the file while the store is open. Current objects are in memory, but past versions are not.
             let mut bad = content.clone();
             bad[at] ^= 0x04;
             fs::write(&path, bad).unwrap();
@@ -174,7 +174,7 @@ fn what_can_not_be_read_of_the_past_is_named_by_file_and_revision() {
                     let error = error.to_string();
                     let what = format!("{file_name} flipped at {at}, revision {revision}: {error}");
                     assert!(error.contains(&reported(&path)), "{what}");
-                    // Its own, or that of the version before, which an event shows too.
+                    // The error names this revision or that of the previous version, which an event also loads.
                     let before = revision - revision.min(4);
                     let of = |revision: u64| error.contains(&format!("revision {revision}:"));
                     assert!(of(revision) || of(before), "{what}");
@@ -182,7 +182,7 @@ fn what_can_not_be_read_of_the_past_is_named_by_file_and_revision() {
                     first.get_or_insert(error);
                 }
             }
-            // The server knows of it from then on.
+            // The store remembers the corruption.
             let damages = store.damages();
             assert_eq!(damages.first(), first);
             assert_eq!(damages.found() > 0, first.is_some());

@@ -1,4 +1,4 @@
-//! A folder with a store in it, and a disk that can fail and lie.
+//! A store in a temporary directory, and a disk with injectable failures and corruption.
 
 use crate::language::*;
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, ThreadId};
 
-/// A store and where its log stands.
+/// A store, with the term and clock for its next entry.
 pub struct Kept {
     pub store: Store,
     pub term: u64,
@@ -23,7 +23,7 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// Opens `state` in a directory, and founds the cluster if it is new.
+    /// Opens `state` in a directory, and bootstraps the cluster if it is new.
     pub fn open(directory: &Arc<dyn Directory>, config: StoreConfig) -> Self {
         Self::named(directory, "state", config)
     }
@@ -85,7 +85,7 @@ pub fn directory(path: &Path) -> Arc<dyn Directory> {
     Arc::new(FileDirectory::open(path).unwrap())
 }
 
-/// What the folder would be after a crash now: its files, as they are, without what is only in memory.
+/// Copies the files as a crash would leave them, without the data that is only in memory.
 pub fn crash_image(from: &Path, to: &Path) {
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
@@ -99,19 +99,19 @@ pub fn crash_image(from: &Path, to: &Path) {
     }
 }
 
-/// What is wrong with a disk.
+/// The faults to inject, and counters of reads.
 #[derive(Default)]
 pub struct Faults {
     pub full: AtomicBool,
-    /// Flips the last bit of the value of each key that begins so, as it is read.
+    /// Reads of keys with this prefix return the value with one bit flipped.
     pub flip: Mutex<Option<Vec<u8>>>,
-    /// A key that can't be read where it is asked for by name.
+    /// A key whose point reads fail.
     pub unread: Mutex<Option<Vec<u8>>>,
-    /// How many records were read, by the first letter of their keys. No fault.
+    /// The number of records read, by the first letter of their keys.
     read: Mutex<BTreeMap<char, u64>>,
-    /// How many keys each `multi_get` named.
+    /// The number of keys in each `multi_get`.
     named: Mutex<Vec<usize>>,
-    /// Who read versions.
+    /// The threads that read versions.
     readers: Mutex<HashSet<ThreadId>>,
 }
 
@@ -120,17 +120,17 @@ impl Faults {
         *self.flip.lock().unwrap() = prefix.map(<[u8]>::to_vec);
     }
 
-    /// What was read since this was asked last.
+    /// The read counts since the last call.
     pub fn take_read(&self) -> BTreeMap<char, u64> {
         std::mem::take(&mut self.read.lock().unwrap())
     }
 
-    /// How many keys each `multi_get` named since this was asked last.
+    /// The size of each `multi_get` since the last call.
     pub fn take_named(&self) -> Vec<usize> {
         std::mem::take(&mut self.named.lock().unwrap())
     }
 
-    /// How many threads have read versions since this was asked last.
+    /// The number of threads that read versions since the last call.
     pub fn take_readers(&self) -> usize {
         std::mem::take(&mut *self.readers.lock().unwrap()).len()
     }
@@ -152,7 +152,7 @@ impl Faults {
     }
 }
 
-/// A directory whose databases have these faults; none yet.
+/// A directory with fault injection, initially without faults.
 pub fn faulty(path: &Path) -> (Arc<Faults>, Arc<dyn Directory>) {
     let faults = Arc::new(Faults::default());
     let directory = FaultyDirectory {

@@ -1,4 +1,4 @@
-//! The event store over RocksDB in a folder of its own: against a naive model, through crashes, and with a disk that lies.
+//! Tests of the event store on RocksDB: against a naive model, through crashes, and with injected corruption.
 
 #![allow(
     clippy::unwrap_used,

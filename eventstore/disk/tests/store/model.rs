@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// All that ever changed, and when events ended.
+/// Every change and every event.
 #[derive(Default)]
 struct Model {
     changes: Vec<(Key, u64, Option<Arc<Object>>)>,
@@ -46,7 +46,7 @@ impl Model {
         objects
     }
 
-    /// What a watch has to deliver: revisions, and whether the object is there then.
+    /// The changes that a watch must deliver: key, revision, and whether the object exists afterwards.
     fn watched(&self, request: &WatchRequest) -> Vec<(Key, u64, bool)> {
         let mine = self.changes.iter().filter(|(key, revision, _)| {
             *revision > request.from
@@ -77,10 +77,10 @@ struct Script {
     groups: Vec<Vec<Vec<Put>>>,
     later_ms: Vec<i64>,
     watches: Vec<Opened>,
-    /// A look back: (part of the whole, limit, start).
+    /// Reads of the past: (position in history out of 255, limit, start key).
     looks: Vec<(u8, usize, u8)>,
     reopen: usize,
-    /// How far history is pruned: a part of the whole, and of one resource's, twice; how many events a step looks at.
+    /// Two rounds of pruning: the global horizon and one resource's, as positions in history out of 255.
     prunes: [(u8, u8); 2],
     prune_events: usize,
 }
@@ -128,7 +128,7 @@ fn resource(number: u8) -> &'static str {
 }
 
 fn key((of, namespace, name): (u8, u8, u8)) -> Key {
-    // Names and namespaces that are one another's beginnings, for those are what orders go wrong by.
+    // Names and namespaces that are prefixes of each other, because those expose ordering bugs.
     let names = ["a", "a-a", "a.a", "aa", "b"];
     let namespaces = if of == 2 {
         ["", "", ""]
@@ -205,7 +205,7 @@ fn drain(watch: &mut Watch, batch: usize, store: &Store, model: &Model) -> Vec<(
 
 fn run(script: &Script) {
     let folder = tempfile::tempdir().unwrap();
-    // A small ring, key sets often, and few changes without their records, so that all ways are gone.
+    // A small watch cache, frequent key sets and few pending index changes, so that every code path runs.
     let config = StoreConfig {
         watch_cache_events: 7,
         few_births: 5,
@@ -244,7 +244,7 @@ fn run(script: &Script) {
             }
         }
         kept.clock = kept.clock.plus_ms(script.later_ms[number]);
-        // An entry of its own for each, in one group; each sees the store as it was before the group.
+        // One entry per proposal, all in one group. Each is built from the state before the group.
         let proposals: Vec<_> = group
             .iter()
             .enumerate()
@@ -282,7 +282,7 @@ fn run(script: &Script) {
     pruned(script, kept, &mut model, &opened, config);
 }
 
-/// What is behind the horizons is refused, and everything else is as it was.
+/// Checks that reads before the horizons are refused, and that all others are unchanged.
 fn pruned(
     script: &Script,
     mut kept: Kept,
@@ -301,7 +301,7 @@ fn pruned(
         };
         let prune = proposal(1_000_001 + number as u128, Command::Prune(asked));
         model.add(&kept.apply(vec![vec![prune]]));
-        // Half of it, a crash that loses some of that half, and all of it.
+        // Prune partly, reopen after an unflushed step, and then finish.
         let half = kept.store.prune(script.prune_events).unwrap();
         assert!(half.events <= 2 * script.prune_events as u64);
         let (view, clock) = (kept.store.view(), kept.clock);
@@ -336,7 +336,7 @@ fn pruned(
     }
 }
 
-/// A database made of its files reads like it.
+/// Checks that a database loaded from a backup matches the model too.
 fn backed_up(
     script: &Script,
     store: &Store,
@@ -355,7 +355,7 @@ fn backed_up(
     assert_eq!(verified.digest, store.view().digest);
 }
 
-/// Whether a read behind a horizon was refused for that.
+/// Whether a read was refused as compacted.
 fn refused<T: std::fmt::Debug>(result: Result<T, ReadError>) -> bool {
     match result {
         Err(ReadError::Compacted { asked, horizon }) => asked < horizon,

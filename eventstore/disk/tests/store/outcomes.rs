@@ -1,4 +1,4 @@
-//! Outcomes reach those who proposed, once, whenever they ask.
+//! Outcomes reach their proposers whenever they register, and duplicates are not applied again.
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
@@ -133,7 +133,7 @@ async fn giving_up_leaves_nothing_behind() {
     }
 }
 
-/// Changes of one entry each, numbered as the entries are: the founding is the first of both.
+/// A proposal for the entry at index `number`, with the same number as its id. The bootstrap is number 1.
 fn change(number: u64) -> Proposal {
     Proposal {
         first_sent: number - 1,
@@ -166,7 +166,7 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
             kept = Kept::open(&faulty, config.clone());
             assert_eq!(read(), 1, "a start reads the last one");
         }
-        // Told to who asks, as far back as it may be.
+        // A lookup searches only as far back as `first_sent`.
         for (number, first_sent, known) in [(20, 0, true), (20, 19, true), (20, 20, false)] {
             let mut expecting = kept.store.expect_outcome(id(number), first_sent).unwrap();
             let settled = timeout(SOON, expecting.settled()).await;
@@ -188,7 +188,7 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
         assert_eq!(all.unwrap().len(), KEPT as usize - 1);
         read();
     }
-    // Said again: what lies behind its first sending is read, and no more.
+    // A duplicate loads only the outcomes after its `first_sent`.
     let repeated = |number: u64| Proposal {
         act: objects(0, vec![put(&map("b"), "")]).act,
         ..change(number)
@@ -202,7 +202,7 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
     let applied = kept.apply(vec![vec![repeated(2)]]);
     assert!(applied[0].events.is_empty());
     assert!(read() > 40);
-    // A damaged one is not passed over.
+    // A corrupt record is an error, and is not skipped.
     drop(kept);
     let mut kept = Kept::open(&faulty, config);
     faults.flip(Some(&[b"q", &30_u64.to_be_bytes()[..]].concat()));
@@ -221,8 +221,8 @@ fn uuid(number: u64) -> Uuid {
     id(u128::from(number)).uuid
 }
 
-/// However little of the outcomes is in memory, and however often the store is opened again: what comes of an entry is what comes of it
-/// where all are, up to the last that is forgotten; and what is forgotten goes from the disk.
+/// With a small cache and frequent restarts, apply gives the same results and expiries as with all outcomes in memory. Expired
+/// outcomes are deleted from disk.
 #[test]
 fn what_is_kept_and_forgotten_is_so_wherever_it_lies() {
     let folder = tempfile::tempdir().unwrap();

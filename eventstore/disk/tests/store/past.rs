@@ -1,4 +1,4 @@
-//! The past, where the model's random histories don't reach: size, and the edges.
+//! Reads of the past that the model's random histories do not cover: large lists and edge cases.
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
@@ -78,7 +78,7 @@ fn a_list_of_ten_thousand() {
                     .count()
         );
     }
-    // Page by page, as of a moment when all were about to go.
+    // Paginate at the revision just before all objects were deleted.
     let mut from = Bound::Unbounded;
     let mut seen = 0;
     loop {
@@ -110,7 +110,7 @@ fn a_list_of_ten_thousand() {
     assert_eq!(verified.versions, 4 * OBJECTS as u64);
 }
 
-/// Objects that were replaced since have to be looked for: by several, which makes no difference to what is found.
+/// Replaced versions are looked up on several threads, with the same result.
 #[tokio::test(flavor = "multi_thread")]
 async fn many_objects_of_the_past_are_looked_for_by_several() {
     let folder = tempfile::tempdir().unwrap();
@@ -120,7 +120,7 @@ async fn many_objects_of_the_past_are_looked_for_by_several() {
     let all = (0..300).map(|number| change(number, "made"));
     let made = kept.take(objects(2, all.collect()));
     let before: Vec<_> = kept.store.view().objects().cloned().collect();
-    // Every third lives on as it was.
+    // Every third object stays unchanged.
     let some = (0..300).filter(|number| number % 3 > 0);
     let some = some.map(|number| change(number, "changed"));
     kept.take(objects(3, some.collect()));
@@ -130,14 +130,14 @@ async fn many_objects_of_the_past_are_looked_for_by_several() {
     assert_eq!(list().unwrap().objects, before);
     assert!(faults.take_readers() > 1);
 
-    // Where all are damaged, the first is named.
+    // If all versions are corrupt, the error names the first.
     faults.flip(Some(b"v"));
     let error = list().unwrap_err().to_string();
     let first = "object configmaps/default/m001 at revision 3: corrupt";
     assert!(error.contains(first), "{error}");
 }
 
-/// What the cluster before did behind the last event that is known, until another one was made of it, nobody knows here.
+/// The previous cluster's state between its last known event and the restore is unknown.
 #[test]
 fn a_time_that_a_restore_lost_is_told() {
     let restored = Command::Restored {
@@ -146,7 +146,7 @@ fn a_time_that_a_restore_lost_is_told() {
         at: 1,
     };
     let raised = Command::RaiseVersion { level: 2 };
-    // What follows the last event that is known, 4 s later; whether what was between the two is lost.
+    // (commands 4 s after the last known event, whether the time in between is lost)
     for (follows, is_lost) in [
         (vec![restored.clone()], true),
         // The restore had to raise the log's level first.

@@ -1,4 +1,4 @@
-//! What one step of pruning takes on is bounded, whatever the events are like.
+//! Pruning does bounded work in each step, whatever the size of the events, and frees disk space.
 
 use crate::folder::{Kept, directory};
 use crate::language::*;
@@ -7,13 +7,13 @@ use eventstore_disk::{Pruned, ReadError, StoreConfig};
 use std::path::Path;
 use std::time::Duration;
 
-/// Events of so many changes each.
+/// The number of changes in each event.
 const CHANGES: usize = 1_000;
 const EVENTS: u128 = 8;
-/// As many as the server asks for.
+/// The step size that the server uses.
 const MAX_EVENTS: usize = 256;
 
-/// Two records for each change, the replaced version and what else there may be of it; a step ends with the event that fills it.
+/// Each change deletes at most two records, the replaced version and a tombstone. A step ends with the event that reaches its limit.
 const RECORDS_MAX: u64 = 2 * (2_000 + CHANGES as u64);
 
 fn check_steps(kept: &Kept, events: u64) {
@@ -51,7 +51,7 @@ fn a_step_ends_where_events_have_many_changes() {
     }
     let before: Vec<_> = kept.store.view().objects().cloned().collect();
     let founded = newest - EVENTS as u64 * CHANGES as u64;
-    // By a horizon of the resource's own, and then by all history's.
+    // Prune by the resource's horizon, and then by the global one.
     let asked = Horizons {
         all: 0,
         resources: vec![("configmaps".into(), newest)],
@@ -68,7 +68,7 @@ fn a_step_ends_where_events_have_many_changes() {
     assert_eq!(after, before);
 }
 
-/// Bytes of the files of keys and small values, in which events lie.
+/// The total size of the SST files, which hold the events.
 fn table_bytes(folder: &Path) -> u64 {
     let files = std::fs::read_dir(folder.join("state")).unwrap();
     let paths = files.map(|file| file.unwrap().path());
@@ -94,7 +94,7 @@ fn numbered(number: u64) -> Vec<Proposal> {
     vec![of(proposal, actor)]
 }
 
-/// A horizon that moves on with history, and at the end to its last thousand.
+/// The horizon follows the writes, and finally leaves only the last thousand events.
 #[test]
 fn the_room_of_pruned_events_is_given_back_and_no_other_is_written_again() {
     const EVENTS: u64 = 50_000;
@@ -102,7 +102,7 @@ fn the_room_of_pruned_events_is_given_back_and_no_other_is_written_again() {
     const KEPT: u64 = 10_000;
     const LEFT: u64 = 1_000;
     const BUFFER_BYTES: usize = 1 << 20;
-    /// What was just flushed, what is worth a flush, and what lies beside events.
+    /// An allowance for newly flushed data, data that awaits a flush, and records other than events.
     const FEW_BYTES: u64 = 16 * BUFFER_BYTES as u64;
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
@@ -137,7 +137,7 @@ fn the_room_of_pruned_events_is_given_back_and_no_other_is_written_again() {
     let written = kept.store.disk_statistics();
     println!("at the most {most} bytes were there: {written:?}");
     prune(&mut kept, LEFT);
-    // What earlier steps have forgotten goes with the next. RocksDB removes no file while an older one is being written.
+    // Each step reclaims the files that earlier steps dropped. RocksDB removes no file while an older one is being written.
     let mut left = most;
     for _ in 0..100 {
         kept.store.prune(MAX_EVENTS).unwrap();

@@ -1,4 +1,4 @@
-//! What a start reads follows what lives, and not what was.
+//! The reads at startup depend on the number of current objects, not on the length of history.
 
 use crate::folder::{Kept, directory, faulty};
 use crate::language::*;
@@ -15,7 +15,7 @@ fn write(living: u128, number: u128) -> Proposal {
     objects(2 + number, vec![put(&map(&name), &number.to_string())])
 }
 
-/// Makes so many objects and changes of them; what a start reads then, by the letter of the records.
+/// Writes `changes` changes to `live` objects and restarts. Returns the number of records read, by key prefix.
 fn read_by_a_start(living: u128, changes: u128) -> BTreeMap<char, u64> {
     let folder = tempfile::tempdir().unwrap();
     let (faults, directory) = faulty(folder.path());
@@ -45,14 +45,14 @@ fn twenty_times_the_history_is_no_more_to_read() {
     let often = read_by_a_start(OBJECTS, 20 * 5 * OBJECTS);
     println!("{once:?}");
     assert_eq!(often, once);
-    // Each object once, and the events behind the records of what lives.
+    // Each object is read once, plus the events that the current-revision index does not cover.
     assert_eq!(once[&'v'], OBJECTS as u64);
     assert!(once[&'e'] < 2 * WARM as u64, "{once:?}");
     let all: u64 = once.values().sum();
     assert!(all <= 3 * OBJECTS as u64 + WARM as u64, "{once:?}");
 }
 
-/// Of so many the newest files are fetched before; of how many, the size of some tells.
+/// With this many objects the newest files are prefetched, and a sample of objects determines how much.
 #[test]
 fn many_objects_are_read_once_and_some_for_their_size() {
     let living = 600;
@@ -62,7 +62,7 @@ fn many_objects_are_read_once_and_some_for_their_size() {
     assert!(read[&'v'] <= living + sampled, "{read:?}");
 }
 
-/// A clean stop leaves what lives in one piece. What is right of it is not read from history; whatever else it is, the state is the same.
+/// Intact versions in the shutdown snapshot are not read from the database. However the snapshot is damaged, the loaded state is the same.
 #[test]
 fn what_a_stop_leaves_is_read_in_the_place_of_history() {
     const LIVING: u64 = 600;
@@ -88,7 +88,7 @@ fn what_a_stop_leaves_is_read_in_the_place_of_history() {
             .unwrap()
             .set_len(len)
     };
-    // what is done to it, how many versions are read from history (None: some), and how many are found damaged
+    // (name, damage, versions read from the database or `None` for some, corrupt records found)
     type Case<'a> = (&'a str, &'a dyn Fn(), Option<u64>, u64);
     let cases: [Case; 6] = [
         ("as it was left", &|| {}, Some(0), 0),
@@ -118,7 +118,7 @@ fn what_a_stop_leaves_is_read_in_the_place_of_history() {
         kept = Kept::open(&directory, StoreConfig::default());
         let mut read = faults.take_read();
         let asked = ['c', 'e'].map(|letter| read.remove(&letter).unwrap_or_default());
-        // Where it is whole the database is not asked for what lives; the changes before the stop are in its records.
+        // With an intact snapshot the index is not read. Events are never read, because a clean stop completes the index.
         let unasked = versions == Some(0);
         assert_eq!(asked, [if unasked { 0 } else { LIVING }, 0], "{what}");
         let read = read.remove(&'v').unwrap_or_default();
@@ -133,7 +133,7 @@ fn what_a_stop_leaves_is_read_in_the_place_of_history() {
         assert!(!file.exists(), "{what}: it is taken once");
     }
 
-    // What changed after it was left is read from history.
+    // A version written after the snapshot is read from the database.
     kept.store.write_shutdown_snapshot().unwrap();
     kept.take(write(LIVING.into(), number));
     kept.store.flush().unwrap();
@@ -146,7 +146,7 @@ fn what_a_stop_leaves_is_read_in_the_place_of_history() {
     assert_eq!(after, before);
 }
 
-/// A server that has just joined is told to stop before it has learnt anything.
+/// A server that has just joined may be stopped before it has applied any entry.
 #[test]
 fn one_that_was_left_before_it_applied_anything_is_opened_again() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! A snapshot takes the place of a store that lags, under its readers.
+//! Installing a snapshot in a lagging store while it has readers.
 
 use crate::folder::{Kept, directory};
 use crate::language::*;
@@ -95,7 +95,7 @@ async fn readers_waiters_and_watches_go_over() {
     assert_eq!(retired.name, "lagging");
     directory.remove(&retired.name).unwrap();
 
-    // And it goes on applying, in the new one.
+    // Apply continues in the new database.
     lagging.take(change(51));
     assert_eq!(
         unknown.settled().await.unwrap().outcome,

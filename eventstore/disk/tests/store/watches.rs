@@ -176,7 +176,7 @@ async fn a_slow_watch_falls_back_to_the_disk_and_a_quiet_one_does_not() {
     assert_eq!(kept.store.status().watches, 0);
 }
 
-/// A store with so many events of two changes each, from revision 2 on, none of which its ring holds.
+/// A store with `events` events of two changes each, from revision 2 on, none of which is in the watch cache.
 fn behind_the_ring(directory: &Arc<dyn Directory>, events: u128) -> Kept {
     let config = StoreConfig {
         watch_cache_events: 1,
@@ -192,7 +192,7 @@ fn behind_the_ring(directory: &Arc<dyn Directory>, events: u128) -> Kept {
     kept
 }
 
-/// The changes that a watch delivers until it has come to a revision.
+/// The revisions that a watch delivers until it reaches `up_to`.
 async fn delivered(watch: &mut Watch, up_to: u64) -> Vec<u64> {
     let mut seen = Vec::new();
     while watch.cursor() < up_to {
@@ -202,7 +202,7 @@ async fn delivered(watch: &mut Watch, up_to: u64) -> Vec<u64> {
     seen
 }
 
-/// How often history is read for so many watches that are behind, all at the same time.
+/// The number of history reads when this many watches catch up concurrently.
 async fn reads_for(watches: usize) -> u64 {
     let folder = tempfile::tempdir().unwrap();
     let kept = behind_the_ring(&directory(folder.path()), 500);
@@ -238,7 +238,7 @@ async fn what_was_read_is_kept_while_it_is_of_use() {
     let mut first = store.watch(maps(1)).unwrap();
     delivered(&mut first, 1_001).await;
     let once = reads();
-    // From an event's end, from inside one, and from where a piece of history ends.
+    // Start at an event's end, inside an event, and at a block boundary.
     for from in [1, 2, 3, 256, 257, 258, 700, 1_000] {
         let mut watch = store.watch(maps(from)).unwrap();
         let seen = delivered(&mut watch, 1_001).await;
@@ -246,14 +246,14 @@ async fn what_was_read_is_kept_while_it_is_of_use() {
     }
     assert_eq!(reads(), once);
 
-    // Nobody has used it for a minute.
+    // Blocks that were unused for a minute are evicted.
     tokio::time::sleep(Duration::from_secs(60)).await;
     kept.take(objects(1_000, vec![put(&node("n1"), "1")]));
     let mut second = store.watch(maps(1)).unwrap();
     delivered(&mut second, 1_001).await;
     assert_eq!(reads(), 2 * once);
 
-    // Nobody watches these objects any more.
+    // Blocks are evicted when the resource's last watch closes.
     drop((first, second));
     let mut third = store.watch(maps(1)).unwrap();
     delivered(&mut third, 1_001).await;
@@ -326,7 +326,7 @@ async fn the_ring_is_bounded_by_bytes_too() {
         assert!(kept.store.status().watch_cache_bytes <= 100_000);
     }
     assert!(kept.store.status().watch_cache_events > 1);
-    // One group that alone is larger than the ring passes through it, and is read from the disk.
+    // A group larger than the whole cache is evicted at once, and read from disk.
     kept.take(objects(200, vec![put(&map("b"), &"x".repeat(200_000))]));
     assert_eq!(kept.store.status().watch_cache_events, 0);
     let mut seen = 0;
@@ -442,7 +442,7 @@ async fn waiting_for_a_revision_or_an_index() {
     assert_eq!(progress.changed().await, (4, 3));
 }
 
-/// How many of these watches were served, each time that another task had its turn; until all were or the turns are over.
+/// The cumulative number of watches served each time this task runs, until all are served or the iteration limit is reached.
 async fn served_by_turns(paced: bool) -> Vec<usize> {
     const WATCHES: usize = 500;
     let folder = tempfile::tempdir().unwrap();
@@ -465,13 +465,13 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
     kept.take(objects(2, vec![put(&map("a"), "1")]));
     let mut turns = Vec::new();
     while served.load(Relaxed) < WATCHES && turns.len() < 10_000 {
-        // All others have their turn, and time goes on: those who wait for a write's answer come first.
+        // Let the other tasks run, and advance the clock through the dispatcher's delay for write replies.
         tokio::time::advance(Duration::from_micros(10)).await;
         turns.push(served.load(Relaxed));
     }
     assert_eq!(served.load(Relaxed), WATCHES);
     if let Some(pacing) = pacing {
-        // Nobody keeps the pace any more: the rest is not forgotten.
+        // When the dispatcher stops, the queued watches are still woken.
         kept.take(objects(3, vec![put(&map("a"), "2")]));
         tokio::task::yield_now().await;
         pacing.abort();
