@@ -1,7 +1,7 @@
 //! Loading a backup reproduces its database. Corrupt or missing files, and files of another history, are refused.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory, faulty};
-use crate::language::*;
 use eventstore::{Command, Horizons, Key, Proposal, Text};
 use eventstore_disk::backup::{Base, FileError, LoadError, Loader, Merge, Segment};
 use eventstore_disk::{ReadError, Store, StoreConfig, WatchRequest};

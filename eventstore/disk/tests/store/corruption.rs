@@ -1,7 +1,7 @@
 //! Silent corruption: a corrupt record gives an error that names it, and verify finds what checksums cannot.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory, faulty};
-use crate::language::*;
 use eventstore::{Command, Key, Position};
 use eventstore_disk::{Store, StoreConfig, VerifyError, WatchRequest};
 use seams::{Batch, Disk, DiskOptions, Order, Range, Synced};

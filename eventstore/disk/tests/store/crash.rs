@@ -1,7 +1,7 @@
 //! Crashes and disk failures: replaying unflushed entries gives the same state, and a failed write is never visible.
 
+use crate::builders::*;
 use crate::folder::{Kept, crash_image, directory, faulty};
-use crate::language::*;
 use eventstore::{Entry, MAX_SUPPORTED_VERSION, Position, Proposal, UnsupportedVersion};
 use eventstore_disk::{Store, StoreConfig, StoreError, WatchRequest};
 use seams::DiskError;

@@ -1,7 +1,7 @@
 //! A restart recovers the current objects from the current-revision index and the events after it.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory};
-use crate::language::*;
 use eventstore::{Command, Horizons, Object};
 use eventstore_disk::StoreConfig;
 use seams::{Batch, Directory, DiskOptions, Order, Range, Synced};

@@ -1,8 +1,8 @@
 //! Flips bits in, and truncates, the RocksDB files of the state and of snapshots. Each read must give the original history or an
 //! error that names the file and the record, never different data.
 
+use crate::builders::*;
 use crate::folder::{Kept, crash_image, directory};
-use crate::language::*;
 use eventstore_disk::{Store, StoreConfig};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

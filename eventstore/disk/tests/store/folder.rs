@@ -1,6 +1,6 @@
 //! A store in a temporary directory, and a disk with injectable failures and corruption.
 
-use crate::language::*;
+use crate::builders::*;
 use bytes::Bytes;
 use eventstore::{Applied, Entry, Position, Proposal, Time};
 use eventstore_disk::{Store, StoreConfig, StoreError};

@@ -2,11 +2,11 @@
 
 #![allow(
     clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
+    reason = "clippy does not recognize helper functions as test code"
 )]
 
-#[path = "../../../tests/language/mod.rs"]
-mod language;
+#[path = "../../../tests/state_machine/builders.rs"]
+mod builders;
 
 mod backup;
 mod corruption;

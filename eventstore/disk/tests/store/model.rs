@@ -1,8 +1,8 @@
 //! Random histories against a naive model: a list of all changes, searched from end to end.
 
 use crate::backup::Files;
+use crate::builders::*;
 use crate::folder::{Kept, directory};
-use crate::language::*;
 use eventstore::{Change, Command, Horizons, Key, Mutation, Object, Proposal, Text, Time};
 use eventstore_disk::{Pruned, ReadError, Store, StoreConfig, Watch, WatchRequest};
 use proptest::prelude::*;

@@ -1,7 +1,7 @@
 //! Outcomes reach their proposers whenever they register, and duplicates are not applied again.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory, faulty};
-use crate::language::*;
 use eventstore::{Entry, Expected, Outcome, Outcomes, Position, Proposal, Rejection, State};
 use eventstore_disk::{StoreConfig, StoreError};
 use seams::{Order, Range};

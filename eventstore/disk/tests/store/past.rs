@@ -1,7 +1,7 @@
 //! Reads of the past that the model's random histories do not cover: large lists and edge cases.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory, faulty};
-use crate::language::*;
 use eventstore::{Change, Command, Key};
 use eventstore_disk::{ReadError, StoreConfig};
 use std::ops::Bound;

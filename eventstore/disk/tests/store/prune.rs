@@ -1,7 +1,7 @@
 //! Pruning does bounded work in each step, whatever the size of the events, and frees disk space.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory};
-use crate::language::*;
 use eventstore::{Actor, Command, Horizons, Proposal};
 use eventstore_disk::{Pruned, ReadError, StoreConfig};
 use std::path::Path;

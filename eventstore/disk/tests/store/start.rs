@@ -1,7 +1,7 @@
 //! The reads at startup depend on the number of current objects, not on the length of history.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory, faulty};
-use crate::language::*;
 use eventstore::{Position, Proposal};
 use eventstore_disk::{Store, StoreConfig};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Installing a snapshot in a lagging store while it has readers.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory};
-use crate::language::*;
 use eventstore::{Outcome, Proposal};
 use eventstore_disk::{StoreConfig, StoreError, WatchRequest};
 

@@ -1,7 +1,7 @@
 //! Watches as tasks see them: waiting, waking, falling behind, giving up.
 
+use crate::builders::*;
 use crate::folder::{Kept, directory, faulty};
-use crate::language::*;
 use eventstore::{Command, Horizons, Key};
 use eventstore_disk::{ChangeKind, ReadError, StoreConfig, StoreError, Watch, WatchRequest};
 use seams::Directory;

@@ -1,14 +1,7 @@
 //! Table tests of apply: given earlier proposals, the outcome of one more.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-
-mod language;
-
+use crate::builders::*;
 use eventstore::*;
-use language::*;
 
 /// The outcome as text.
 fn said(outcome: &Outcome) -> String {

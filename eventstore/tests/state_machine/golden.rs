@@ -4,15 +4,8 @@
 //! Check the diff: a changed line breaks the format, and needs a new format number instead. A new line is a new variant, which
 //! belongs at the end of its enum.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-
-mod language;
-
+use crate::builders::*;
 use eventstore::*;
-use language::*;
 use serde::{Serialize, de::DeserializeOwned};
 use std::fmt::{Debug, Write};
 use uuid::Uuid;

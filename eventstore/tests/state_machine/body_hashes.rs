@@ -1,16 +1,9 @@
 //! Apply gives each body the salt and the hash that the format defines, whatever its length and its place in the entry.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-
-mod language;
-
+use crate::builders::*;
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use eventstore::*;
-use language::*;
 use proptest::collection::vec;
 use proptest::prelude::*;
 

@@ -1,15 +1,8 @@
 //! Property tests over random histories: apply is deterministic and its digest chain verifies. A state that is restored from its
 //! parts, or that reuses an earlier view, behaves like the original.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "tests, whose helpers clippy does not know for such"
-)]
-
-mod language;
-
+use crate::builders::*;
 use eventstore::*;
-use language::*;
 use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
