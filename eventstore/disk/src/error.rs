@@ -15,6 +15,9 @@ pub enum StoreError {
         what: String,
         detail: String,
     },
+    /// A record is absent. That is corruption, unless it was pruned during the read.
+    #[error("database {database}: {what}: corrupt: record is missing")]
+    Missing { database: String, what: String },
     /// A committed entry that this program cannot read.
     #[error("failed to decode log entry {}.{}: {error}", position.term, position.index)]
     Entry {
@@ -36,7 +39,7 @@ impl StoreError {
     /// Whether stored data is corrupt or missing.
     pub fn is_corrupt(&self) -> bool {
         match self {
-            Self::Corrupt { .. } => true,
+            Self::Corrupt { .. } | Self::Missing { .. } => true,
             Self::Disk(error) => error.is_corrupt(),
             Self::Entry { .. }
             | Self::Level(_)

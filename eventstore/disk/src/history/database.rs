@@ -14,7 +14,6 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-const MISSING: &str = "record is missing";
 /// Versions fetched at once.
 pub(crate) const FETCH_KEYS: usize = 512;
 /// The most threads that look up past versions, and the fewest keys for each. They match the disk's parallel reads in `seams`.
@@ -68,14 +67,15 @@ impl History {
 
     /// The error for a missing record. It is not counted as corruption yet, because the caller must first rule out concurrent pruning.
     pub fn missing(&self, what: impl Display) -> StoreError {
-        self.named(what, MISSING)
+        StoreError::Missing {
+            database: self.name.to_string(),
+            what: what.to_string(),
+        }
     }
 
     /// Counts a missing record as corruption, once the caller has ruled out pruning.
     pub fn note_missing<T>(&self, result: &Result<T, StoreError>) {
-        if let Err(error @ StoreError::Corrupt { detail, .. }) = result
-            && detail == MISSING
-        {
+        if let Err(error @ StoreError::Missing { .. }) = result {
             self.damages.note(error);
         }
     }

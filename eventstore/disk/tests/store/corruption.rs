@@ -3,7 +3,7 @@
 use crate::builders::*;
 use crate::folder::{Kept, directory, faulty};
 use eventstore::{Command, Key, Position};
-use eventstore_disk::{Store, StoreConfig, VerifyError, WatchRequest};
+use eventstore_disk::{ReadError, Store, StoreConfig, StoreError, VerifyError, WatchRequest};
 use seams::{Batch, Disk, DiskOptions, Order, Range, Synced};
 use std::path::Path;
 
@@ -362,6 +362,18 @@ fn a_backup_neither_waits_for_an_event_that_is_lost_nor_passes_over_it() {
         let missing = format!("database state: event {named}: corrupt: record is missing");
         assert_eq!(error.to_string(), missing, "{lost} after {after}");
     }
+}
+
+#[test]
+fn missing_record_is_a_typed_error_and_counts_as_corruption_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = without(folder.path(), 6);
+    let Err(ReadError::Store(error)) = store.segment_after(4, 1 << 20) else {
+        panic!("expected a store error");
+    };
+    assert!(matches!(error, StoreError::Missing { .. }), "{error:?}");
+    assert!(error.is_corrupt());
+    assert_eq!(store.damages().found(), 1);
 }
 
 #[tokio::test]
