@@ -3,7 +3,7 @@
 //! For each proposal: deduplicate ▸ check fences ▸ check expectations ▸ stamp ▸ fold ▸ emit the event. A rejected proposal leaves no event.
 
 use crate::codec::encode;
-use crate::outcome::{Forgotten, Kept};
+use crate::outcome::{OutcomePosition, OutcomeRecord};
 use crate::{
     Actor, Cause, Change, ChangeRecord, Command, Deletion, Digest, Entry, Envelope, Event,
     EventKind, Expectation, Expected, Folded, Key, Mutation, Object, Outcome, Position, Proposal,
@@ -23,18 +23,19 @@ pub struct Applied {
     /// The outcome of every proposal of the entry, in order. A duplicate gets the outcome of the original.
     pub outcomes: Vec<(ProposalId, Outcome)>,
     /// New outcomes to store.
-    pub kept: Vec<Kept>,
-    pub forgotten: Vec<Forgotten>,
+    pub retained: Vec<OutcomeRecord>,
+    /// Old outcomes that the new ones displaced.
+    pub expired: Vec<OutcomePosition>,
 }
 
 /// The log has a higher level than this binary supports, so this server must not apply it.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
-    "the log format version is {level}, but this binary supports versions up to {knows}: upgrade this server; its data is unchanged, and it will resume where it stopped"
+    "the log format version is {level}, but this binary supports versions up to {supported}: upgrade this server; its data is unchanged, and it will resume where it stopped"
 )]
 pub struct UnsupportedVersion {
     pub level: u32,
-    pub knows: u32,
+    pub supported: u32,
 }
 
 /// The most revisions that a restore may skip. Clients parse revisions as signed 64-bit integers, so most of that range must remain.
@@ -58,13 +59,17 @@ impl State {
                 | Command::Release { .. }
                 | Command::Restored { .. } => None,
             });
-        let knows = self.knows();
+        let supported = self.max_supported_version();
         match raised.chain([self.view().level]).max() {
-            Some(level) if level > knows => Err(UnsupportedVersion { level, knows }),
+            Some(level) if level > supported => Err(UnsupportedVersion { level, supported }),
             _ => Ok(()),
         }
     }
 
+    /// Applies one entry. See [`crate::Outcomes`] for what the caller must load first.
+    ///
+    /// # Panics
+    /// If the entry's index is not above the last applied one.
     pub fn apply(&mut self, position: Position, entry: &Entry) -> Applied {
         assert!(
             position.index > self.view().position.index,
@@ -79,11 +84,14 @@ impl State {
             ..Applied::default()
         };
         for (slot, proposal) in entry.proposals.iter().enumerate() {
-            let outcome = match self.outcomes.of_first(proposal.id, proposal.first_sent) {
+            let outcome = match self
+                .outcomes
+                .original_outcome(proposal.id, proposal.first_sent)
+            {
                 Some(first) => first.clone(),
                 None => {
-                    let outcome = self.take(slot as u32, proposal, &mut applied);
-                    self.keep(proposal, &outcome, &mut applied);
+                    let outcome = self.apply_proposal(slot as u32, proposal, &mut applied);
+                    self.retain_outcome(proposal, &outcome, &mut applied);
                     outcome
                 }
             };
@@ -92,12 +100,12 @@ impl State {
         applied
     }
 
-    fn take(&mut self, slot: u32, proposal: &Proposal, applied: &mut Applied) -> Outcome {
-        if let Err(rejection) = self.admits(proposal) {
+    fn apply_proposal(&mut self, slot: u32, proposal: &Proposal, applied: &mut Applied) -> Outcome {
+        if let Err(rejection) = self.check_preconditions(proposal) {
             return Outcome::Rejected(Box::new(rejection));
         }
         let (first, round) = (self.view().revision + 1, self.view().round);
-        match happen(self.view_mut(), proposal) {
+        match execute(self.view_mut(), proposal) {
             Err(rejection) => Outcome::Rejected(Box::new(rejection)),
             Ok((happened, objects)) => {
                 let view = self.view_mut();
@@ -133,9 +141,9 @@ impl State {
     }
 
     /// Checks the proposal's age, its actor's fence (term or session epoch) and its expectations.
-    fn admits(&self, proposal: &Proposal) -> Result<(), Rejection> {
+    fn check_preconditions(&self, proposal: &Proposal) -> Result<(), Rejection> {
         let view = self.view();
-        if proposal.first_sent < self.outcomes.forgotten_up_to() && remembered(&proposal.actor) {
+        if proposal.first_sent < self.outcomes.expired_up_to() && retains_outcome(&proposal.actor) {
             return Err(Rejection::TooOld {
                 first_sent: proposal.first_sent,
             });
@@ -165,16 +173,16 @@ impl State {
         proposal
             .expectations
             .iter()
-            .try_for_each(|expectation| expect(view, expectation))
+            .try_for_each(|expectation| check_expectation(view, expectation))
     }
 
-    fn keep(&mut self, proposal: &Proposal, outcome: &Outcome, applied: &mut Applied) {
-        if remembered(&proposal.actor) {
-            let (kept, forgotten) =
+    fn retain_outcome(&mut self, proposal: &Proposal, outcome: &Outcome, applied: &mut Applied) {
+        if retains_outcome(&proposal.actor) {
+            let (record, expired) =
                 self.outcomes
-                    .keep(applied.position.index, proposal.id, outcome.clone());
-            applied.kept.push(kept);
-            applied.forgotten.extend(forgotten);
+                    .insert(applied.position.index, proposal.id, outcome.clone());
+            applied.retained.push(record);
+            applied.expired.extend(expired);
         }
     }
 }
@@ -190,11 +198,11 @@ fn cause(proposal: &Proposal, round: u64) -> Cause {
 }
 
 /// Reconcilers' outcomes are not retained: a duplicate could only arrive in another term, where the term check rejects it.
-fn remembered(actor: &Actor) -> bool {
+fn retains_outcome(actor: &Actor) -> bool {
     !matches!(actor, Actor::Reconciler { .. })
 }
 
-fn expect(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
+fn check_expectation(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
     let current = view.get(&expectation.key);
     let holds = match &expectation.is {
         Expected::Absent => current.is_none(),
@@ -216,9 +224,9 @@ fn expect(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
 
 /// Executes a proposal's command on the view. An error leaves the view unchanged. All checks come before the first change,
 /// because keeping a view to roll back to would make every proposal copy the tree nodes that it touches.
-fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded>), Rejection> {
+fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded>), Rejection> {
     let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
-    can_be_said(view, proposal)?;
+    check_level(view, proposal)?;
     let happened = match &proposal.act {
         Command::Bootstrap { .. } if view.level > 0 => {
             return not_now("the cluster is founded already");
@@ -231,7 +239,7 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded
                 level: *level,
             }
         }
-        Command::Objects(changes) => return change_all(view, proposal, changes),
+        Command::Objects(changes) => return apply_changes(view, proposal, changes),
         Command::Round(round) => {
             view.round = view.revision + 1;
             EventKind::Round(round.clone())
@@ -277,9 +285,9 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded
             view.level = *level;
             EventKind::VersionRaised { level: *level }
         }
-        Command::Prune(asked) => {
+        Command::Prune(requested) => {
             let newest = view.revision;
-            let moved = retention(view, |retention| retention.prune(asked, newest))?;
+            let moved = retention(view, |retention| retention.prune(requested, newest))?;
             EventKind::Pruned(moved)
         }
         Command::Hold { name, revision } => {
@@ -316,7 +324,7 @@ fn happen(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded
 }
 
 /// Checks that the log's level allows the proposal. Before bootstrap the level is 0, which allows only `Bootstrap`.
-fn can_be_said(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
+fn check_level(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
     if view.level == 0 && !matches!(proposal.act, Command::Bootstrap { .. }) {
         return Err(Rejection::NotNow(
             "the cluster is not founded yet".to_owned(),
@@ -339,12 +347,12 @@ fn retention<T>(
     change(Arc::make_mut(&mut view.retention))
 }
 
-fn change_all(
+fn apply_changes(
     view: &mut View,
     proposal: &Proposal,
     changes: &[Change],
 ) -> Result<(EventKind, Vec<Folded>), Rejection> {
-    possible(view, changes)?;
+    check_changes(view, changes)?;
     let mut records = Vec::with_capacity(changes.len());
     let mut objects = Vec::with_capacity(changes.len());
     for (index, change) in changes.iter().enumerate() {
@@ -380,7 +388,7 @@ fn change_all(
                 let before = view.remove(&change.key, revision);
                 assert!(
                     before.is_some(),
-                    "{} was looked at before anything was changed",
+                    "{} exists, because check_changes passed",
                     change.key
                 );
                 Folded {
@@ -399,8 +407,8 @@ fn change_all(
 }
 
 /// Checks that all changes can be made in order: every key is well formed, and a removed object exists at that point.
-fn possible(view: &View, changes: &[Change]) -> Result<(), Rejection> {
-    let mut there: BTreeMap<&Key, bool> = BTreeMap::new();
+fn check_changes(view: &View, changes: &[Change]) -> Result<(), Rejection> {
+    let mut exists: BTreeMap<&Key, bool> = BTreeMap::new();
     for change in changes {
         let key = &change.key;
         if !key.well_formed() {
@@ -409,7 +417,7 @@ fn possible(view: &View, changes: &[Change]) -> Result<(), Rejection> {
         }
         let removes = matches!(change.what, Mutation::Remove);
         if removes
-            && !there
+            && !exists
                 .get(key)
                 .copied()
                 .unwrap_or_else(|| view.get(key).is_some())
@@ -417,7 +425,7 @@ fn possible(view: &View, changes: &[Change]) -> Result<(), Rejection> {
             return Err(Rejection::NotNow(format!("{key} is not there")));
         }
         if changes.len() > 1 {
-            there.insert(key, !removes);
+            exists.insert(key, !removes);
         }
     }
     Ok(())
@@ -434,7 +442,7 @@ fn stamps(
     delete_grace_s: Option<i64>,
 ) -> Stamps {
     let now = Time::from_s(clock.s());
-    let asked = delete_grace_s.map(|grace_s| Deletion {
+    let requested = delete_grace_s.map(|grace_s| Deletion {
         at: Time::from_s(now.s().saturating_add(grace_s.max(0))),
         grace_s: match grace_s {
             Deletion::WITHOUT_GRACE => Deletion::WITHOUT_GRACE,
@@ -442,9 +450,9 @@ fn stamps(
         },
     });
     let stamped = before.and_then(|object| object.stamps.deletion);
-    let deletion = match (stamped, asked) {
-        (Some(stamped), Some(asked)) => Some(shortened(level, stamped, asked)),
-        (stamped, asked) => stamped.or(asked),
+    let deletion = match (stamped, requested) {
+        (Some(stamped), Some(requested)) => Some(shortened(level, stamped, requested)),
+        (stamped, requested) => stamped.or(requested),
     };
     match before {
         Some(object) => Stamps {
@@ -463,13 +471,13 @@ fn stamps(
 
 /// Merges a repeated deletion into the existing one. The deletion time never moves later. The grace period must still be able to
 /// reach 0 after that time, because only then does removing the last finalizer remove the object.
-fn shortened(level: u32, stamped: Deletion, asked: Deletion) -> Deletion {
-    if asked.at < stamped.at {
-        asked
-    } else if level >= VERSION_LATE_GRACE && (0..stamped.grace_s).contains(&asked.grace_s) {
+fn shortened(level: u32, stamped: Deletion, requested: Deletion) -> Deletion {
+    if requested.at < stamped.at {
+        requested
+    } else if level >= VERSION_LATE_GRACE && (0..stamped.grace_s).contains(&requested.grace_s) {
         Deletion {
             at: stamped.at,
-            grace_s: asked.grace_s,
+            grace_s: requested.grace_s,
         }
     } else {
         stamped

@@ -85,7 +85,7 @@ impl Body {
         let mut tail = Vec::with_capacity(1024);
         for (field, value) in metadata {
             let named = matches!(field.as_str(), "name" | "generateName" | "namespace");
-            if named || STAMPED.contains(&field.as_str()) || is_nothing(value) {
+            if named || STAMPED.contains(&field.as_str()) || is_null_or_empty(value) {
                 continue;
             }
             tail.push(b',');
@@ -126,7 +126,7 @@ impl Body {
     }
 }
 
-fn is_nothing(value: &Value) -> bool {
+fn is_null_or_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Object(map) => map.is_empty(),
@@ -151,7 +151,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn cuts() {
+    fn cut_orders_fields_and_drops_stamps() {
         for (object, head, tail) in [
             (
                 json!({"metadata": {"labels": {"x": "y"}, "uid": "u", "annotations": {}, "namespace": "b", "name": "a", "resourceVersion": "7"}, "kind": "ConfigMap", "apiVersion": "v1", "data": {}}),

@@ -13,21 +13,21 @@ const MAGIC: u8 = 0xD7;
 /// The format version that is written. No other exists.
 pub const FORMAT: u8 = 1;
 /// The initial buffer size: enough for an envelope, or a proposal with a small object.
-const USUAL_BYTES: usize = 512;
+const INITIAL_CAPACITY: usize = 512;
 /// The most bytes that a decoder may allocate: the largest entry (9 MiB), its framing and a margin.
 pub const DECODE_LIMIT: usize = 10 * 1024 * 1024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
-    #[error("not written by this program: first byte {0:#04x}")]
+    #[error("invalid magic byte {0:#04x}")]
     Magic(u8),
-    #[error("format {0} is newer than this program knows ({FORMAT}): upgrade this server")]
+    #[error("format {0} is newer than this binary supports ({FORMAT}): upgrade this server")]
     Format(u8),
     #[error("empty")]
     Empty,
     #[error("failed to decode: {0}")]
     Decode(#[from] bincode::error::DecodeError),
-    #[error("{0} bytes follow the end")]
+    #[error("{0} trailing bytes after the value")]
     Trailing(usize),
 }
 
@@ -38,7 +38,7 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 
 /// Like [`encode`], but preallocates `more_bytes` of extra capacity.
 pub fn encode_large<T: Serialize>(value: &T, more_bytes: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(USUAL_BYTES + more_bytes);
+    let mut bytes = Vec::with_capacity(INITIAL_CAPACITY + more_bytes);
     bytes.extend_from_slice(&[MAGIC, FORMAT]);
     write(&mut bytes, value);
     bytes
@@ -48,7 +48,7 @@ pub fn encode_large<T: Serialize>(value: &T, more_bytes: usize) -> Vec<u8> {
 /// concatenates values and prefixes a list with its length.
 pub(crate) fn encode_list<H: Serialize, I: AsRef<[u8]>>(head: &H, items: &[I]) -> Vec<u8> {
     let len: usize = items.iter().map(|item| item.as_ref().len()).sum();
-    let mut bytes = Vec::with_capacity(USUAL_BYTES + len);
+    let mut bytes = Vec::with_capacity(INITIAL_CAPACITY + len);
     bytes.extend_from_slice(&[MAGIC, FORMAT]);
     write(&mut bytes, head);
     write(&mut bytes, &(items.len() as u64));
@@ -56,7 +56,7 @@ pub(crate) fn encode_list<H: Serialize, I: AsRef<[u8]>>(head: &H, items: &[I]) -
         let item = item.as_ref();
         assert!(
             item.starts_with(&[MAGIC, FORMAT]),
-            "each item was encoded by itself"
+            "each item must be the output of encode"
         );
         bytes.extend_from_slice(&item[2..]);
     }
@@ -68,6 +68,7 @@ fn write<T: Serialize>(bytes: &mut Vec<u8>, value: &T) {
         .expect("writing our own flat types into memory does not fail");
 }
 
+/// Decodes the output of [`encode`]. Fails on a wrong magic byte, an unknown format, invalid data or trailing bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     match bytes {
         [] | [_] => return Err(CodecError::Empty),

@@ -18,10 +18,12 @@ impl Digest {
         Self(sha256(&[&self.0, envelope]))
     }
 
+    /// SHA-256(salt ‖ head ‖ tail).
     pub fn of_body(salt: Salt, body: &Body) -> Self {
         Self(sha256(&[&salt.0, &body.head, &body.tail]))
     }
 
+    /// SHA-256 of the parts, each prefixed with its length.
     pub fn of(parts: &[&[u8]]) -> Self {
         let mut hash = Context::new(&SHA256);
         for part in parts {
@@ -29,21 +31,21 @@ impl Digest {
             hash.update(&(part.len() as u64).to_be_bytes());
             hash.update(part);
         }
-        Self(end(hash))
+        Self(finish(hash))
     }
 }
 
 fn sha256(parts: &[&[u8]]) -> [u8; 32] {
     let mut hash = Context::new(&SHA256);
     parts.iter().for_each(|part| hash.update(part));
-    end(hash)
+    finish(hash)
 }
 
-fn end(hash: Context) -> [u8; 32] {
+fn finish(hash: Context) -> [u8; 32] {
     let hash = hash.finish();
     hash.as_ref()
         .try_into()
-        .expect("SHA-256 has 32 bytes, whoever computes it")
+        .expect("a SHA-256 digest has 32 bytes")
 }
 
 /// Sixteen random bytes. A proposal carries one salt, and each of its bodies is stored with a salt derived from it.

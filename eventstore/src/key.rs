@@ -38,6 +38,7 @@ impl Key {
         Self::new("nodes", "", name)
     }
 
+    /// Whether the resource is internal, and so not served by the API.
     pub fn hidden(&self) -> bool {
         self.resource.starts_with('~')
     }

@@ -31,7 +31,7 @@ pub use entry::{Entry, Position};
 pub use event::{ChangeRecord, Envelope, Event, EventKind, Fold, Folded};
 pub use key::{Key, Text};
 pub use object::{Deletion, Object, Stamps};
-pub use outcome::{Forgotten, Kept, Outcome, Outcomes, Rejection};
+pub use outcome::{Outcome, OutcomePosition, OutcomeRecord, Outcomes, Rejection};
 pub use proposal::{Actor, Cause, Expectation, Expected, Intent, Proposal, ProposalId};
 pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};

@@ -50,7 +50,7 @@ fn describe(current: Option<u64>) -> String {
 
 /// A retained outcome as stored on disk, with its sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept {
+pub struct OutcomeRecord {
     pub sequence: u64,
     /// The log index of its entry.
     pub index: u64,
@@ -60,7 +60,7 @@ pub struct Kept {
 
 /// The sequence number of an outcome, and the log entry that produced it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Forgotten {
+pub struct OutcomePosition {
     pub sequence: u64,
     /// The log index of its entry.
     pub index: u64,
@@ -77,23 +77,23 @@ pub struct Forgotten {
 #[derive(Clone, Debug)]
 pub struct Outcomes {
     /// The newest outcomes, with consecutive sequence numbers.
-    here: VecDeque<Kept>,
+    cached: VecDeque<OutcomeRecord>,
     /// The sequence number of the newest cached outcome of each id.
     by_id: BTreeMap<ProposalId, u64>,
     /// The retained outcomes have the sequence numbers `oldest..next`.
     oldest: u64,
     next: u64,
     /// An upper bound on the log indexes of the uncached outcomes.
-    away_up_to: u64,
+    uncached_up_to: u64,
     /// The position of the last outcome of each of the oldest entries. It gives the log index of an uncached outcome when that expires.
-    entries: VecDeque<Forgotten>,
+    entries: VecDeque<OutcomePosition>,
     /// The log index of the outcome that expired last.
-    forgotten_up_to: u64,
+    expired_up_to: u64,
 }
 
 impl Default for Outcomes {
     fn default() -> Self {
-        Self::away(1..1, 0, 0)
+        Self::on_disk(1..1, 0, 0)
     }
 }
 
@@ -101,141 +101,151 @@ impl Outcomes {
     pub const MAX_RETAINED: usize = 200_000;
 
     /// Starts with an empty cache. The outcomes in `sequences` are on disk, and none has a log index above `up_to`.
-    pub fn away(sequences: Range<u64>, up_to: u64, forgotten_up_to: u64) -> Self {
+    pub fn on_disk(sequences: Range<u64>, up_to: u64, expired_up_to: u64) -> Self {
         Self {
-            here: VecDeque::new(),
+            cached: VecDeque::new(),
             by_id: BTreeMap::new(),
             oldest: sequences.start,
             next: sequences.end,
-            away_up_to: up_to,
+            uncached_up_to: up_to,
             entries: VecDeque::new(),
-            forgotten_up_to,
+            expired_up_to,
         }
     }
 
-    pub(crate) fn get(&self, id: ProposalId) -> Option<&Kept> {
+    pub(crate) fn get(&self, id: ProposalId) -> Option<&OutcomeRecord> {
         let sequence = *self.by_id.get(&id)?;
-        self.here.get((sequence - self.first_here()) as usize)
+        self.cached.get((sequence - self.first_cached()) as usize)
     }
 
     /// The outcome of an earlier copy of this proposal. An outcome at or before `first_sent` belongs to another proposal even if
     /// the id matches. It is ignored, because only some servers may have it cached, and apply must be deterministic.
-    pub(crate) fn of_first(&self, id: ProposalId, first_sent: u64) -> Option<&Outcome> {
-        let kept = self.get(id).filter(|kept| kept.index > first_sent);
-        kept.map(|kept| &kept.outcome)
+    pub(crate) fn original_outcome(&self, id: ProposalId, first_sent: u64) -> Option<&Outcome> {
+        let record = self.get(id).filter(|record| record.index > first_sent);
+        record.map(|record| &record.outcome)
     }
 
     /// The cached outcomes of all attempts of the requests in this range of ids.
-    pub fn of_requests(&self, uuids: RangeInclusive<Uuid>) -> impl Iterator<Item = &Kept> {
+    pub fn of_requests(&self, uuids: RangeInclusive<Uuid>) -> impl Iterator<Item = &OutcomeRecord> {
         let (uuid, last) = (*uuids.start(), *uuids.end());
-        let tries = ProposalId { uuid, attempt: 0 }..=ProposalId {
+        let attempts = ProposalId { uuid, attempt: 0 }..=ProposalId {
             uuid: last,
             attempt: u32::MAX,
         };
-        let first = self.first_here();
+        let first = self.first_cached();
         self.by_id
-            .range(tries)
-            .filter_map(move |(_, sequence)| self.here.get((sequence - first) as usize))
+            .range(attempts)
+            .filter_map(move |(_, sequence)| self.cached.get((sequence - first) as usize))
     }
 
     /// A proposal first sent before this log index may have been applied, with its outcome expired since.
-    pub(crate) fn forgotten_up_to(&self) -> u64 {
-        self.forgotten_up_to
+    pub(crate) fn expired_up_to(&self) -> u64 {
+        self.expired_up_to
     }
 
     /// Adds an outcome. Returns its record, and the oldest outcome if that expired as a result.
-    pub(crate) fn keep(
+    pub(crate) fn insert(
         &mut self,
         index: u64,
         id: ProposalId,
         outcome: Outcome,
-    ) -> (Kept, Option<Forgotten>) {
-        let kept = Kept {
+    ) -> (OutcomeRecord, Option<OutcomePosition>) {
+        let record = OutcomeRecord {
             sequence: self.next,
             index,
             id,
             outcome,
         };
-        self.by_id.insert(id, kept.sequence);
-        self.here.push_back(kept.clone());
+        self.by_id.insert(id, record.sequence);
+        self.cached.push_back(record.clone());
         self.next += 1;
-        let forgotten =
-            (self.next - self.oldest > Self::MAX_RETAINED as u64).then(|| self.forget());
-        (kept, forgotten)
+        let expired =
+            (self.next - self.oldest > Self::MAX_RETAINED as u64).then(|| self.expire_oldest());
+        (record, expired)
     }
 
-    fn forget(&mut self) -> Forgotten {
+    fn expire_oldest(&mut self) -> OutcomePosition {
         let sequence = self.oldest;
-        let gone = |entry: &mut Forgotten| entry.sequence < sequence;
-        while self.entries.pop_front_if(gone).is_some() {}
-        let index = if self.first_here() == sequence {
-            self.send_away()
+        let is_expired = |entry: &mut OutcomePosition| entry.sequence < sequence;
+        while self.entries.pop_front_if(is_expired).is_some() {}
+        let index = if self.first_cached() == sequence {
+            self.evict_oldest()
         } else {
             self.entries.front().map(|entry| entry.index)
         };
         self.oldest += 1;
-        self.forgotten_up_to =
+        self.expired_up_to =
             index.expect("the caller of apply supplies the log indexes of the oldest outcomes");
-        Forgotten {
+        OutcomePosition {
             sequence,
-            index: self.forgotten_up_to,
+            index: self.expired_up_to,
         }
     }
 
     /// The sequence number of the oldest cached outcome, or `next` if the cache is empty.
-    fn first_here(&self) -> u64 {
-        self.here.front().map_or(self.next, |kept| kept.sequence)
+    fn first_cached(&self) -> u64 {
+        self.cached
+            .front()
+            .map_or(self.next, |record| record.sequence)
     }
 
     /// Evicts the oldest cached outcome and returns its log index.
-    fn send_away(&mut self) -> Option<u64> {
-        let kept = self.here.pop_front()?;
-        if let Entry::Occupied(newest) = self.by_id.entry(kept.id)
-            && *newest.get() == kept.sequence
+    fn evict_oldest(&mut self) -> Option<u64> {
+        let record = self.cached.pop_front()?;
+        if let Entry::Occupied(newest) = self.by_id.entry(record.id)
+            && *newest.get() == record.sequence
         {
             newest.remove();
         }
-        Some(kept.index)
+        Some(record.index)
     }
 
     /// The sequence numbers of the uncached outcomes, if one of them could belong to a proposal first sent at this log index.
-    pub fn away_for(&self, first_sent: u64) -> Option<Range<u64>> {
-        let away = self.oldest..self.first_here();
-        (first_sent < self.away_up_to && !away.is_empty()).then_some(away)
+    pub fn uncached_for(&self, first_sent: u64) -> Option<Range<u64>> {
+        let uncached = self.oldest..self.first_cached();
+        (first_sent < self.uncached_up_to && !uncached.is_empty()).then_some(uncached)
     }
 
     /// Extends the cache backwards. `older` is in ascending order and ends just before the oldest cached outcome.
     /// `uncached_up_to` bounds the log indexes of the outcomes that remain uncached.
-    pub fn recall(&mut self, older: impl DoubleEndedIterator<Item = Kept>, away_up_to: u64) {
-        for kept in older.rev() {
-            assert_eq!(kept.sequence + 1, self.first_here(), "outcomes have no gap");
-            self.by_id.entry(kept.id).or_insert(kept.sequence);
-            self.here.push_front(kept);
+    pub fn load_older(
+        &mut self,
+        older: impl DoubleEndedIterator<Item = OutcomeRecord>,
+        uncached_up_to: u64,
+    ) {
+        for record in older.rev() {
+            assert_eq!(
+                record.sequence + 1,
+                self.first_cached(),
+                "outcome sequence numbers must be consecutive"
+            );
+            self.by_id.entry(record.id).or_insert(record.sequence);
+            self.cached.push_front(record);
         }
-        self.away_up_to = away_up_to;
+        self.uncached_up_to = uncached_up_to;
     }
 
     /// Shrinks the cache towards `limit`, counting `incoming` new outcomes. It evicts at most two for each new one, so a large
     /// load drains gradually. All cached outcomes must already be on disk.
-    pub fn cool(&mut self, most: usize, coming: usize) {
-        let over = (self.here.len() + coming).saturating_sub(most);
-        for _ in 0..over.min(2 * coming) {
-            let Some(index) = self.send_away() else {
+    pub fn evict(&mut self, limit: usize, incoming: usize) {
+        let excess = (self.cached.len() + incoming).saturating_sub(limit);
+        for _ in 0..excess.min(2 * incoming) {
+            let Some(index) = self.evict_oldest() else {
                 return;
             };
-            self.away_up_to = self.away_up_to.max(index);
+            self.uncached_up_to = self.uncached_up_to.max(index);
         }
     }
 
     /// The sequence numbers that would expire with `incoming` more outcomes, and whose log indexes have not been supplied.
-    pub fn to_be_told(&self, coming: usize) -> Range<u64> {
-        let told = self.entries.back().map_or(0, |entry| entry.sequence);
-        let end = (self.next + coming as u64).saturating_sub(Self::MAX_RETAINED as u64);
-        self.oldest.max(told + 1)..end.min(self.next)
+    pub fn missing_indexes(&self, incoming: usize) -> Range<u64> {
+        let supplied = self.entries.back().map_or(0, |entry| entry.sequence);
+        let end = (self.next + incoming as u64).saturating_sub(Self::MAX_RETAINED as u64);
+        self.oldest.max(supplied + 1)..end.min(self.next)
     }
 
     /// Supplies the log indexes of the oldest outcomes: the position of each entry's last outcome, in order.
-    pub fn oldest_are(&mut self, entries: impl IntoIterator<Item = Forgotten>) {
+    pub fn supply_indexes(&mut self, entries: impl IntoIterator<Item = OutcomePosition>) {
         self.entries.extend(entries);
     }
 }

@@ -35,7 +35,7 @@ impl State {
         &mut self,
         encoded: &[u8],
         bodies: Bodies,
-        left_out: impl Fn(&str) -> bool,
+        excluded: impl Fn(&str) -> bool,
     ) -> Result<Event, ReplayError> {
         let after = self.view().revision;
         let envelope: Envelope = decode(encoded).map_err(|error| ReplayError::Unreadable {
@@ -48,7 +48,7 @@ impl State {
                 first: envelope.first,
             });
         }
-        let objects = self.replay_changes(&envelope.happened, bodies, left_out)?;
+        let objects = self.replay_changes(&envelope.happened, bodies, excluded)?;
         let view = self.view_mut();
         match &envelope.happened {
             EventKind::Bootstrapped { cluster, level } => {
@@ -77,7 +77,7 @@ impl State {
                 view.end_sessions();
             }
             EventKind::Held { name, revision } => {
-                Arc::make_mut(&mut view.retention).hold_again(name, *revision);
+                Arc::make_mut(&mut view.retention).replay_hold(name, *revision);
             }
             EventKind::Released { name, .. } => {
                 // The hold is unknown if it was placed before the replay's start.
@@ -100,13 +100,13 @@ impl State {
         &mut self,
         happened: &EventKind,
         bodies: Bodies,
-        left_out: impl Fn(&str) -> bool,
+        excluded: impl Fn(&str) -> bool,
     ) -> Result<Vec<Folded>, ReplayError> {
         let mut bodies = bodies.into_iter();
         let mut objects = Vec::new();
         for record in happened.changes() {
             let body = record.hash.and_then(|_| bodies.next().flatten());
-            if left_out(&record.key.resource) {
+            if excluded(&record.key.resource) {
                 continue;
             }
             let (key, revision) = (record.key.clone(), record.revision);

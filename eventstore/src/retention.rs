@@ -12,6 +12,7 @@ pub struct Horizons {
     pub resources: Vec<(Text, u64)>,
 }
 
+/// The current horizons and holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     horizon: u64,
@@ -25,7 +26,7 @@ impl Retention {
 
     /// A copy with the same holds and the given horizons.
     #[must_use]
-    pub fn reaching(&self, horizons: &Horizons) -> Self {
+    pub fn with_horizons(&self, horizons: &Horizons) -> Self {
         Self {
             horizon: horizons.all,
             resources: horizons.resources.iter().cloned().collect(),
@@ -70,18 +71,22 @@ impl Retention {
     }
 
     /// Advances the horizons as far as requested and as the holds allow. Returns those that moved, or a rejection if none did.
-    pub(crate) fn prune(&mut self, asked: &Horizons, newest: u64) -> Result<Horizons, Rejection> {
-        let most = self.floor().unwrap_or(newest).min(newest);
+    pub(crate) fn prune(
+        &mut self,
+        requested: &Horizons,
+        newest: u64,
+    ) -> Result<Horizons, Rejection> {
+        let limit = self.floor().unwrap_or(newest).min(newest);
         let mut moved = Horizons::default();
-        if asked.all.min(most) > self.horizon {
-            self.horizon = asked.all.min(most);
+        if requested.all.min(limit) > self.horizon {
+            self.horizon = requested.all.min(limit);
             moved.all = self.horizon;
         }
-        for (resource, horizon) in &asked.resources {
-            let horizon = (*horizon).min(most);
-            let room =
+        for (resource, horizon) in &requested.resources {
+            let horizon = (*horizon).min(limit);
+            let has_capacity =
                 self.resources.len() < Self::MAX_RESOURCES || self.resources.contains_key(resource);
-            if horizon > self.horizon_of(resource) && room {
+            if horizon > self.horizon_of(resource) && has_capacity {
                 self.resources.insert(resource.clone(), horizon);
                 moved.resources.push((resource.clone(), horizon));
             }
@@ -119,7 +124,7 @@ impl Retention {
     }
 
     /// Replays an accepted hold without checks, because its revision may precede the replay's start.
-    pub(crate) fn hold_again(&mut self, name: &Text, revision: u64) {
+    pub(crate) fn replay_hold(&mut self, name: &Text, revision: u64) {
         self.holds.insert(name.clone(), revision);
     }
 
@@ -141,31 +146,34 @@ mod tests {
     #[test]
     fn horizons_only_grow_and_stop_at_holds() {
         let mut retention = Retention::default();
-        let asked = |all, events| Horizons {
+        let requested = |all, events| Horizons {
             all,
             resources: vec![("events".into(), events)],
         };
-        let stands = |retention: &Retention| {
+        let horizons = |retention: &Retention| {
             (
                 retention.horizon(),
                 retention.horizon_of("events"),
                 retention.whole_from(),
             )
         };
-        assert_eq!(retention.prune(&asked(10, 50), 100), Ok(asked(10, 50)));
-        assert_eq!(stands(&retention), (10, 50, 50));
-        assert!(retention.prune(&asked(5, 40), 100).is_err());
-        assert_eq!(stands(&retention), (10, 50, 50));
+        assert_eq!(
+            retention.prune(&requested(10, 50), 100),
+            Ok(requested(10, 50))
+        );
+        assert_eq!(horizons(&retention), (10, 50, 50));
+        assert!(retention.prune(&requested(5, 40), 100).is_err());
+        assert_eq!(horizons(&retention), (10, 50, 50));
 
         retention.hold(&"audit".into(), 60, 100).unwrap();
-        assert_eq!(retention.prune(&asked(80, 90), 100).unwrap().all, 60);
-        assert_eq!(stands(&retention), (60, 60, 60));
+        assert_eq!(retention.prune(&requested(80, 90), 100).unwrap().all, 60);
+        assert_eq!(horizons(&retention), (60, 60, 60));
         assert!(retention.hold(&"late".into(), 59, 100).is_err());
         assert!(retention.hold(&"early".into(), 101, 100).is_err());
-        assert!(retention.prune(&asked(80, 90), 100).is_err());
+        assert!(retention.prune(&requested(80, 90), 100).is_err());
 
         assert_eq!(retention.release(&"audit".into()), Ok(60));
         assert!(retention.release(&"audit".into()).is_err());
-        assert_eq!(retention.prune(&asked(200, 0), 100).unwrap().all, 100);
+        assert_eq!(retention.prune(&requested(200, 0), 100).unwrap().all, 100);
     }
 }

@@ -23,6 +23,7 @@ pub const VERSION_ROUND_DIGEST: u32 = 4;
 /// From this level on, a proposal can name the uid of an object that it creates.
 pub const VERSION_CHOSEN_UID: u32 = 5;
 
+/// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct View {
     pub cluster: Uuid,
@@ -141,7 +142,7 @@ impl View {
     }
 
     /// Makes this view equal to `newer` by replaying the events between the two.
-    fn follow(&mut self, newer: &Self, events: &[Arc<Event>]) {
+    fn catch_up(&mut self, newer: &Self, events: &[Arc<Event>]) {
         for folded in events.iter().flat_map(|event| &event.objects) {
             match &folded.after {
                 Some(object) => self.put(object.clone()),
@@ -202,7 +203,7 @@ impl State {
 
     /// Sets the highest level that this state accepts.
     #[must_use]
-    pub fn knowing(self, level: u32) -> Self {
+    pub fn with_max_supported_version(self, level: u32) -> Self {
         Self {
             max_supported_version: Some(level),
             ..self
@@ -210,7 +211,7 @@ impl State {
     }
 
     /// The highest level that this state accepts.
-    pub fn knows(&self) -> u32 {
+    pub fn max_supported_version(&self) -> u32 {
         self.max_supported_version.unwrap_or(MAX_SUPPORTED_VERSION)
     }
 
@@ -225,8 +226,8 @@ impl State {
     /// Double buffering: brings `earlier`, a view with no readers left, up to date with `events` and continues in it. The current
     /// view is left to its readers. Changing a shared view would copy the tree nodes on each change's path, which costs more than
     /// making every change twice.
-    pub fn go_on_in(&mut self, mut earlier: View, events: &[Arc<Event>]) {
-        earlier.follow(&self.view, events);
+    pub fn reuse_view(&mut self, mut earlier: View, events: &[Arc<Event>]) {
+        earlier.catch_up(&self.view, events);
         self.view = earlier;
     }
 

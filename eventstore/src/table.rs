@@ -105,7 +105,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_one_ordered_map(steps in vec((select(&TEXTS[..]), select(&TEXTS[1..]), any::<bool>()), 0..80)) {
+        fn table_behaves_like_an_ordered_map(steps in vec((select(&TEXTS[..]), select(&TEXTS[1..]), any::<bool>()), 0..80)) {
             let (mut table, mut model) = (Table::default(), BTreeMap::new());
             let mut last_change = 0;
             for (revision, (namespace, name, puts)) in (1..).zip(steps) {

@@ -14,23 +14,23 @@ pub const AUDIT_ID: &str = "audit-id";
 const NAME_BYTES: usize = 8;
 
 /// A new proposal id for a request whose client chose the audit id.
-pub(crate) fn of_name(name: &str, ids: &IdGenerator) -> Uuid {
-    let mut drawn = [0; 16];
-    drawn.copy_from_slice(ids.uuid().as_bytes());
-    behind(name, drawn)
+pub(crate) fn proposal_uuid(name: &str, ids: &IdGenerator) -> Uuid {
+    let mut random = [0; 16];
+    random.copy_from_slice(ids.uuid().as_bytes());
+    with_name_prefix(name, random)
 }
 
 /// The ranges of proposal ids that an `Audit-Id` can refer to. A server-generated audit id is itself a proposal id, but a client
 /// may also have chosen the same text.
 pub fn called(audit_id: &str) -> Vec<RangeInclusive<Uuid>> {
     let own = Uuid::parse_str(audit_id).ok().map(|id| id..=id);
-    let named = behind(audit_id, [0; 16])..=behind(audit_id, [0xff; 16]);
+    let named = with_name_prefix(audit_id, [0; 16])..=with_name_prefix(audit_id, [0xff; 16]);
     own.into_iter().chain([named]).collect()
 }
 
 /// Overwrites the start of `bytes` with the name's digest. The result is a version 8 UUID (RFC 9562), so it cannot collide with a
 /// server-generated id.
-fn behind(name: &str, mut bytes: [u8; 16]) -> Uuid {
+fn with_name_prefix(name: &str, mut bytes: [u8; 16]) -> Uuid {
     let digest = Digest::of(&[name.as_bytes()]);
     bytes[..NAME_BYTES].copy_from_slice(&digest.0[..NAME_BYTES]);
     Builder::from_custom_bytes(bytes).into_uuid()
@@ -43,11 +43,11 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn requests_are_found_by_their_name_and_never_taken_for_each_other() {
+    fn requests_with_one_audit_id_are_distinct_and_all_found() {
         let ids = IdGenerator::new(Arc::new(SystemEntropy));
         let own = ids.uuid_at(1_800_000_000_000);
-        let (first, second) = (of_name("a", &ids), of_name("a", &ids));
-        let as_an_id = of_name(&own.to_string(), &ids);
+        let (first, second) = (proposal_uuid("a", &ids), proposal_uuid("a", &ids));
+        let as_an_id = proposal_uuid(&own.to_string(), &ids);
         assert_ne!(first, second);
         for (name, found) in [
             ("a", &[first, second][..]),
@@ -57,8 +57,8 @@ mod tests {
         ] {
             let ranges = called(name);
             for id in [own, first, second, as_an_id] {
-                let is_called = ranges.iter().any(|range| range.contains(&id));
-                assert_eq!(is_called, found.contains(&id), "{name}: {id}");
+                let matches = ranges.iter().any(|range| range.contains(&id));
+                assert_eq!(matches, found.contains(&id), "{name}: {id}");
             }
         }
     }

@@ -31,23 +31,23 @@ pub(crate) struct Appended {
 
 pub(crate) struct BatchLinger {
     /// The queue's length at the last commit, and its length once all awaited clients have returned.
-    before: usize,
-    together: usize,
+    queued_at_commit: usize,
+    target: usize,
     /// The end of the current wait.
     pub until: Instant,
     /// Entries left to send without lingering, and the length of the last such back-off, which doubles with each miss.
-    pause: u32,
-    paused: u32,
+    backoff_left: u32,
+    backoff: u32,
 }
 
 impl BatchLinger {
     pub fn new() -> Self {
         Self {
-            before: 0,
-            together: 0,
+            queued_at_commit: 0,
+            target: 0,
             until: Instant::now(),
-            pause: 0,
-            paused: 0,
+            backoff_left: 0,
+            backoff: 0,
         }
     }
 
@@ -62,9 +62,9 @@ impl BatchLinger {
         waiting: usize,
         now: Instant,
     ) {
-        self.together = 0;
-        if self.pause > 0 {
-            self.pause -= 1;
+        self.target = 0;
+        if self.backoff_left > 0 {
+            self.backoff_left -= 1;
         } else if count >= LINGER_PROPOSALS_MIN {
             let all = waiting + count;
             // Under contention, a client that is always one entry late would never win.
@@ -73,31 +73,31 @@ impl BatchLinger {
             } else {
                 0
             };
-            self.before = waiting;
-            self.together = (all - stragglers).min(Entry::MAX_PROPOSALS).max(waiting);
+            self.queued_at_commit = waiting;
+            self.target = (all - stragglers).min(Entry::MAX_PROPOSALS).max(waiting);
             self.until = now + (took / 2).clamp(LINGER_MIN, LINGER_MAX);
         }
     }
 
     /// Whether to hold the next entry back for more proposals. Never while an entry is in flight, which delays the next one anyway.
-    pub fn should_wait(&self, waiting: usize, under_way: usize, now: Instant) -> bool {
-        under_way == 0 && waiting < self.together && now < self.until
+    pub fn should_wait(&self, waiting: usize, in_flight: usize, now: Instant) -> bool {
+        in_flight == 0 && waiting < self.target && now < self.until
     }
 
     /// Records that the next entry is sent with `waiting` proposals.
     pub fn sent(&mut self, waiting: usize) {
-        if self.together == 0 {
+        if self.target == 0 {
             return;
         }
-        let wanted = self.together - self.before;
-        let came = waiting.saturating_sub(self.before);
-        self.paused = if 4 * came >= 3 * wanted {
+        let wanted = self.target - self.queued_at_commit;
+        let returned = waiting.saturating_sub(self.queued_at_commit);
+        self.backoff = if 4 * returned >= 3 * wanted {
             0
         } else {
-            (2 * self.paused + 1).min(BACKOFF_ENTRIES_MAX)
+            (2 * self.backoff + 1).min(BACKOFF_ENTRIES_MAX)
         };
-        self.pause = self.paused;
-        self.together = 0;
+        self.backoff_left = self.backoff;
+        self.target = 0;
     }
 }
 
@@ -105,7 +105,7 @@ impl BatchLinger {
 mod tests {
     use super::*;
 
-    fn of(count: usize) -> Appended {
+    fn appended(count: usize) -> Appended {
         Appended {
             count,
             ..Appended::default()
@@ -115,19 +115,26 @@ mod tests {
     #[tokio::test]
     async fn lingers_briefly_after_a_commit() {
         const FULL: usize = Entry::MAX_PROPOSALS;
-        let [least, most] = [LINGER_MIN, LINGER_MAX].map(|wait| wait.as_millis() as u64);
+        let [min, max] = [LINGER_MIN, LINGER_MAX].map(|wait| wait.as_millis() as u64);
         // (commit time of the last entry in ms, ms since that commit, whether to linger)
         for (took, since, should_wait) in [
-            (1, least - 1, true),
-            (1, least, false),
+            (1, min - 1, true),
+            (1, min, false),
             (30, 14, true),
             (30, 15, false),
-            (5_000, most - 1, true),
-            (5_000, most, false),
+            (5_000, max - 1, true),
+            (5_000, max, false),
         ] {
             let (mut linger, now) = (BatchLinger::new(), Instant::now());
             let took = Duration::from_millis(took);
-            linger.committed(Appended { took, ..of(10) }, 0, now);
+            linger.committed(
+                Appended {
+                    took,
+                    ..appended(10)
+                },
+                0,
+                now,
+            );
             let since = Duration::from_millis(since);
             assert_eq!(
                 linger.should_wait(9, 0, now + since),
@@ -136,7 +143,7 @@ mod tests {
             );
         }
         // (proposals in the last entry, queued at its commit, queued now, entries in flight, whether to linger)
-        for (count, others, waiting, under_way, should_wait) in [
+        for (count, others, waiting, in_flight, should_wait) in [
             // A single writer is never delayed.
             (1, 0, 1, 0, false),
             (LINGER_PROPOSALS_MIN - 1, 0, 1, 0, false),
@@ -149,11 +156,11 @@ mod tests {
             (FULL, 30, FULL, 0, false),
         ] {
             let (mut linger, now) = (BatchLinger::new(), Instant::now());
-            linger.committed(of(count), others, now);
+            linger.committed(appended(count), others, now);
             assert_eq!(
-                linger.should_wait(waiting, under_way, now),
+                linger.should_wait(waiting, in_flight, now),
                 should_wait,
-                "{count}, {others}; {waiting}, {under_way}"
+                "{count}, {others}; {waiting}, {in_flight}"
             );
         }
     }
@@ -171,7 +178,7 @@ mod tests {
             linger.committed(
                 Appended {
                     contended,
-                    ..of(count)
+                    ..appended(count)
                 },
                 others,
                 now,
@@ -179,7 +186,7 @@ mod tests {
             let first = (others..).find(|waiting| !linger.should_wait(*waiting, 0, now));
             assert_eq!(first, Some(sent), "{count}, {others}, {contended}");
             linger.sent(sent);
-            assert_eq!(linger.pause, 0, "all came who were waited for");
+            assert_eq!(linger.backoff_left, 0, "all awaited clients returned");
         }
     }
 
@@ -187,14 +194,14 @@ mod tests {
     async fn backs_off_when_clients_do_not_return() {
         let (mut linger, now) = (BatchLinger::new(), Instant::now());
         // Commits entries of ten proposals, of whose clients `returned` write again. Gives the entries after which the queue lingered.
-        let mut waits = |entries: usize, came: usize| -> Vec<usize> {
+        let mut waits = |entries: usize, returned: usize| -> Vec<usize> {
             let mut waited = Vec::new();
             for entry in 0..entries {
-                linger.committed(of(10), 5, now);
+                linger.committed(appended(10), 5, now);
                 if linger.should_wait(6, 0, now) {
                     waited.push(entry);
                 }
-                linger.sent(5 + came);
+                linger.sent(5 + returned);
             }
             waited
         };

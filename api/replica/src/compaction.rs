@@ -13,22 +13,22 @@ use tokio::time::{Instant, sleep};
 /// Resources that may have shorter retention: they are observations, change often, and are mostly read for their current state.
 const EPHEMERAL: [&str; 2] = ["events", "coordination.k8s.io/leases"];
 
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The smallest advance of a horizon, because each advance is itself an event.
 const STEP_REVISIONS: u64 = 100;
 /// With retention by revision count, history is probed at this many points for revisions that a restore skipped. A gap that fits
 /// between two probes is only a small part of the retained range.
-const GAP_LOOKS: u64 = 64;
+const GAP_PROBES: u64 = 64;
 
 /// The number of events in one pruning step, which then takes a few milliseconds.
 const PRUNE_EVENTS: usize = 256;
 /// The pause after a step, as a multiple of the step's duration, and its minimum. With a fixed pause, pruning could fall behind a
 /// busy cluster forever. A proportional pause also leaves a slow disk more time for other work.
-const PRUNE_RESTS: u32 = 2;
-const PRUNE_PAUSE: Duration = Duration::from_millis(10);
+const PRUNE_PAUSE_FACTOR: u32 = 2;
+const PRUNE_PAUSE_MIN: Duration = Duration::from_millis(10);
 /// The pause when there is nothing to prune, and the longest pause between steps.
-const PRUNE_REST: Duration = Duration::from_secs(2);
+const PRUNE_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The back-off after a failure. It doubles up to the maximum.
 const PRUNE_RETRY: Duration = Duration::from_secs(1);
 const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
 /// Moves the horizons while this server leads. Never returns.
 pub async fn run(replica: Replica, retention: HistoryRetention) {
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(CHECK_INTERVAL).await;
         if replica.view().level < Command::Prune(Horizons::default()).level()
             || !replica.node().status().leads()
         {
@@ -49,7 +49,7 @@ pub async fn run(replica: Replica, retention: HistoryRetention) {
 /// Proposes new horizons if the retention settings call for it.
 pub async fn look(replica: &Replica, retention: &HistoryRetention) {
     let pins = replica.pins().lock().await;
-    if let Some(horizons) = due(replica, retention, pins::floor(&pins)) {
+    if let Some(horizons) = next_horizons(replica, retention, pins::floor(&pins)) {
         propose(replica, horizons).await;
     }
 }
@@ -60,14 +60,14 @@ pub async fn prune(replica: Replica) {
     let mut retry = PRUNE_RETRY;
     loop {
         let began = Instant::now();
-        let pause = match prune_some(&replica, &mut worker).await {
+        let pause = match prune_step(&replica, &mut worker).await {
             Ok(pruned) => {
                 replica.pruning().removed(pruned);
                 retry = PRUNE_RETRY;
                 if pruned.more {
-                    rest(began.elapsed())
+                    pause_after(began.elapsed())
                 } else {
-                    PRUNE_REST
+                    PRUNE_PAUSE_MAX
                 }
             }
             Err(error) => {
@@ -83,12 +83,12 @@ pub async fn prune(replica: Replica) {
 }
 
 /// The pause after a step of this duration.
-fn rest(took: Duration) -> Duration {
-    (PRUNE_RESTS * took).clamp(PRUNE_PAUSE, PRUNE_REST)
+fn pause_after(took: Duration) -> Duration {
+    (PRUNE_PAUSE_FACTOR * took).clamp(PRUNE_PAUSE_MIN, PRUNE_PAUSE_MAX)
 }
 
 /// Runs one step on the worker thread. If the thread has died, the next call starts a new one.
-async fn prune_some(
+async fn prune_step(
     replica: &Replica,
     worker: &mut Option<Box<dyn Worker>>,
 ) -> Result<Pruned, String> {
@@ -107,25 +107,29 @@ async fn prune_some(
 }
 
 /// The new horizons, if they advance far enough to be worth an event. They never pass the revision that a backup has pinned.
-fn due(replica: &Replica, keep: &HistoryRetention, read: Option<u64>) -> Option<Horizons> {
+fn next_horizons(
+    replica: &Replica,
+    keep: &HistoryRetention,
+    pinned: Option<u64>,
+) -> Option<Horizons> {
     let view = replica.view();
     let retention = &view.retention;
-    let (floor, most) = (
+    let (floor, limit) = (
         retention.floor(),
         retention.floor().unwrap_or(view.revision),
     );
     // The step that reaches a hold may be short, because no later step can follow.
-    let last = |from: u64, to: u64| floor.is_some_and(|floor| from < floor && floor <= to);
-    let far = |from: u64, to: u64| {
-        let to = read.map_or(to, |read| to.min(read));
-        (to.min(most) >= from + STEP_REVISIONS || last(from, to)).then_some(to)
+    let reaches_hold = |from: u64, to: u64| floor.is_some_and(|floor| from < floor && floor <= to);
+    let worthwhile = |from: u64, to: u64| {
+        let to = pinned.map_or(to, |pinned| to.min(pinned));
+        (to.min(limit) >= from + STEP_REVISIONS || reaches_hold(from, to)).then_some(to)
     };
-    let all = target(replica, keep.all).and_then(|to| far(retention.horizon(), to));
+    let all = target(replica, keep.all).and_then(|to| worthwhile(retention.horizon(), to));
     let ephemeral = target(replica, keep.ephemeral);
     let resources: Vec<(Text, u64)> = EPHEMERAL
         .iter()
         .filter_map(|resource| {
-            let to = far(retention.horizon_of(resource), ephemeral?)?;
+            let to = worthwhile(retention.horizon_of(resource), ephemeral?)?;
             Some(((*resource).into(), to))
         })
         .collect();
@@ -140,16 +144,16 @@ fn due(replica: &Replica, keep: &HistoryRetention, read: Option<u64>) -> Option<
 fn target(replica: &Replica, keep: Retain) -> Option<u64> {
     match keep {
         Retain::Forever => None,
-        Retain::Revisions(revisions) => back(replica, revisions).unwrap_or_else(unread),
+        Retain::Revisions(revisions) => count_back(replica, revisions).unwrap_or_else(no_target),
         // A time before the first event, or before the horizon, gives no target.
         Retain::AgeS(age_s) => {
             let then = replica.now().plus_ms(-(age_s as i64).saturating_mul(1_000));
-            replica.store().revision_at(then).unwrap_or_else(unread)
+            replica.store().revision_at(then).unwrap_or_else(no_target)
         }
     }
 }
 
-fn unread(error: ReadError) -> Option<u64> {
+fn no_target(error: ReadError) -> Option<u64> {
     if !matches!(error, ReadError::Compacted { .. }) {
         tracing::warn!(%error, "failed to find the revision to compact to");
     }
@@ -158,9 +162,9 @@ fn unread(error: ReadError) -> Option<u64> {
 
 /// Counts `revisions` back from the newest revision, not counting those that a restore skipped. They hold no changes, and
 /// counting them would prune all history from before the restore.
-fn back(replica: &Replica, revisions: u64) -> Result<Option<u64>, ReadError> {
+fn count_back(replica: &Replica, revisions: u64) -> Result<Option<u64>, ReadError> {
     let (mut at, mut left) = (replica.view().revision, revisions);
-    let step = revisions / GAP_LOOKS + 1;
+    let step = revisions / GAP_PROBES + 1;
     while left > 0 {
         let Some(to) = at.checked_sub(left.min(step)) else {
             return Ok(None);
@@ -180,6 +184,7 @@ fn back(replica: &Replica, revisions: u64) -> Result<Option<u64>, ReadError> {
     Ok(Some(at))
 }
 
+/// Proposes these horizons. A failure is only logged, because the next check retries.
 pub async fn propose(replica: &Replica, horizons: Horizons) {
     let actor = Actor::Server {
         name: replica.name().into(),
@@ -201,9 +206,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_rests_longer_than_a_step_took() {
+    fn pause_is_proportional_to_the_step_within_bounds() {
         // (step in ms, pause in ms)
-        for (took, rests) in [
+        for (took, expected) in [
             (0, 10),
             (4, 10),
             (6, 12),
@@ -211,8 +216,8 @@ mod tests {
             (900, 1_800),
             (9_000, 2_000),
         ] {
-            let rest = super::rest(Duration::from_millis(took));
-            assert_eq!(rest, Duration::from_millis(rests), "{took}");
+            let pause = super::pause_after(Duration::from_millis(took));
+            assert_eq!(pause, Duration::from_millis(expected), "{took}");
         }
     }
 }

@@ -41,14 +41,14 @@ impl Replica {
     /// A warning with one sentence for each corrupt component, followed by the recovery advice.
     pub fn damage_warning(&self) -> Option<String> {
         let found = self.damages();
-        let said: Vec<_> = found
+        let text: Vec<_> = found
             .iter()
             .filter_map(|found| {
                 let first = found.first.as_ref()?;
                 Some(format!("the disk of {} is damaged: {first}", self.name()))
             })
             .collect();
-        (!said.is_empty()).then(|| format!("{}. {}", said.join(". "), recovery_advice(self.name())))
+        (!text.is_empty()).then(|| format!("{}. {}", text.join(". "), recovery_advice(self.name())))
     }
 }
 
@@ -57,8 +57,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_says_both_ways_out() {
-        let said = recovery_advice("server-2");
+    fn advice_covers_rebuild_and_restore() {
+        let text = recovery_advice("server-2");
         for part in [
             "not served",
             "reckon member remove server-2",
@@ -66,7 +66,7 @@ mod tests {
             "empty directory",
             "reckon restore --from URL --data-dir DIR",
         ] {
-            assert!(said.contains(part), "{part:?} is not in {said:?}");
+            assert!(text.contains(part), "{part:?} is not in {text:?}");
         }
     }
 }

@@ -19,7 +19,7 @@ pub const METHOD_DISK_USAGE: &str = "room";
 
 /// At 500 MiB/s, writes use about 1 GiB of the reserve between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// Transfers are rate-limited, because a failed one leaves the cluster briefly without a leader.
 const TRANSFER_EVERY: Duration = Duration::from_secs(30);
 /// The least space that a snapshot must free to be worth taking, and the shortest interval between such snapshots.
@@ -35,7 +35,7 @@ pub async fn run(replica: Replica) {
     loop {
         let own = disk_monitor.measure();
         let refusal = if replica.node().status().leads() {
-            let others = voters.look(&replica, own.as_ref()).await;
+            let others = voters.poll(&replica, own.as_ref()).await;
             let by_free_space = by_free_space(&others);
             if let Some(own) = own.as_ref().filter(|own| own.is_below_floor())
                 && !by_free_space.is_empty()
@@ -104,7 +104,7 @@ async fn reclaim_space(replica: &Replica, reclaimed: &mut RateLimit) {
 async fn transfer_leadership(replica: &Replica, own: &DiskUsage, others: &[&DiskUsage]) {
     let members = replica.node().status().members;
     for other in others {
-        let Some(member) = members.iter().find(|one| one.peer.name == other.name) else {
+        let Some(member) = members.iter().find(|server| server.peer.name == other.name) else {
             continue;
         };
         tracing::warn!(%own, to = other.name, "transferring leadership to a server with free disk space");
@@ -135,8 +135,8 @@ fn by_free_space(others: &[Option<DiskUsage>]) -> Vec<&DiskUsage> {
 
 /// Handles the disk usage RPC. The request says whether the leader needs this server for a majority, however full its disk is. A
 /// leader of an older release omits that, which counts as true.
-pub fn answer(replica: &Replica, asked: &[u8]) -> Bytes {
-    replica.node().is_needed(decode(asked).unwrap_or(true));
+pub fn answer(replica: &Replica, request: &[u8]) -> Bytes {
+    replica.node().is_needed(decode(request).unwrap_or(true));
     encode(&replica.disk_monitor().own()).into()
 }
 
@@ -147,7 +147,7 @@ type Answer = (NodeId, Option<Option<DiskUsage>>);
 #[derive(Default)]
 struct Voters {
     /// The last reported usage of each voter.
-    said: BTreeMap<NodeId, DiskUsage>,
+    reported: BTreeMap<NodeId, DiskUsage>,
     /// Whether voters that are low on space are needed for a majority.
     needed: bool,
 }
@@ -155,57 +155,59 @@ struct Voters {
 impl Voters {
     /// Polls each other voter's usage; `None` where it is unknown. The request carries `needed`. When that becomes true, the poll
     /// is repeated at once, because nothing can commit until the followers know.
-    async fn look(&mut self, replica: &Replica, own: Option<&DiskUsage>) -> Vec<Option<DiskUsage>> {
+    async fn poll(&mut self, replica: &Replica, own: Option<&DiskUsage>) -> Vec<Option<DiskUsage>> {
         loop {
-            let others = self.ask(replica).await;
-            let has_room = |one: &&DiskUsage| !one.is_below_reserve();
-            let with_room = others.iter().flatten().chain(own).filter(has_room).count();
-            let is_needed = with_room * 2 <= others.len() + 1;
+            let others = self.poll_once(replica).await;
+            let has_space = |server: &&DiskUsage| !server.is_below_reserve();
+            let with_space = others.iter().flatten().chain(own).filter(has_space).count();
+            let is_needed = with_space * 2 <= others.len() + 1;
             if std::mem::replace(&mut self.needed, is_needed) || !is_needed {
                 return others;
             }
         }
     }
 
-    async fn ask(&mut self, replica: &Replica) -> Vec<Option<DiskUsage>> {
+    async fn poll_once(&mut self, replica: &Replica) -> Vec<Option<DiskUsage>> {
         let status = replica.node().status();
         let others = status
             .members
             .iter()
             .filter(|member| member.voter && member.peer.id != status.id);
-        let asked = others.map(|member| async {
+        let request = others.map(|member| async {
             let body = encode(&self.needed).into();
             let node = replica.node();
-            let asked = node.call(&member.peer, METHOD_DISK_USAGE, body, ASK_TIMEOUT);
-            let says = asked.await.ok();
-            let says = says.map(|bytes| decode::<Option<DiskUsage>>(&bytes).ok().flatten());
-            (member.peer.id, says)
+            let request = node.call(&member.peer, METHOD_DISK_USAGE, body, RPC_TIMEOUT);
+            let reply = request.await.ok();
+            let reply = reply.map(|bytes| decode::<Option<DiskUsage>>(&bytes).ok().flatten());
+            (member.peer.id, reply)
         });
-        let answers = futures::future::join_all(asked).await;
+        let answers = futures::future::join_all(request).await;
         let replication_status = replica.node().replication_status().unwrap_or_default();
         let follows = |id| {
             replication_status
                 .member(id)
                 .is_some_and(|member| member.answers)
         };
-        self.take(answers, follows)
+        self.record(answers, follows)
     }
 
     /// Records the replies and returns each voter's effective usage. A voter that missed this poll but still replicates keeps its
     /// last value, because a brief stall is no reason to fill another server's disk.
-    fn take(
+    fn record(
         &mut self,
         answers: Vec<Answer>,
         follows: impl Fn(NodeId) -> bool,
     ) -> Vec<Option<DiskUsage>> {
-        let counts = |(id, says): Answer| match says {
-            Some(says) => (id, says),
-            None => (id, self.said.get(&id).filter(|_| follows(id)).cloned()),
+        let effective = |(id, reply): Answer| match reply {
+            Some(reply) => (id, reply),
+            None => (id, self.reported.get(&id).filter(|_| follows(id)).cloned()),
         };
-        let answers: Vec<_> = answers.into_iter().map(counts).collect();
-        let said = answers.iter().cloned();
-        self.said = said.filter_map(|(id, says)| Some((id, says?))).collect();
-        answers.into_iter().map(|(_, says)| says).collect()
+        let answers: Vec<_> = answers.into_iter().map(effective).collect();
+        let reported = answers.iter().cloned();
+        self.reported = reported
+            .filter_map(|(id, reply)| Some((id, reply?)))
+            .collect();
+        answers.into_iter().map(|(_, reply)| reply).collect()
     }
 }
 
@@ -224,14 +226,17 @@ fn refusal(own: Option<&DiskUsage>, others: &[Option<DiskUsage>]) -> Option<Arc<
         )
         .collect();
     let voters = others.len() + 1;
-    let full: Vec<_> = short.iter().filter(|one| one.is_below_floor()).collect();
-    let silent = others.iter().filter(|other| other.is_none()).count();
-    let needs_full = !full.is_empty() && (voters - full.len() - silent) * 2 <= voters;
+    let full: Vec<_> = short
+        .iter()
+        .filter(|server| server.is_below_floor())
+        .collect();
+    let unreachable = others.iter().filter(|other| other.is_none()).count();
+    let needs_full = !full.is_empty() && (voters - full.len() - unreachable) * 2 <= voters;
     let why = match (leader, (voters - short.len()) * 2 > voters) {
         (None, true) if needs_full => {
             let full: Vec<_> = full.iter().map(ToString::to_string).collect();
             format!(
-                "{}, and is needed for a majority because {silent} of {voters} servers are unreachable",
+                "{}, and is needed for a majority because {unreachable} of {voters} servers are unreachable",
                 full.join("; ")
             )
         }
@@ -258,29 +263,29 @@ mod tests {
     use crate::config::DiskReserve;
     use seams::Room;
 
-    fn has(name: &str, free: u64) -> DiskUsage {
-        let room = Room {
+    fn usage(name: &str, free: u64) -> DiskUsage {
+        let space = Room {
             total: 1 << 30,
             free: free << 20,
         };
-        DiskUsage::new(name, room, DiskReserve::Percent(5))
+        DiskUsage::new(name, space, DiskReserve::Percent(5))
     }
 
     #[test]
-    fn the_leader_or_a_majority_has_to_have_room() {
+    fn user_writes_need_space_on_the_leader_and_a_majority() {
         // Free MiB of the leader and the others, each with 1 GiB and a reserve of 51.2 MiB; then part of the refusal, or "" if
         // writes are accepted.
-        let check = |leader: u64, others: &[Option<u64>], says: &str| {
-            let own = has("server-1", leader);
+        let check = |leader: u64, others: &[Option<u64>], expected: &str| {
+            let own = usage("server-1", leader);
             let others: Vec<_> = others
                 .iter()
                 .zip(2..)
-                .map(|(free, number)| Some(has(&format!("server-{number}"), (*free)?)))
+                .map(|(free, number)| Some(usage(&format!("server-{number}"), (*free)?)))
                 .collect();
             let refusal = refusal(Some(&own), &others);
-            match (&refusal, says) {
+            match (&refusal, expected) {
                 (None, "") => {}
-                (Some(why), says) if !says.is_empty() => assert!(why.contains(says), "{why}"),
+                (Some(why), part) if !part.is_empty() => assert!(why.contains(part), "{why}"),
                 _ => panic!("{leader} {others:?}: {refusal:?}"),
             }
         };
@@ -317,25 +322,25 @@ mod tests {
     }
 
     #[test]
-    fn who_stands_still_for_a_moment_has_what_it_had() {
+    fn briefly_stalled_voter_keeps_its_last_usage() {
         let mut voters = Voters::default();
-        let room = has("server-2", 100);
+        let space = usage("server-2", 100);
         // (reply, whether the voter replicates, whether the reported usage counts)
-        for (says, follows, counts) in [
+        for (reply, follows, effective) in [
             (None, true, false),
-            (Some(Some(room.clone())), true, true),
+            (Some(Some(space.clone())), true, true),
             (None, true, true),
             (None, true, true),
             (None, false, false),
             (None, true, false),
-            (Some(Some(room.clone())), false, true),
+            (Some(Some(space.clone())), false, true),
             // Its disk can't be measured any more.
             (Some(None), true, false),
             (None, true, false),
         ] {
-            let row = format!("{says:?}, {follows}");
-            let taken = voters.take(vec![(2, says)], |_| follows);
-            assert_eq!(taken, [counts.then(|| room.clone())], "{row}");
+            let row = format!("{reply:?}, {follows}");
+            let taken = voters.record(vec![(2, reply)], |_| follows);
+            assert_eq!(taken, [effective.then(|| space.clone())], "{row}");
         }
     }
 }

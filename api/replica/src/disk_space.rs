@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const FLOOR_DIVISOR: u64 = 4;
 
 /// The groups of nodes and servers, whose API requests are not user writes.
-const NOT_USERS: [&str; 2] = ["system:nodes", "system:reckon:servers"];
+const SYSTEM_GROUPS: [&str; 2] = ["system:nodes", "system:reckon:servers"];
 /// Leases are exempt, because a holder that cannot renew its lease must stop working.
 const LEASES: &str = "coordination.k8s.io/leases";
 
@@ -30,12 +30,12 @@ pub struct DiskUsage {
 }
 
 impl DiskUsage {
-    pub(crate) fn new(name: &str, room: Room, reserve: DiskReserve) -> Self {
+    pub(crate) fn new(name: &str, space: Room, reserve: DiskReserve) -> Self {
         Self {
             name: name.to_owned(),
-            total: room.total,
-            free: room.free,
-            reserve: reserve.of(room.total),
+            total: space.total,
+            free: space.free,
+            reserve: reserve.of(space.total),
         }
     }
 
@@ -126,7 +126,7 @@ impl DiskMonitor {
     }
 
     /// The reason to reject this proposal for low disk space, if any.
-    pub fn refuses(&self, proposal: &Proposal) -> Option<Arc<str>> {
+    pub fn refusal_for(&self, proposal: &Proposal) -> Option<Arc<str>> {
         let refusal = self.measured().refusal.clone()?;
         is_rejected_when_low(proposal).then_some(refusal)
     }
@@ -143,7 +143,7 @@ impl DiskMonitor {
         let own = directory.room();
         let own =
             own.inspect_err(|error| tracing::warn!(%error, "failed to measure free disk space"));
-        let own = own.ok().map(|room| DiskUsage::new(name, room, *reserve));
+        let own = own.ok().map(|space| DiskUsage::new(name, space, *reserve));
         if let Some(own) = &own {
             floor.store(own.reserve / FLOOR_DIVISOR, Ordering::Relaxed);
         }
@@ -169,7 +169,7 @@ fn is_rejected_when_low(proposal: &Proposal) -> bool {
     let Actor::User { groups, .. } = &proposal.actor else {
         return false;
     };
-    if groups.iter().any(|group| NOT_USERS.contains(&&**group)) {
+    if groups.iter().any(|group| SYSTEM_GROUPS.contains(&&**group)) {
         return false;
     }
     match &proposal.act {
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_reserve_is_for_goes_on() {
+    fn only_user_writes_are_rejected_when_space_is_low() {
         use eventstore::{Cause, Change, Intent, Key, Mutation, ProposalId, Salt};
         let user = |groups: &[&str]| Actor::User {
             user: "anna".into(),

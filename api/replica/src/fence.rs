@@ -11,6 +11,7 @@ use tokio::sync::watch;
 /// The marker file, which contains the reason.
 const FILE: &str = "fenced";
 
+/// Whether this server is fenced, and why. Clones share their state.
 #[derive(Clone)]
 pub struct Fence(watch::Sender<Option<Arc<str>>>);
 

@@ -29,13 +29,13 @@ const MESSAGES_IN_FLIGHT_MAX: usize = 2;
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// The deduplication window: senders, and sequence numbers per sender. Both are far above the number in flight.
 const SENDERS_MAX: usize = 64;
-const NUMBERS_MAX: u64 = 1_024;
+const DEDUP_WINDOW: u64 = 1_024;
 /// The timeout of one message, which the leader answers as soon as it is queued. After it, the proposals are resent under the same ids.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of the single-proposal RPC, which is answered only after the commit.
-const ALONE_TIMEOUT: Duration = Duration::from_secs(5);
+const SINGLE_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout grows by `FORWARD_TIMEOUT` for each multiple of this size.
-const FORWARD_BYTES_A_TIMEOUT: usize = 1 << 20;
+const BYTES_PER_TIMEOUT: usize = 1 << 20;
 
 /// Cheap to clone; its lanes end with the last clone.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ pub(crate) struct Forward {
     lanes: Arc<Mutex<Lanes>>,
     /// A random id of this run of the server.
     life: u64,
-    read: Arc<Mutex<SeenMessages>>,
+    seen: Arc<Mutex<SeenMessages>>,
 }
 
 type Lanes = BTreeMap<(u64, NodeId), mpsc::Sender<Waiting>>;
@@ -83,8 +83,8 @@ impl SeenMessages {
         let known = known.and_then(|at| self.senders.remove(at));
         let (_, mut numbers) = known.unwrap_or_default();
         let newest = numbers.last().copied().unwrap_or_default();
-        let is_first = id.number + NUMBERS_MAX > newest && numbers.insert(id.number);
-        if numbers.len() as u64 > NUMBERS_MAX {
+        let is_first = id.number + DEDUP_WINDOW > newest && numbers.insert(id.number);
+        if numbers.len() as u64 > DEDUP_WINDOW {
             numbers.pop_first();
         }
         self.senders.push_back((id.life, numbers));
@@ -157,13 +157,13 @@ impl Forward {
             bytes: Arc::new(Semaphore::new(limits.bytes)),
             lanes: Arc::default(),
             life,
-            read: Arc::default(),
+            seen: Arc::default(),
         }
     }
 
     fn is_first(&self, id: MessageId) -> bool {
-        let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
-        read.is_first(id)
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.is_first(id)
     }
 
     /// Sends an encoded proposal to the leader of this term. Returns if the proposal was refused, or if a leader of an earlier release
@@ -199,8 +199,8 @@ impl Forward {
                 life: self.life,
                 number: 1,
             };
-            let gathering = gather(self.node.clone(), receiver, first);
-            self.node.task_group().spawn(gathering);
+            let task = run_lane(self.node.clone(), receiver, first);
+            self.node.task_group().spawn(task);
             sender
         };
         let lane = lanes.entry((term, to)).or_insert_with(begin).clone();
@@ -210,7 +210,7 @@ impl Forward {
     }
 }
 
-async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: MessageId) {
+async fn run_lane(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: MessageId) {
     let in_flight = Arc::new(Semaphore::new(MESSAGES_IN_FLIGHT_MAX));
     let mut held: Option<Waiting> = None;
     loop {
@@ -238,7 +238,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Messa
         let Some(to) = group.first().map(|waiting| waiting.to.clone()) else {
             continue;
         };
-        let asking = node.clone();
+        let caller = node.clone();
         let this = id;
         id.number += 1;
         node.task_group().spawn(async move {
@@ -246,7 +246,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Messa
                 .iter()
                 .map(|waiting| waiting.encoded.clone())
                 .collect();
-            let results = ask(&asking, &to, this, encoded).await;
+            let results = send_batch(&caller, &to, this, encoded).await;
             for (waiting, results) in group.into_iter().zip(results) {
                 // The caller may have its outcome from the log already.
                 let _ = waiting.reply.send(results);
@@ -257,7 +257,7 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Messa
 }
 
 /// Sends a batch with the newest RPC that the leader supports. Returns one result per proposal, in order.
-async fn ask(
+async fn send_batch(
     node: &Node,
     to: &Peer,
     id: MessageId,
@@ -265,7 +265,7 @@ async fn ask(
 ) -> Vec<Result<Sent, SendFailure>> {
     let count = proposals.len();
     let len: usize = proposals.iter().map(Bytes::len).sum();
-    let timeout = FORWARD_TIMEOUT * (1 + len / FORWARD_BYTES_A_TIMEOUT) as u32;
+    let timeout = FORWARD_TIMEOUT * (1 + len / BYTES_PER_TIMEOUT) as u32;
     let message = encode_large(&(id, &proposals), len).into();
     let mut answer = node.call(to, METHOD_PROPOSE_ONCE, message, timeout).await;
     if is_unknown_method(&answer) {
@@ -280,7 +280,7 @@ async fn ask(
         Err(_) if is_unknown_method(&answer) => {
             let each = proposals
                 .into_iter()
-                .map(|proposal| ask_alone(node, to, proposal));
+                .map(|proposal| send_single(node, to, proposal));
             futures::future::join_all(each).await
         }
         Err(error) => (0..count).map(|_| Err(failure(error.clone()))).collect(),
@@ -293,8 +293,10 @@ fn is_unknown_method(answer: &Result<Bytes, NetworkError>) -> bool {
 }
 
 /// Sends one proposal to a leader of an older release, which answers after the commit.
-async fn ask_alone(node: &Node, to: &Peer, proposal: Bytes) -> Result<Sent, SendFailure> {
-    let answer = node.call(to, METHOD_PROPOSE, proposal, ALONE_TIMEOUT).await;
+async fn send_single(node: &Node, to: &Peer, proposal: Bytes) -> Result<Sent, SendFailure> {
+    let answer = node
+        .call(to, METHOD_PROPOSE, proposal, SINGLE_PROPOSAL_TIMEOUT)
+        .await;
     answer.map(|_| Sent::Committed).map_err(failure)
 }
 
@@ -325,7 +327,7 @@ impl Replica {
         // The follower answers its clients from its own state, so it must learn of the commit promptly.
         let proposer = self.node().forwarded_by(from).map(Arc::new);
         if method == METHOD_PROPOSE {
-            let proposal = read(&body)?;
+            let proposal = decode_proposal(&body)?;
             let submitted = self.queue().submit(&proposal, body).await;
             return submitted.map(|()| Bytes::new()).map_err(refusal);
         }
@@ -337,9 +339,9 @@ impl Replica {
             (None, proposals)
         };
         if proposals.len() > Entry::MAX_PROPOSALS {
-            let (count, most) = (proposals.len(), Entry::MAX_PROPOSALS);
+            let (count, limit) = (proposals.len(), Entry::MAX_PROPOSALS);
             return Err(invalid(format!(
-                "the message has {count} proposals, over the limit of {most}"
+                "the message has {count} proposals, over the limit of {limit}"
             )));
         }
         let led = self.node().led();
@@ -352,7 +354,7 @@ impl Replica {
         }
         let proposals: Vec<(Proposal, Bytes)> = proposals
             .into_iter()
-            .map(|encoded| Ok((read(&encoded)?, encoded)))
+            .map(|encoded| Ok((decode_proposal(&encoded)?, encoded)))
             .collect::<Result<_, Refusal>>()?;
         if id.is_some_and(|id| !self.forward().is_first(id)) {
             // A duplicate. The sender has the first reply, or will retry.
@@ -370,11 +372,11 @@ impl Replica {
     }
 }
 
-fn read(encoded: &Bytes) -> Result<Proposal, Refusal> {
+fn decode_proposal(encoded: &Bytes) -> Result<Proposal, Refusal> {
     if encoded.len() > Proposal::MAX_BYTES {
-        let (len, most) = (encoded.len(), Proposal::MAX_BYTES);
+        let (len, limit) = (encoded.len(), Proposal::MAX_BYTES);
         return Err(invalid(format!(
-            "the proposal is {len} bytes, over the limit of {most}"
+            "the proposal is {len} bytes, over the limit of {limit}"
         )));
     }
     decode_shared(encoded).map_err(|error| invalid(error.to_string()))
@@ -403,9 +405,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_is_read_once_in_its_term() {
-        let mut read = SeenMessages::default();
-        let last = 2 * NUMBERS_MAX;
+    fn message_is_accepted_once_per_term() {
+        let mut seen = SeenMessages::default();
+        let last = 2 * DEDUP_WINDOW;
         // (term, sender, sequence number, whether it is accepted)
         for (term, life, number, first) in [
             (1, 7, 1, true),
@@ -416,14 +418,14 @@ mod tests {
             (1, 8, 2, true),
             (1, 7, last, true),
             // Outside the deduplication window.
-            (1, 7, last - NUMBERS_MAX, false),
-            (1, 7, last - NUMBERS_MAX + 1, true),
+            (1, 7, last - DEDUP_WINDOW, false),
+            (1, 7, last - DEDUP_WINDOW + 1, true),
             (1, 7, last, false),
             (2, 7, 1, true),
             (2, 7, 1, false),
         ] {
             let id = MessageId { term, life, number };
-            assert_eq!(read.is_first(id), first, "{id:?}");
+            assert_eq!(seen.is_first(id), first, "{id:?}");
         }
         for life in 0..1_000 {
             for number in 1..10 {
@@ -432,9 +434,9 @@ mod tests {
                     life,
                     number,
                 };
-                read.is_first(id);
+                seen.is_first(id);
             }
         }
-        assert_eq!(read.senders.len(), SENDERS_MAX);
+        assert_eq!(seen.senders.len(), SENDERS_MAX);
     }
 }

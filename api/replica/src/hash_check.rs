@@ -15,12 +15,12 @@ use tokio::time::sleep;
 /// The peer RPC that returns a server's digest at a revision.
 pub const METHOD_DIGEST: &str = "digest";
 
-const COMPARE_EVERY: Duration = Duration::from_secs(10);
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// The shorter interval until the first comparison succeeds, because the other servers may be starting too.
-const FIRST_EVERY: Duration = Duration::from_secs(1);
+const INITIAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a fenced leader retries transferring leadership.
-const HAND_OVER_EVERY: Duration = Duration::from_secs(1);
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last revision and the digest of the event that contains a given revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -41,22 +41,22 @@ impl std::fmt::Display for RevisionDigest {
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
     /// No server that answered has a different digest.
-    Sound,
+    Consistent,
     /// Digests differ, but no majority agrees on one that differs from this server's.
-    Unclear(String),
+    Inconclusive(String),
     /// A majority agrees that this server is wrong.
-    Wrong(String),
+    Diverged(String),
 }
 
 /// Compares until this server is fenced, and from then on keeps it from leading. Never returns.
 pub async fn run(replica: Replica) {
-    let mut pause = FIRST_EVERY;
+    let mut pause = INITIAL_INTERVAL;
     while replica.fenced().is_none() {
         // Most servers will have applied this revision after the pause.
         let revision = replica.view().revision;
         sleep(pause).await;
         if round(&replica, revision).await {
-            pause = COMPARE_EVERY;
+            pause = COMPARE_INTERVAL;
         }
     }
     // A fenced server does not campaign, but it may already be the leader, or have just won an election.
@@ -66,7 +66,7 @@ pub async fn run(replica: Replica) {
         {
             tracing::warn!(%error, "failed to transfer leadership away from this fenced server");
         }
-        sleep(HAND_OVER_EVERY).await;
+        sleep(TRANSFER_INTERVAL).await;
     }
 }
 
@@ -96,19 +96,19 @@ async fn round(replica: &Replica, revision: u64) -> bool {
         .members
         .iter()
         .filter(|member| member.voter && member.peer.id != status.id);
-    let asked = others.map(|member| async {
-        let question = encode(&revision).into();
-        let asked = replica
+    let call = others.map(|member| async {
+        let request = encode(&revision).into();
+        let call = replica
             .node()
-            .call(&member.peer, METHOD_DIGEST, question, ASK_TIMEOUT)
+            .call(&member.peer, METHOD_DIGEST, request, RPC_TIMEOUT)
             .await;
-        let answer: Option<RevisionDigest> = asked
+        let answer: Option<RevisionDigest> = call
             .ok()
             .and_then(|bytes| decode::<Option<RevisionDigest>>(&bytes).ok())
             .flatten();
         (member.peer.name.clone(), answer)
     });
-    let answers = futures::future::join_all(asked).await;
+    let answers = futures::future::join_all(call).await;
     let verdict = judge(replica.name(), own, &answers, voters);
     let comparisons = replica.comparisons();
     let mut compared = comparisons.lock();
@@ -124,14 +124,14 @@ async fn round(replica: &Replica, revision: u64) -> bool {
         .filter(|(_, answer)| answer.is_some_and(|answer| answer != own));
     compared.differing_members = differing.map(|(name, _)| name.clone()).collect();
     compared.unclear = match &verdict {
-        Verdict::Unclear(why) => Some(why.clone()),
-        Verdict::Sound | Verdict::Wrong(_) => None,
+        Verdict::Inconclusive(why) => Some(why.clone()),
+        Verdict::Consistent | Verdict::Diverged(_) => None,
     };
     drop(compared);
     match verdict {
-        Verdict::Sound => {}
-        Verdict::Unclear(why) => tracing::error!(why, "the servers' histories differ"),
-        Verdict::Wrong(why) => replica.raise_fence(why),
+        Verdict::Consistent => {}
+        Verdict::Inconclusive(why) => tracing::error!(why, "the servers' histories differ"),
+        Verdict::Diverged(why) => replica.raise_fence(why),
     }
     status.members.len() == 1 || answers.iter().any(|(_, answer)| answer.is_some())
 }
@@ -151,22 +151,22 @@ fn judge(
             differing.entry(*answer).or_default().push(other);
         }
     }
-    let said: Vec<_> = differing
+    let summary: Vec<_> = differing
         .iter()
-        .map(|(digest, who)| format!("{digest} on {}", who.join(" and ")))
+        .map(|(digest, servers)| format!("{digest} on {}", servers.join(" and ")))
         .collect();
-    let said = said.join(", ");
+    let summary = summary.join(", ");
     if differing.is_empty() {
-        Verdict::Sound
-    } else if differing.values().any(|who| who.len() * 2 > voters) {
-        Verdict::Wrong(format!(
-            "{name} has diverged from a majority of the servers: its history's digest is {own}, and {said}. It serves no reads or \
+        Verdict::Consistent
+    } else if differing.values().any(|servers| servers.len() * 2 > voters) {
+        Verdict::Diverged(format!(
+            "{name} has diverged from a majority of the servers: its history's digest is {own}, and {summary}. It serves no reads or \
              writes. To rebuild it, {}",
             how_to_rebuild(name)
         ))
     } else {
-        Verdict::Unclear(format!(
-            "the servers' histories differ, and no majority agrees on one: the digest is {own} on {name}, {said}. Run 'reckon \
+        Verdict::Inconclusive(format!(
+            "the servers' histories differ, and no majority agrees on one: the digest is {own} on {name}, {summary}. Run 'reckon \
              verify' on each server, then remove the faulty one and rejoin it with an empty data directory"
         ))
     }
@@ -186,43 +186,43 @@ mod tests {
     #[test]
     fn only_a_majority_that_agrees_fences() {
         // (the other servers' digests, number of voters, verdict); this server's digest is 1.
-        let check = |answers: &[Option<u8>], voters: usize, says: &str| {
+        let check = |answers: &[Option<u8>], voters: usize, expected: &str| {
             let answers: Vec<_> = answers
                 .iter()
                 .zip(2..)
                 .map(|(answer, number)| (format!("server-{number}"), answer.map(at)))
                 .collect();
             let word = match judge("server-1", at(1), &answers, voters) {
-                Verdict::Sound => "sound",
-                Verdict::Unclear(_) => "unclear",
-                Verdict::Wrong(_) => "wrong",
+                Verdict::Consistent => "consistent",
+                Verdict::Inconclusive(_) => "inconclusive",
+                Verdict::Diverged(_) => "diverged",
             };
-            assert_eq!(word, says, "{answers:?} of {voters}");
+            assert_eq!(word, expected, "{answers:?} of {voters}");
         };
-        check(&[], 1, "sound");
-        check(&[Some(1), Some(1)], 3, "sound");
-        check(&[None, None], 3, "sound");
-        check(&[Some(1), None], 3, "sound");
-        check(&[Some(2), Some(2)], 3, "wrong");
+        check(&[], 1, "consistent");
+        check(&[Some(1), Some(1)], 3, "consistent");
+        check(&[None, None], 3, "consistent");
+        check(&[Some(1), None], 3, "consistent");
+        check(&[Some(2), Some(2)], 3, "diverged");
         // No other digest has a majority.
-        check(&[Some(2), Some(1)], 3, "unclear");
-        check(&[Some(2), None], 3, "unclear");
-        check(&[Some(2), Some(3)], 3, "unclear");
-        check(&[Some(2)], 2, "unclear");
-        check(&[Some(2), Some(2), None], 4, "unclear");
-        check(&[Some(2), Some(2), Some(2)], 4, "wrong");
-        check(&[Some(2), Some(2), Some(2), None], 5, "wrong");
+        check(&[Some(2), Some(1)], 3, "inconclusive");
+        check(&[Some(2), None], 3, "inconclusive");
+        check(&[Some(2), Some(3)], 3, "inconclusive");
+        check(&[Some(2)], 2, "inconclusive");
+        check(&[Some(2), Some(2), None], 4, "inconclusive");
+        check(&[Some(2), Some(2), Some(2)], 4, "diverged");
+        check(&[Some(2), Some(2), Some(2), None], 5, "diverged");
         // The voters can fence a learner.
-        check(&[Some(2)], 1, "wrong");
+        check(&[Some(2)], 1, "diverged");
     }
 
     #[test]
-    fn it_says_what_differs_and_what_to_do() {
+    fn fence_reason_gives_digests_and_recovery_steps() {
         let answers = [
             ("server-2".to_owned(), Some(at(2))),
             ("server-3".to_owned(), Some(at(2))),
         ];
-        let Verdict::Wrong(why) = judge("server-1", at(1), &answers, 3) else {
+        let Verdict::Diverged(why) = judge("server-1", at(1), &answers, 3) else {
             panic!("not fenced")
         };
         for part in [

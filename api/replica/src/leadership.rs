@@ -14,9 +14,9 @@ pub const METHOD_TRANSFER_LEADERSHIP: &str = "members.hand-over";
 
 /// The pause between attempts to reach a leader.
 const RETRY: Duration = Duration::from_millis(100);
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Raft itself takes 4 s at most.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a membership operation waits for a leader.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
 
@@ -33,16 +33,16 @@ impl Replica {
             }
             let status = self.node().status();
             if let Some(leader) = status.leader.filter(|leader| leader.id != status.id) {
-                let asked = self
+                let reply = self
                     .node()
                     .call(
                         &leader,
                         METHOD_REPLICATION_STATUS,
                         Bytes::new(),
-                        ASK_TIMEOUT,
+                        RPC_TIMEOUT,
                     )
                     .await;
-                if let Some(replication_status) = asked.ok().and_then(|bytes| decode(&bytes).ok()) {
+                if let Some(replication_status) = reply.ok().and_then(|bytes| decode(&bytes).ok()) {
                     return Ok(replication_status);
                 }
             }
@@ -67,15 +67,18 @@ impl Replica {
     ) -> Result<(), String> {
         let status = self.node().status();
         if from == status.id {
-            return self.let_lead(to).await.map_err(|error| error.to_string());
+            return self
+                .transfer_local_leadership(to)
+                .await
+                .map_err(|error| error.to_string());
         }
         let Some(leader) = status.leader.filter(|leader| leader.id == from) else {
             return Err(
                 "the leader has changed: check 'reckon member list' and try again".to_owned(),
             );
         };
-        let limit = HAND_OVER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-        let asked = self
+        let limit = TRANSFER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        let reply = self
             .node()
             .call(
                 &leader,
@@ -84,14 +87,14 @@ impl Replica {
                 limit,
             )
             .await;
-        match asked {
+        match reply {
             Ok(_) => Ok(()),
             Err(NetworkError::Refused { message, .. }) => Err(message),
             Err(error) => Err(error.to_string()),
         }
     }
 
-    async fn let_lead(&self, to: Option<NodeId>) -> Result<(), TransferError> {
+    async fn transfer_local_leadership(&self, to: Option<NodeId>) -> Result<(), TransferError> {
         self.node().transfer_leadership(to).await.map(drop)
     }
 
@@ -106,7 +109,7 @@ impl Replica {
         }
         let to: Option<NodeId> =
             decode(body).map_err(|error| Refusal::new(RefusalCode::Invalid, error.to_string()))?;
-        self.let_lead(to)
+        self.transfer_local_leadership(to)
             .await
             .map_err(|error| unavailable(error.to_string()))?;
         Ok(Bytes::new())

@@ -13,19 +13,19 @@ use tokio::time::{Instant, sleep, timeout};
 /// The peer RPC that returns the highest level that a server supports: four bytes, little endian.
 pub const METHOD_LOG_VERSION: &str = "level";
 
-const LOOK_EVERY: Duration = Duration::from_secs(5);
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a new cluster waits for all members to answer. Servers that are started together are up by then.
 const BOOTSTRAP_WAIT: Duration = Duration::from_secs(5);
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Every release supports this level, including those without the RPC.
 const FIRST_LEVEL: u32 = 1;
 
 /// Raises the level when possible, while this server leads. Never returns.
 pub async fn run(replica: Replica) {
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(CHECK_INTERVAL).await;
         let level = replica.view().level;
         if level == 0
             || level >= replica.max_supported_version()
@@ -33,7 +33,7 @@ pub async fn run(replica: Replica) {
         {
             continue;
         }
-        if let Some(level) = due(level, known(&replica).await) {
+        if let Some(level) = next_level(level, supported_levels(&replica).await) {
             raise(&replica, level).await;
         }
     }
@@ -41,15 +41,15 @@ pub async fn run(replica: Replica) {
 
 /// The level at which this server, as the leader, bootstraps a new cluster.
 pub async fn first(replica: &Replica) -> u32 {
-    let all_say = async {
+    let all_reported = async {
         loop {
-            if let Some(level) = common(known(replica).await) {
+            if let Some(level) = common(supported_levels(replica).await) {
                 return level;
             }
-            sleep(ASK_AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
     };
-    timeout(BOOTSTRAP_WAIT, all_say).await.unwrap_or_else(|_| {
+    timeout(BOOTSTRAP_WAIT, all_reported).await.unwrap_or_else(|_| {
         tracing::info!(
             level = FIRST_LEVEL,
             "a member is unreachable; bootstrapping at the first log format version, which is raised once it responds"
@@ -58,28 +58,29 @@ pub async fn first(replica: &Replica) -> u32 {
     })
 }
 
+/// Handles the level RPC.
 pub fn answer(replica: &Replica) -> Bytes {
     Bytes::copy_from_slice(&replica.max_supported_version().to_le_bytes())
 }
 
 /// The highest level that every member supports; `None` if any member's level is unknown.
-fn common(known: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
-    let known: Option<Vec<u32>> = known.into_iter().collect();
-    known?.into_iter().min()
+fn common(levels: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
+    let levels: Option<Vec<u32>> = levels.into_iter().collect();
+    levels?.into_iter().min()
 }
 
 /// The level to raise the log to, if all members support a higher one.
-fn due(level: u32, known: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
-    common(known).filter(|common| *common > level)
+fn next_level(level: u32, levels: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
+    common(levels).filter(|common| *common > level)
 }
 
 /// Checks that a member supports the log's current level; the error gives the next step. A voter that does not would stop, which
 /// could cost the cluster its majority.
 pub async fn reads(replica: &Replica, member: &Peer) -> Result<(), String> {
     let level = replica.view().level;
-    match knows(replica, member).await {
-        Some(knows) if knows >= level => Ok(()),
-        Some(knows) => Err(upgrade_first(member, level, knows)),
+    match supported_level(replica, member).await {
+        Some(supported) if supported >= level => Ok(()),
+        Some(supported) => Err(upgrade_first(member, level, supported)),
         None => Err(format!(
             "failed to get the supported log format version of {}: check that it is running and reachable at {}, and try again",
             member.name, member.address
@@ -90,55 +91,55 @@ pub async fn reads(replica: &Replica, member: &Peer) -> Result<(), String> {
 /// The advice to upgrade a member, if it reports that it cannot read the log.
 pub async fn outdated(replica: &Replica, member: &Peer) -> Option<String> {
     let level = replica.view().level;
-    let knows = knows(replica, member).await?;
-    (knows < level).then(|| upgrade_first(member, level, knows))
+    let supported = supported_level(replica, member).await?;
+    (supported < level).then(|| upgrade_first(member, level, supported))
 }
 
-fn upgrade_first(member: &Peer, level: u32, knows: u32) -> String {
+fn upgrade_first(member: &Peer, level: u32, supported: u32) -> String {
     format!(
-        "the log format version is {level}, but {} supports versions up to {knows}: upgrade that server first",
+        "the log format version is {level}, but {} supports versions up to {supported}: upgrade that server first",
         member.name
     )
 }
 
 /// The highest level that a member supports; `None` without a valid answer.
-async fn knows(replica: &Replica, member: &Peer) -> Option<u32> {
-    let asked = replica
+async fn supported_level(replica: &Replica, member: &Peer) -> Option<u32> {
+    let reply = replica
         .node()
-        .call(member, METHOD_LOG_VERSION, Bytes::new(), ASK_TIMEOUT)
+        .call(member, METHOD_LOG_VERSION, Bytes::new(), RPC_TIMEOUT)
         .await;
-    let says = said(&asked);
-    if says.is_none() {
+    let reported = level_from_reply(&reply);
+    if reported.is_none() {
         let member = &member.name;
         tracing::debug!(
-            ?asked,
+            ?reply,
             member,
             "failed to get a member's supported log format version"
         );
     }
-    says
+    reported
 }
 
 /// The supported level of each member, this server first. Stops at the first unknown one, which already decides the result.
-async fn known(replica: &Replica) -> Vec<Option<u32>> {
+async fn supported_levels(replica: &Replica) -> Vec<Option<u32>> {
     let status = replica.node().status();
-    let mut known = vec![Some(replica.max_supported_version())];
+    let mut levels = vec![Some(replica.max_supported_version())];
     for member in &status.members {
         if member.peer.id == status.id {
             continue;
         }
-        let says = knows(replica, &member.peer).await;
-        known.push(says);
-        if says.is_none() {
+        let reported = supported_level(replica, &member.peer).await;
+        levels.push(reported);
+        if reported.is_none() {
             break;
         }
     }
-    known
+    levels
 }
 
 /// The level that a reply implies, if any.
-fn said(asked: &Result<Bytes, NetworkError>) -> Option<u32> {
-    match asked {
+fn level_from_reply(reply: &Result<Bytes, NetworkError>) -> Option<u32> {
+    match reply {
         Ok(bytes) => Some(u32::from_le_bytes(bytes.as_ref().try_into().ok()?)),
         Err(NetworkError::Refused {
             code: RefusalCode::UnknownMethod,
@@ -177,7 +178,7 @@ mod tests {
     type Row = (u32, &'static [Option<u32>], Option<u32>);
 
     #[test]
-    fn it_rises_to_what_all_know_and_stays_while_one_is_silent() {
+    fn level_rises_only_when_every_member_reports_support() {
         const SILENT: Option<u32> = None;
         // (current level, each member's supported level, new level)
         let rows: &[Row] = &[
@@ -193,14 +194,14 @@ mod tests {
             (2, &[Some(3), Some(1)], None),
             (1, &[], None),
         ];
-        for (level, known, next) in rows {
-            let got = due(*level, known.iter().copied());
-            assert_eq!(got, *next, "{level}, {known:?}");
+        for (level, levels, next) in rows {
+            let got = next_level(*level, levels.iter().copied());
+            assert_eq!(got, *next, "{level}, {levels:?}");
         }
     }
 
     #[test]
-    fn what_an_answer_tells() {
+    fn replies_map_to_supported_levels() {
         let refused = |code| {
             Err(NetworkError::Refused {
                 peer: "server-2".into(),
@@ -209,7 +210,7 @@ mod tests {
             })
         };
         let bytes = |bytes: &'static [u8]| Ok(Bytes::from_static(bytes));
-        for (asked, says) in [
+        for (reply, reported) in [
             (bytes(&[2, 0, 0, 0]), Some(2)),
             (bytes(&[]), None),
             (bytes(&[2]), None),
@@ -220,12 +221,12 @@ mod tests {
             (
                 Err(NetworkError::TimedOut {
                     peer: "server-2".into(),
-                    after: ASK_TIMEOUT,
+                    after: RPC_TIMEOUT,
                 }),
                 None,
             ),
         ] {
-            assert_eq!(said(&asked), says, "{asked:?}");
+            assert_eq!(level_from_reply(&reply), reported, "{reply:?}");
         }
     }
 }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// The pointer file that names the database in use. It changes when a received snapshot is installed.
 const POINTER: &str = "state.current";
 /// The database of a server that never received a snapshot.
-const FIRST: &str = "state";
+const INITIAL_DATABASE: &str = "state";
 
 pub(crate) struct StoreMachine {
     store: Store,
@@ -28,7 +28,7 @@ pub(crate) struct StoreMachine {
 /// The name of the database in use.
 pub fn current_database(directory: &dyn Directory) -> Result<String, StoreError> {
     let Some(pointer) = directory.read_file(POINTER)? else {
-        return Ok(FIRST.to_owned());
+        return Ok(INITIAL_DATABASE.to_owned());
     };
     let what = || format!("the file '{POINTER}'");
     let name = String::from_utf8(pointer)
@@ -65,7 +65,7 @@ impl StoreMachine {
     }
 
     /// Removes the databases that snapshots replaced, once they have no readers.
-    fn sweep(&mut self) -> Result<(), MachineError> {
+    fn remove_retired(&mut self) -> Result<(), MachineError> {
         let (free, held): (Vec<_>, Vec<_>) = std::mem::take(&mut self.retired)
             .into_iter()
             .partition(Retired::is_free);
@@ -155,7 +155,7 @@ impl Machine for StoreMachine {
 
     fn flush(&mut self) -> Result<(), MachineError> {
         self.store.flush().map_err(failed)?;
-        self.sweep()
+        self.remove_retired()
     }
 
     fn flusher(&self) -> Flusher {
@@ -183,7 +183,7 @@ impl Machine for StoreMachine {
             revision = self.store.view().revision,
             "installed the leader's snapshot, because the missing log entries were purged"
         );
-        self.sweep()
+        self.remove_retired()
     }
 }
 
@@ -223,9 +223,9 @@ mod tests {
 
     /// Entries that a newer release writes after raising the level may be undecodable here.
     #[test]
-    fn a_level_too_high_is_said_before_what_that_level_says() {
+    fn unsupported_level_is_reported_before_a_decode_error() {
         let unreadable = Bytes::from_static(b"of the next release");
-        let found = Command::Bootstrap {
+        let bootstrap = Command::Bootstrap {
             cluster: uuid::Uuid::from_u128(1),
             level: 1,
         };
@@ -237,7 +237,7 @@ mod tests {
             MAX_SUPPORTED_VERSION + 1
         );
         let encoded = |index, act| Bytes::from(encode(&entry(index, act)));
-        for (group, says) in [
+        for (group, expected) in [
             (vec![encoded(2, raise.clone())], upgrade.as_str()),
             (vec![encoded(2, raise), unreadable.clone()], &upgrade),
             // No level raise precedes this entry.
@@ -246,27 +246,29 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let directory: Arc<dyn Directory> =
                 Arc::new(FileDirectory::open(folder.path()).unwrap());
-            let store = Store::open(directory.clone(), FIRST, StoreConfig::default()).unwrap();
-            let mut machine = StoreMachine::new(store.clone(), directory, FIRST.to_owned(), None);
+            let store =
+                Store::open(directory.clone(), INITIAL_DATABASE, StoreConfig::default()).unwrap();
+            let mut machine =
+                StoreMachine::new(store.clone(), directory, INITIAL_DATABASE.to_owned(), None);
             let committed = |(index, payload)| Committed {
                 position: raft::Position { term: 1, index },
                 payload: Some(payload),
                 membership: None,
             };
-            let first = committed((1, encoded(1, found.clone())));
+            let first = committed((1, encoded(1, bootstrap.clone())));
             machine.apply(vec![first]).unwrap();
             let group = (2..).zip(group).map(committed).collect();
             let error = machine.apply(group).unwrap_err();
-            assert!(error.0.contains(says), "{error}");
+            assert!(error.0.contains(expected), "{error}");
             assert_eq!(store.position().index, 1, "nothing of the group is applied");
         }
     }
 
     #[test]
-    fn a_pointer_that_leads_nowhere_is_damage_and_no_empty_state() {
+    fn dangling_pointer_file_is_corruption() {
         let folder = tempfile::tempdir().unwrap();
         let directory = FileDirectory::open(folder.path()).unwrap();
-        assert_eq!(current_database(&directory).unwrap(), FIRST);
+        assert_eq!(current_database(&directory).unwrap(), INITIAL_DATABASE);
         let options = DiskOptions::without_wal();
         directory.open("received-07", &options).unwrap();
         directory.write_file(POINTER, b"received-07").unwrap();

@@ -17,28 +17,28 @@ use tokio::time::{Instant, timeout};
 pub const METHOD_PIN: &str = "pin";
 
 /// A pin's lifetime. It must cover uploading one page to an object store, which happens before the next read renews the pin.
-const LASTS: Duration = Duration::from_secs(60);
+const PIN_TTL: Duration = Duration::from_secs(60);
 /// Beyond this limit the highest revisions are dropped, because a horizon reaches them last.
 const PINS_MAX: usize = 1_024;
 /// The leader answers only after any horizon change in flight is applied.
-const ASK_TIMEOUT: Duration = Duration::from_secs(12);
+const RPC_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The expiry time of each pinned revision.
-pub type Until = BTreeMap<u64, Instant>;
+pub type Expiries = BTreeMap<u64, Instant>;
 
 #[derive(Default)]
-pub struct Pins(Mutex<Until>);
+pub struct Pins(Mutex<Expiries>);
 
 impl Pins {
     /// Compaction holds this lock until its new horizon is applied, so a later pin is either already before the horizon or respected.
-    pub async fn lock(&self) -> MutexGuard<'_, Until> {
+    pub async fn lock(&self) -> MutexGuard<'_, Expiries> {
         self.0.lock().await
     }
 
     async fn put(&self, revision: u64) {
         let (mut pins, now) = (self.lock().await, Instant::now());
         pins.retain(|_, until| *until > now);
-        pins.insert(revision, now + LASTS);
+        pins.insert(revision, now + PIN_TTL);
         while pins.len() > PINS_MAX {
             pins.pop_last();
         }
@@ -46,10 +46,10 @@ impl Pins {
 }
 
 /// The oldest revision with an unexpired pin. No horizon may advance past it.
-pub fn floor(pins: &Until) -> Option<u64> {
+pub fn floor(pins: &Expiries) -> Option<u64> {
     let now = Instant::now();
-    let read = pins.iter().filter(|(_, until)| **until > now);
-    read.map(|(revision, _)| *revision).next()
+    let active = pins.iter().filter(|(_, until)| **until > now);
+    active.map(|(revision, _)| *revision).next()
 }
 
 /// Pins and reads a page of a base from this server's store; the first page if `from` is `None`.
@@ -63,21 +63,21 @@ pub async fn base_page(
 
 /// Pins a base's revision. Call it before reading each page.
 pub async fn of_base(replica: &Replica, from: Option<&Continue>) {
-    let begins = match from {
+    let revision = match from {
         Some(from) => from.revision,
         None => replica.store().horizon(),
     };
-    pin(replica, begins).await;
+    pin(replica, revision).await;
 }
 
 /// Pins a revision and reads the segment after it from this server's store.
 pub async fn segment_after(
     replica: &Replica,
     after: u64,
-    most_bytes: usize,
+    max_bytes: usize,
 ) -> Result<Option<(SegmentHead, Vec<u8>)>, ReadError> {
     pin(replica, after).await;
-    replica.store().segment_after(after, most_bytes)
+    replica.store().segment_after(after, max_bytes)
 }
 
 /// Pins a revision on the leader, as a best effort. Without a leader no horizon moves anyway. If the leader is too old to support
@@ -87,12 +87,12 @@ pub async fn pin(replica: &Replica, revision: u64) {
         return;
     };
     if leader.id == replica.node().id() {
-        drop(timeout(ASK_TIMEOUT, replica.pins().put(revision)).await);
+        drop(timeout(RPC_TIMEOUT, replica.pins().put(revision)).await);
         return;
     }
     let body = Bytes::copy_from_slice(&revision.to_le_bytes());
-    let asked = replica.node().call(&leader, METHOD_PIN, body, ASK_TIMEOUT);
-    if let Err(error) = asked.await {
+    let call = replica.node().call(&leader, METHOD_PIN, body, RPC_TIMEOUT);
+    if let Err(error) = call.await {
         tracing::debug!(%error, revision, "failed to pin a revision on the leader for a backup");
     }
 }
@@ -110,22 +110,22 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_pin_runs_out_where_it_is_not_renewed() {
+    async fn pin_expires_unless_renewed() {
         let pins = Pins::default();
         let floor = async |pins: &Pins| floor(&*pins.lock().await);
         assert_eq!(floor(&pins).await, None);
         pins.put(10).await;
-        tokio::time::advance(LASTS / 2).await;
+        tokio::time::advance(PIN_TTL / 2).await;
         pins.put(7).await;
         pins.put(20).await;
         assert_eq!(floor(&pins).await, Some(7));
         pins.put(10).await;
-        tokio::time::advance(LASTS / 2).await;
+        tokio::time::advance(PIN_TTL / 2).await;
         pins.put(10).await;
         assert_eq!(floor(&pins).await, Some(7));
-        tokio::time::advance(LASTS / 2).await;
+        tokio::time::advance(PIN_TTL / 2).await;
         assert_eq!(floor(&pins).await, Some(10));
-        tokio::time::advance(LASTS / 2).await;
+        tokio::time::advance(PIN_TTL / 2).await;
         assert_eq!(floor(&pins).await, None);
         for revision in 0..2 * PINS_MAX as u64 {
             pins.put(revision).await;

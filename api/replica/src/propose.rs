@@ -8,7 +8,7 @@ use eventstore::{
     Actor, Cause, Event, Expectation, Expected, Intent, Key, Outcome, Proposal, ProposalId,
     Rejection, encode_large,
 };
-use eventstore_disk::{ReadError, Settled, StoreError};
+use eventstore_disk::{ProposalResult, ReadError, StoreError};
 use seams::Peer;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,11 +18,11 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_millis(200);
 /// A forwarded proposal with no outcome after this long is resent under the same id.
-const SENT_TIMEOUT: Duration = Duration::from_secs(5);
+const RESEND_AFTER: Duration = Duration::from_secs(5);
 /// The longest wait for the proposals in flight to be applied.
-const DECIDED_WAIT: Duration = Duration::from_secs(10);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A resource that never has objects.
-const NOTHING: &str = "~nothing";
+const BARRIER_RESOURCE: &str = "~nothing";
 /// The `Retry-After` value when the leader's queue is full.
 const RETRY_AFTER_S: u32 = 1;
 
@@ -37,7 +37,7 @@ impl Replica {
     ) -> Result<Arc<Event>, ProposeError> {
         // Use the current index, because this server may have caught up since the request arrived. Retries keep it, because the
         // leader orders the oldest requests first.
-        if request.begins() {
+        if request.is_unsent() {
             request.first_sent = self.store().position().index;
         }
         let mut proposal = Proposal {
@@ -78,10 +78,10 @@ impl Replica {
         deadline: Instant,
     ) -> Result<Arc<Event>, ProposeError> {
         let is_new = std::mem::replace(&mut request.is_new, false);
-        let settled = self
+        let applied = self
             .send_until_applied(proposal, is_new, lost, deadline)
             .await?;
-        match (settled.outcome, settled.event) {
+        match (applied.outcome, applied.event) {
             (Outcome::Accepted { .. }, Some(event)) => Ok(event),
             // The proposal was applied, but its event is no longer in history.
             (Outcome::Accepted { .. }, None) => Err(ProposeError::Unknown(proposal.id.uuid)),
@@ -96,11 +96,11 @@ impl Replica {
     /// Waits until this server has applied everything in the leader's queue and log. It sends a barrier: a proposal that is
     /// always rejected, and so leaves no event.
     pub async fn decided(&self, deadline: Instant) -> Result<(), ProposeError> {
-        let deadline = deadline.min(Instant::now() + DECIDED_WAIT);
+        let deadline = deadline.min(Instant::now() + BARRIER_TIMEOUT);
         let name = self.name().into();
         let mut request = self.request(Actor::Server { name }, Cause::default());
         let never = Expectation {
-            key: Key::new(NOTHING, "", "any"),
+            key: Key::new(BARRIER_RESOURCE, "", "any"),
             is: Expected::NotTerminating,
         };
         let intent = Intent::Reconcile {
@@ -121,7 +121,7 @@ impl Replica {
         is_new: bool,
         lost: &mut bool,
         deadline: Instant,
-    ) -> Result<Settled, ProposeError> {
+    ) -> Result<ProposalResult, ProposeError> {
         if let Some(why) = self.fenced() {
             return Err(ProposeError::Unavailable(why.to_string()));
         }
@@ -139,12 +139,12 @@ impl Replica {
             });
         }
         let encoded = bytes::Bytes::from(encoded);
-        let expecting = if is_new {
+        let waiter = if is_new {
             self.store().expect_new_outcome(id)
         } else {
             self.store().expect_outcome(id, proposal.first_sent)
         };
-        let mut expecting = expecting.map_err(|error| match error {
+        let mut waiter = waiter.map_err(|error| match error {
             StoreError::TooMany { .. } => ProposeError::TooBusy {
                 retry_after_s: RETRY_AFTER_S,
             },
@@ -157,7 +157,7 @@ impl Replica {
             let term = led.as_ref().map(|(term, _)| *term);
             let failure = tokio::select! {
                 biased;
-                settled = expecting.settled() => return settled.map_err(|error| unreadable(id, &error)),
+                applied = waiter.wait() => return applied.map_err(|error| unreadable(id, &error)),
                 result = self.send(led, proposal, &encoded) => match result {
                     Ok(()) => break,
                     Err(failure) => failure,
@@ -177,21 +177,21 @@ impl Replica {
             }
             tokio::select! {
                 biased;
-                settled = expecting.settled() => return settled.map_err(|error| unreadable(id, &error)),
+                applied = waiter.wait() => return applied.map_err(|error| unreadable(id, &error)),
                 () = sleep(pause) => {}
-                () = self.led_after(term) => {}
-                () = tokio::time::sleep_until(deadline) => return Err(self.too_late(*lost, id)),
+                () = self.wait_for_leader_after(term) => {}
+                () = tokio::time::sleep_until(deadline) => return Err(self.deadline_error(*lost, id)),
             }
             pause = (pause * 2).min(RETRY_MAX);
         }
         // The proposal is committed. Wait for this server to apply it.
-        match timeout_at(deadline, expecting.settled()).await {
-            Ok(settled) => settled.map_err(|error| unreadable(id, &error)),
+        match timeout_at(deadline, waiter.wait()).await {
+            Ok(applied) => applied.map_err(|error| unreadable(id, &error)),
             Err(_) => Err(ProposeError::Unknown(id.uuid)),
         }
     }
 
-    fn too_late(&self, lost: bool, id: ProposalId) -> ProposeError {
+    fn deadline_error(&self, lost: bool, id: ProposalId) -> ProposeError {
         if lost {
             ProposeError::Unknown(id.uuid)
         } else {
@@ -218,12 +218,12 @@ impl Replica {
         tokio::select! {
             biased;
             sent = self.forward().send(term, &leader, encoded.clone()) => sent,
-            _ = timeout(SENT_TIMEOUT, self.node().term_ended(term)) => Err(SendFailure::Lost),
+            _ = timeout(RESEND_AFTER, self.node().term_ended(term)) => Err(SendFailure::Lost),
         }
     }
 
     /// Waits until a leader of a later term is known, or any leader if `term` is `None`.
-    async fn led_after(&self, term: Option<u64>) {
+    async fn wait_for_leader_after(&self, term: Option<u64>) {
         let led = |status: &raft::Status| status.leader.is_some() && Some(status.term) > term;
         if self.node().watch().wait_for(led).await.is_err() {
             std::future::pending().await

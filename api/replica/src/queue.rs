@@ -6,7 +6,7 @@
 use crate::batch_linger::{Appended, BatchLinger};
 use crate::disk_space::DiskMonitor;
 use crate::fence::Fence;
-use crate::stats::{Begun, UnderWay};
+use crate::stats::{InFlight, InFlightGuard};
 use bytes::Bytes;
 use eventstore::{Command, Entry, Proposal, Time, encode};
 use futures::StreamExt;
@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep_until};
 /// The most entries in flight. More than one lets disk and network overlap.
 const ENTRIES_IN_FLIGHT_MAX: usize = 2;
 /// While an entry is in flight, another is sent only once this many proposals or bytes are queued.
-const GATHER_PROPOSALS: usize = 128;
-const GATHER_BYTES: usize = 256 << 10;
+const PIPELINE_MIN_PROPOSALS: usize = 128;
+const PIPELINE_MIN_BYTES: usize = 256 << 10;
 
 /// The queue's capacity. Beyond either limit, callers are told to retry later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,19 +44,19 @@ impl Default for QueueLimits {
 #[derive(Clone)]
 pub struct Queue {
     node: Node,
-    sender: mpsc::Sender<Waiting>,
+    sender: mpsc::Sender<Queued>,
     bytes: Arc<Semaphore>,
     limits: QueueLimits,
     fence: Fence,
     disk_monitor: DiskMonitor,
-    meters: Arc<Meters>,
+    metrics: Arc<Metrics>,
 }
 
 /// The queue's metrics.
 #[derive(Default)]
-struct Meters {
+struct Metrics {
     /// Proposals that are queued or in flight.
-    under_way: UnderWay,
+    in_flight: InFlight,
     commits: Durations,
 }
 
@@ -69,11 +69,11 @@ pub struct Depth {
     pub commits: Counted,
 }
 
-struct Waiting {
+struct Queued {
     encoded: Bytes,
     /// A proposal without changes, which must follow all proposals queued before it. It waits for the entries in flight, because
     /// concurrent appends may be reordered.
-    is_last: bool,
+    is_barrier: bool,
     /// An earlier attempt of its request was rejected: others write the same object.
     is_contended: bool,
     /// The applied log index when the request was first sent.
@@ -84,7 +84,7 @@ struct Waiting {
     /// The follower that forwarded it.
     proposer: Option<Arc<Proposer>>,
     _bytes: OwnedSemaphorePermit,
-    _counted: Begun,
+    _counted: InFlightGuard,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,9 +102,9 @@ pub enum SendError {
 impl Queue {
     pub fn start(node: Node, limits: QueueLimits, fence: Fence, disk_monitor: DiskMonitor) -> Self {
         let (sender, receiver) = mpsc::channel(limits.proposals);
-        let meters = Arc::<Meters>::default();
+        let metrics = Arc::<Metrics>::default();
         node.task_group()
-            .spawn(gather(node.clone(), receiver, meters.clone()));
+            .spawn(run_batcher(node.clone(), receiver, metrics.clone()));
         Self {
             node,
             sender,
@@ -112,15 +112,15 @@ impl Queue {
             limits,
             fence,
             disk_monitor,
-            meters,
+            metrics,
         }
     }
 
     pub fn depth(&self) -> Depth {
         Depth {
-            proposals: self.meters.under_way.count(),
+            proposals: self.metrics.in_flight.count(),
             bytes: (self.limits.bytes - self.bytes.available_permits()) as u64,
-            commits: self.meters.commits.counted(),
+            commits: self.metrics.commits.counted(),
         }
     }
 
@@ -147,7 +147,7 @@ impl Queue {
         if self.fence.why().is_some() {
             return Err(SendError::NotLeader);
         }
-        if let Some(why) = self.disk_monitor.refuses(proposal) {
+        if let Some(why) = self.disk_monitor.refusal_for(proposal) {
             return Err(SendError::NoSpace(why));
         }
         let permit = self
@@ -156,16 +156,16 @@ impl Queue {
             .try_acquire_many_owned(encoded.len() as u32)
             .map_err(|_| SendError::Full)?;
         self.sender
-            .try_send(Waiting {
+            .try_send(Queued {
                 encoded,
-                is_last: matches!(&proposal.act, Command::Objects(changes) if changes.is_empty()),
+                is_barrier: matches!(&proposal.act, Command::Objects(changes) if changes.is_empty()),
                 is_contended: proposal.id.attempt > 0,
                 first_sent: proposal.first_sent,
                 since: Instant::now(),
                 reply,
                 proposer,
                 _bytes: permit,
-                _counted: self.meters.under_way.begin(),
+                _counted: self.metrics.in_flight.begin(),
             })
             .map_err(|_| SendError::Full)
     }
@@ -176,9 +176,9 @@ impl Queue {
             return Err(AppendError::NotLeader { leader: None });
         }
         let started = Instant::now();
-        let under_way: Vec<_> = proposals
+        let in_flight: Vec<_> = proposals
             .iter()
-            .map(|_| self.meters.under_way.begin())
+            .map(|_| self.metrics.in_flight.begin())
             .collect();
         let mut proposals = proposals.iter().map(encode).peekable();
         while proposals.peek().is_some() {
@@ -193,9 +193,9 @@ impl Queue {
             append_entry(&self.node, &taken, Some(term)).await?;
             taken
                 .iter()
-                .for_each(|_| self.meters.commits.since(started));
+                .for_each(|_| self.metrics.commits.since(started));
         }
-        drop(under_way);
+        drop(in_flight);
         Ok(())
     }
 }
@@ -221,33 +221,33 @@ async fn append_entry(
 /// Batches queued proposals into entries. With no entry in flight, one is sent as soon as lingering allows. Otherwise proposals
 /// wait for the commit, or until there are enough to justify another entry's cost: a message to each follower and a sync on each
 /// disk.
-async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<Meters>) {
+async fn run_batcher(node: Node, mut receiver: mpsc::Receiver<Queued>, metrics: Arc<Metrics>) {
     let mut waiting = VecDeque::new();
     let mut received = Vec::new();
-    let mut under_way = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     let mut linger = BatchLinger::new();
     loop {
         let now = Instant::now();
-        if may_go(&waiting, under_way.len())
-            && !linger.should_wait(waiting.len(), under_way.len(), now)
+        if can_send(&waiting, in_flight.len())
+            && !linger.should_wait(waiting.len(), in_flight.len(), now)
         {
             linger.sent(waiting.len());
-            let group = take(&mut waiting);
+            let group = take_batch(&mut waiting);
             if !group.is_empty() {
-                let appended = append(node.clone(), group, meters.clone());
-                under_way.push(node.task_group().spawn(appended));
+                let appended = append(node.clone(), group, metrics.clone());
+                in_flight.push(node.task_group().spawn(appended));
             }
             continue;
         }
-        let room = Entry::MAX_PROPOSALS.saturating_sub(waiting.len());
+        let capacity = Entry::MAX_PROPOSALS.saturating_sub(waiting.len());
         tokio::select! {
             biased;
-            Some(done) = under_way.next() => {
+            Some(done) = in_flight.next() => {
                 // A task that panicked counts as an empty entry.
                 linger.committed(done.unwrap_or_default(), waiting.len(), Instant::now());
             }
             () = sleep_until(linger.until), if linger.until > now && !waiting.is_empty() => {}
-            count = receiver.recv_many(&mut received, room), if room > 0 => match count {
+            count = receiver.recv_many(&mut received, capacity), if capacity > 0 => match count {
                 // All senders are gone. The entries in flight finish in their own tasks.
                 0 => return,
                 _ => waiting.extend(received.drain(..)),
@@ -256,15 +256,15 @@ async fn gather(node: Node, mut receiver: mpsc::Receiver<Waiting>, meters: Arc<M
     }
 }
 
-fn may_go(waiting: &VecDeque<Waiting>, under_way: usize) -> bool {
+fn can_send(waiting: &VecDeque<Queued>, in_flight: usize) -> bool {
     let enough = || {
         let bytes: usize = waiting.iter().map(|waiting| waiting.encoded.len()).sum();
-        waiting.len() >= GATHER_PROPOSALS || bytes >= GATHER_BYTES
+        waiting.len() >= PIPELINE_MIN_PROPOSALS || bytes >= PIPELINE_MIN_BYTES
     };
-    match under_way {
+    match in_flight {
         0 => !waiting.is_empty(),
         ENTRIES_IN_FLIGHT_MAX.. => false,
-        _ => enough() && !waiting.iter().any(|waiting| waiting.is_last),
+        _ => enough() && !waiting.iter().any(|waiting| waiting.is_barrier),
     }
 }
 
@@ -272,7 +272,7 @@ fn may_go(waiting: &VecDeque<Waiting>, under_way: usize) -> bool {
 ///
 /// Among conflicting writes the first wins and the others retry, so the oldest requests go first. Otherwise the leader's clients,
 /// which see new revisions first, could starve the followers' clients.
-fn take(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
+fn take_batch(waiting: &mut VecDeque<Queued>) -> Vec<Queued> {
     let (mut group, mut bytes) = (Vec::new(), 0);
     while let Some(next) = waiting.pop_front() {
         if next.reply.as_ref().is_some_and(oneshot::Sender::is_closed) {
@@ -285,11 +285,11 @@ fn take(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
         bytes += next.encoded.len();
         group.push(next);
     }
-    group.sort_by_key(|waiting| (waiting.is_last, waiting.first_sent));
+    group.sort_by_key(|waiting| (waiting.is_barrier, waiting.first_sent));
     group
 }
 
-async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appended {
+async fn append(node: Node, group: Vec<Queued>, metrics: Arc<Metrics>) -> Appended {
     let (count, began) = (group.len(), Instant::now());
     let contended = group.iter().any(|waiting| waiting.is_contended);
     let proposals: Vec<_> = group
@@ -311,7 +311,7 @@ async fn append(node: Node, group: Vec<Waiting>, meters: Arc<Meters>) -> Appende
     };
     for waiting in group {
         if result.is_ok() {
-            meters.commits.since(waiting.since);
+            metrics.commits.since(waiting.since);
         }
         if let Some(reply) = waiting.reply {
             // The caller may have stopped waiting, which does not undo the append.
@@ -330,86 +330,92 @@ mod tests {
     use super::*;
 
     /// A queue of `count` proposals of `bytes` each.
-    async fn waiting(count: usize, bytes: usize) -> VecDeque<Waiting> {
-        let under_way = UnderWay::default();
+    async fn waiting(count: usize, bytes: usize) -> VecDeque<Queued> {
+        let in_flight = InFlight::default();
         let permits = Arc::new(Semaphore::new(count));
         let mut waiting = VecDeque::new();
         for _ in 0..count {
-            waiting.push_back(Waiting {
+            waiting.push_back(Queued {
                 encoded: vec![0; bytes].into(),
-                is_last: false,
+                is_barrier: false,
                 is_contended: false,
                 first_sent: 0,
                 since: Instant::now(),
                 reply: None,
                 proposer: None,
                 _bytes: permits.clone().acquire_owned().await.unwrap(),
-                _counted: under_way.begin(),
+                _counted: in_flight.begin(),
             });
         }
         waiting
     }
 
     #[tokio::test]
-    async fn an_entry_goes_when_none_is_under_way_or_much_waits() {
+    async fn entry_is_sent_when_idle_or_the_batch_is_large() {
         // (queued proposals, bytes each, entries in flight, whether another entry is sent)
-        for (count, bytes, under_way, goes) in [
+        for (count, bytes, in_flight, sends) in [
             (0, 1, 0, false),
             (1, 1, 0, true),
-            (GATHER_PROPOSALS, 1, 0, true),
-            (GATHER_PROPOSALS - 1, 1, 1, false),
-            (GATHER_PROPOSALS, 1, 1, true),
-            (1, GATHER_BYTES - 1, 1, false),
-            (1, GATHER_BYTES, 1, true),
-            (GATHER_PROPOSALS, 1, ENTRIES_IN_FLIGHT_MAX - 1, true),
-            (GATHER_PROPOSALS, 1, ENTRIES_IN_FLIGHT_MAX, false),
+            (PIPELINE_MIN_PROPOSALS, 1, 0, true),
+            (PIPELINE_MIN_PROPOSALS - 1, 1, 1, false),
+            (PIPELINE_MIN_PROPOSALS, 1, 1, true),
+            (1, PIPELINE_MIN_BYTES - 1, 1, false),
+            (1, PIPELINE_MIN_BYTES, 1, true),
+            (PIPELINE_MIN_PROPOSALS, 1, ENTRIES_IN_FLIGHT_MAX - 1, true),
+            (PIPELINE_MIN_PROPOSALS, 1, ENTRIES_IN_FLIGHT_MAX, false),
         ] {
             let waiting = waiting(count, bytes).await;
             assert_eq!(
-                may_go(&waiting, under_way),
-                goes,
-                "{count} of {bytes}, {under_way} under way"
+                can_send(&waiting, in_flight),
+                sends,
+                "{count} of {bytes}, {in_flight} in flight"
             );
         }
     }
 
     #[tokio::test]
-    async fn what_comes_behind_all_goes_beside_no_other_entry() {
-        let mut waiting = waiting(GATHER_PROPOSALS, 1).await;
-        waiting[7].is_last = true;
-        assert!(!may_go(&waiting, 1));
-        assert!(may_go(&waiting, 0));
+    async fn barrier_waits_for_entries_in_flight() {
+        let mut waiting = waiting(PIPELINE_MIN_PROPOSALS, 1).await;
+        waiting[7].is_barrier = true;
+        assert!(!can_send(&waiting, 1));
+        assert!(can_send(&waiting, 0));
     }
 
     #[tokio::test]
-    async fn what_is_too_much_for_an_entry_waits_for_the_next() {
+    async fn overflow_waits_for_the_next_entry() {
         // (queued proposals, bytes each, proposals taken)
-        for (count, bytes, go) in [
+        for (count, bytes, taken) in [
             (3, 10, 3),
             (Entry::MAX_PROPOSALS + 1, 1, Entry::MAX_PROPOSALS),
             (3, Entry::MAX_BYTES / 2 - 32, 2),
             (2, Entry::MAX_BYTES, 1),
         ] {
             let mut waiting = waiting(count, bytes).await;
-            assert_eq!(take(&mut waiting).len(), go, "{count} of {bytes}");
-            assert_eq!(waiting.len(), count - go);
+            assert_eq!(take_batch(&mut waiting).len(), taken, "{count} of {bytes}");
+            assert_eq!(waiting.len(), count - taken);
         }
         let mut left = waiting(2, 1).await;
-        let (reply, asks) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         left[0].reply = Some(reply);
-        drop(asks);
-        assert_eq!(take(&mut left).len(), 1, "one went away");
+        drop(receiver);
+        assert_eq!(
+            take_batch(&mut left).len(),
+            1,
+            "the cancelled proposal is skipped"
+        );
         assert!(left.is_empty());
     }
 
     #[tokio::test]
-    async fn the_oldest_request_goes_first_and_what_comes_behind_all_last() {
+    async fn batch_orders_oldest_requests_first_and_barriers_last() {
         let mut waiting = waiting(4, 1).await;
         for (waiting, first_sent) in waiting.iter_mut().zip([7, 5, 3, 5]) {
             waiting.first_sent = first_sent;
         }
-        waiting[2].is_last = true;
-        let order = take(&mut waiting).into_iter().map(|taken| taken.first_sent);
+        waiting[2].is_barrier = true;
+        let order = take_batch(&mut waiting)
+            .into_iter()
+            .map(|taken| taken.first_sent);
         assert_eq!(order.collect::<Vec<_>>(), [5, 5, 7, 3]);
     }
 }

@@ -6,7 +6,7 @@ use crate::fence::Fence;
 use crate::forward::Forward;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
-use crate::stats::{CompactionStats, HashCheckStats, Outcomes};
+use crate::stats::{CompactionStats, HashCheckStats, ProposalStats};
 use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};
 
 use eventstore::{Actor, Cause, Entry, Position, Time, View};
@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 /// How long a read waits for a revision that this server has not applied yet (Kubernetes: 3 s).
-const NOT_YET_WAIT: Duration = Duration::from_secs(3);
+const REVISION_WAIT: Duration = Duration::from_secs(3);
 
 /// One server without sockets. Cheap to clone.
 #[derive(Clone)]
@@ -37,14 +37,14 @@ pub(crate) struct Inner {
     ids: IdGenerator,
     max_supported_version: u32,
     snapshots_installed: Arc<AtomicU64>,
-    outcomes: Outcomes,
+    outcomes: ProposalStats,
     pub fence: Fence,
     comparisons: HashCheckStats,
     pruning: CompactionStats,
     disk_monitor: DiskMonitor,
     pins: Pins,
     /// Unix time. `i64::MAX` without a certificate, as in the simulation.
-    pub(crate) certificate_ends_s: AtomicI64,
+    pub(crate) certificate_expiry_s: AtomicI64,
 }
 
 /// The settings for [`Replica::start`].
@@ -101,13 +101,13 @@ impl Replica {
             ids,
             max_supported_version,
             snapshots_installed,
-            outcomes: Outcomes::default(),
+            outcomes: ProposalStats::default(),
             fence,
             comparisons: HashCheckStats::default(),
             pruning: CompactionStats::default(),
             disk_monitor,
             pins: Pins::default(),
-            certificate_ends_s: AtomicI64::new(i64::MAX),
+            certificate_expiry_s: AtomicI64::new(i64::MAX),
         })))
     }
 
@@ -152,7 +152,7 @@ impl Replica {
     }
 
     /// Counts of this server's proposals, by result.
-    pub fn outcomes(&self) -> &Outcomes {
+    pub fn outcomes(&self) -> &ProposalStats {
         &self.0.outcomes
     }
 
@@ -193,7 +193,7 @@ impl Replica {
     /// The view for a read with `resourceVersion=0`. Just after a restart, the state may be older than what this server served
     /// before. So this waits for recovery, but only briefly, because recovery needs a leader to report the commit index.
     pub async fn local(&self, deadline: Instant) -> View {
-        let until = deadline.min(self.0.started + NOT_YET_WAIT);
+        let until = deadline.min(self.0.started + REVISION_WAIT);
         let _ = timeout_at(until, self.0.node.recovered()).await;
         self.0.store.view()
     }
@@ -222,7 +222,7 @@ impl Replica {
 
     /// A view that holds `revision`: waits 3 s for it, or until the deadline.
     pub async fn not_older_than(&self, revision: u64, deadline: Instant) -> Result<View, TooLarge> {
-        let deadline = deadline.min(Instant::now() + NOT_YET_WAIT);
+        let deadline = deadline.min(Instant::now() + REVISION_WAIT);
         match timeout_at(deadline, self.0.store.wait_revision(revision)).await {
             Ok(Ok(view)) => Ok(view),
             // Too many waiters is reported like a timeout.
@@ -244,7 +244,7 @@ impl Replica {
         match name {
             "" => self.request(actor, Cause::default()),
             name => self.open(
-                audit_id::of_name(name, &self.0.ids),
+                audit_id::proposal_uuid(name, &self.0.ids),
                 actor,
                 Cause::default(),
             ),

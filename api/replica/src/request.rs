@@ -24,7 +24,7 @@ pub struct Request {
 /// The most attempts of a request, or of one part of it.
 pub const ATTEMPTS_MAX: u32 = 1_000;
 /// The attempt numbers reserved for each part, because `Replica::propose` may use two per call. A `u32` then allows two million parts.
-const NUMBERS_MAX: u32 = 2 * ATTEMPTS_MAX;
+const ATTEMPT_NUMBERS_PER_PART: u32 = 2 * ATTEMPTS_MAX;
 
 impl Request {
     pub fn id(&self) -> ProposalId {
@@ -35,15 +35,15 @@ impl Request {
     }
 
     /// Whether no attempt of this request, or of this part, has been sent.
-    pub fn begins(&self) -> bool {
-        self.is_new && self.attempt.is_multiple_of(NUMBERS_MAX)
+    pub fn is_unsent(&self) -> bool {
+        self.is_new && self.attempt.is_multiple_of(ATTEMPT_NUMBERS_PER_PART)
     }
 
     /// An independent part of this request, with its own range of attempt numbers. Parts share the id, so one lookup finds all
     /// their outcomes.
     pub fn part(&self, number: u32) -> Self {
         Self {
-            attempt: number * NUMBERS_MAX,
+            attempt: number * ATTEMPT_NUMBERS_PER_PART,
             is_new: true,
             ..self.clone()
         }

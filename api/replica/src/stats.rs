@@ -9,24 +9,24 @@ use tokio::time::Instant;
 
 /// Counts this server's proposals by result.
 #[derive(Debug, Default)]
-pub struct Outcomes {
+pub struct ProposalStats {
     accepted: AtomicU64,
     rejected: AtomicU64,
     too_busy: AtomicU64,
     too_large: AtomicU64,
-    no_room: AtomicU64,
+    no_space: AtomicU64,
     unavailable: AtomicU64,
     unknown: AtomicU64,
 }
 
-impl Outcomes {
+impl ProposalStats {
     pub fn count<T>(&self, outcome: &Result<T, ProposeError>) {
         let counter = match outcome {
             Ok(_) => &self.accepted,
             Err(ProposeError::Rejected(_)) => &self.rejected,
             Err(ProposeError::TooBusy { .. }) => &self.too_busy,
             Err(ProposeError::TooLarge { .. }) => &self.too_large,
-            Err(ProposeError::NoSpace(_)) => &self.no_room,
+            Err(ProposeError::NoSpace(_)) => &self.no_space,
             Err(ProposeError::Unavailable(_)) => &self.unavailable,
             Err(ProposeError::Unknown(_)) => &self.unknown,
         };
@@ -40,7 +40,7 @@ impl Outcomes {
             ("rejected", &self.rejected),
             ("too_busy", &self.too_busy),
             ("too_large", &self.too_large),
-            ("no_room", &self.no_room),
+            ("no_room", &self.no_space),
             ("unavailable", &self.unavailable),
             ("unknown", &self.unknown),
         ]
@@ -50,12 +50,12 @@ impl Outcomes {
 
 /// A gauge of operations in flight. Clones share the count.
 #[derive(Clone, Default)]
-pub(crate) struct UnderWay(Arc<AtomicU64>);
+pub(crate) struct InFlight(Arc<AtomicU64>);
 
-impl UnderWay {
-    pub fn begin(&self) -> Begun {
+impl InFlight {
+    pub fn begin(&self) -> InFlightGuard {
         self.0.fetch_add(1, Relaxed);
-        Begun(self.clone())
+        InFlightGuard(self.clone())
     }
 
     pub fn count(&self) -> u64 {
@@ -64,9 +64,9 @@ impl UnderWay {
 }
 
 /// Counts as one operation in flight until it is dropped.
-pub(crate) struct Begun(UnderWay);
+pub(crate) struct InFlightGuard(InFlight);
 
-impl Drop for Begun {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         self.0.0.fetch_sub(1, Relaxed);
     }
@@ -97,16 +97,16 @@ impl CompactionStats {
     }
 
     pub(crate) fn removed(&self, pruned: Pruned) {
-        let mut removed = self.lock();
-        removed.events += pruned.events;
-        removed.failing = None;
+        let mut progress = self.lock();
+        progress.events += pruned.events;
+        progress.failing = None;
     }
 
     pub(crate) fn failed(&self, error: String) {
-        let mut removed = self.lock();
-        removed.failures += 1;
-        let since = removed.failing.take().map(|(since, _)| since);
-        removed.failing = Some((since.unwrap_or_else(Instant::now), error));
+        let mut progress = self.lock();
+        progress.failures += 1;
+        let since = progress.failing.take().map(|(since, _)| since);
+        progress.failing = Some((since.unwrap_or_else(Instant::now), error));
     }
 
     fn lock(&self) -> MutexGuard<'_, CompactionProgress> {

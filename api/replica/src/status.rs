@@ -8,9 +8,9 @@ use serde::Serialize;
 use std::sync::atomic::Ordering;
 
 /// The clock offset above which a warning is given. Smaller offsets may be due to network delay.
-const CLOCK_OFF_MS: u64 = 5_000;
+const CLOCK_OFFSET_WARNING_MS: u64 = 5_000;
 /// How long before a certificate expires the warning starts.
-const CERTIFICATE_ENDS_S: i64 = 30 * 86_400;
+const CERTIFICATE_WARNING_S: i64 = 30 * 86_400;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Status {
@@ -56,22 +56,22 @@ fn role(role: Role) -> &'static str {
 
 /// The warning for a wall clock that is `offset_ms` ahead of the log's clock. The wall clock may be the correct one: after the
 /// whole cluster was suspended, the log's clock is behind on all servers.
-fn clock_off(name: &str, off_ms: i64) -> Option<String> {
-    let off = off_ms.unsigned_abs();
-    let way = if off_ms > 0 { "ahead of" } else { "behind" };
-    (off > CLOCK_OFF_MS).then(|| {
+fn clock_offset_warning(name: &str, offset_ms: i64) -> Option<String> {
+    let offset = offset_ms.unsigned_abs();
+    let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
+    (offset > CLOCK_OFFSET_WARNING_MS).then(|| {
         format!(
-            "{name}'s wall clock is {} s {way} the cluster's. If only this server reports it, correct its clock. If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s",
-            off / 1_000
+            "{name}'s wall clock is {} s {direction} the cluster's. If only this server reports it, correct its clock. If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s",
+            offset / 1_000
         )
     })
 }
 
-fn certificate_ends(name: &str, ends_s: i64, now_s: i64) -> Option<String> {
-    let ends = Time::from_s(ends_s);
-    (ends_s.saturating_sub(now_s) < CERTIFICATE_ENDS_S).then(|| {
+fn expiry_warning(name: &str, expiry_s: i64, now_s: i64) -> Option<String> {
+    let expiry = Time::from_s(expiry_s);
+    (expiry_s.saturating_sub(now_s) < CERTIFICATE_WARNING_S).then(|| {
         format!(
-            "{name}'s certificate expires at {ends}; after that, clients and other servers cannot connect to it. Its log says why a renewal failed. Replace a certificate given with --cert yourself; no restart is needed"
+            "{name}'s certificate expires at {expiry}; after that, clients and other servers cannot connect to it. Its log says why a renewal failed. Replace a certificate given with --cert yourself; no restart is needed"
         )
     })
 }
@@ -84,26 +84,26 @@ impl Replica {
 
     /// Records when the serving certificate expires, in Unix seconds.
     pub fn set_certificate_expiry(&self, at_s: i64) {
-        self.0.certificate_ends_s.store(at_s, Ordering::Relaxed);
+        self.0.certificate_expiry_s.store(at_s, Ordering::Relaxed);
     }
 
     /// A warning if the serving certificate expires soon. It uses the wall clock, as certificate validation does.
     pub fn certificate_warning(&self) -> Option<String> {
-        let ends_s = self.0.certificate_ends_s.load(Ordering::Relaxed);
+        let expiry_s = self.0.certificate_expiry_s.load(Ordering::Relaxed);
         let now_s = self.seams().clock.wall_ms() as i64 / 1_000;
-        certificate_ends(self.name(), ends_s, now_s)
+        expiry_warning(self.name(), expiry_s, now_s)
     }
 
     fn warnings(&self) -> Vec<String> {
-        let room = self
+        let low_space = self
             .disk_monitor()
             .own()
             .filter(DiskUsage::is_below_reserve);
-        let room = room.map(|room| {
-            format!("{room}: free disk space, or keep less history (--history-retention). User writes are rejected while the leader or a majority of the servers is low on disk space")
+        let low_space = low_space.map(|low_space| {
+            format!("{low_space}: free disk space, or keep less history (--history-retention). User writes are rejected while the leader or a majority of the servers is low on disk space")
         });
-        let off_ms = self.node().measured().clock_off_ms;
-        let off = off_ms.and_then(|ms| clock_off(self.name(), ms));
+        let offset_ms = self.node().measured().clock_off_ms;
+        let offset = offset_ms.and_then(|ms| clock_offset_warning(self.name(), ms));
         let unpruned = self.pruning().failing();
         let unpruned = unpruned.map(|(since_s, error)| {
             format!("history compaction has been failing for {since_s} s, so disk space is not reclaimed; retrying: {error}")
@@ -115,9 +115,13 @@ impl Replica {
                 "{name} is lagging behind the other servers: {why}. It catches up once disk space is available"
             )
         });
-        let worst = self.damage_warning().into_iter().chain(lags).chain(room);
+        let worst = self
+            .damage_warning()
+            .into_iter()
+            .chain(lags)
+            .chain(low_space);
         let worst = worst.chain(self.diverges());
-        let warnings = worst.chain(self.certificate_warning()).chain(off);
+        let warnings = worst.chain(self.certificate_warning()).chain(offset);
         warnings.chain(unpruned).collect()
     }
 
@@ -159,33 +163,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wall_clock_that_is_off_may_be_the_right_one() {
+    fn clock_offset_warning_names_both_possible_causes() {
         let then = "If only this server reports it, correct its clock. If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s";
-        for (off_ms, said) in [
+        for (offset_ms, warns) in [
             (5_000, None),
             (-5_000, None),
             (5_001, Some("5 s ahead of")),
             (-3_600_000, Some("3600 s behind")),
         ] {
-            let expected =
-                said.map(|said| format!("server-1's wall clock is {said} the cluster's. {then}"));
-            assert_eq!(clock_off("server-1", off_ms), expected, "{off_ms}");
+            let expected = warns
+                .map(|warns| format!("server-1's wall clock is {warns} the cluster's. {then}"));
+            assert_eq!(
+                clock_offset_warning("server-1", offset_ms),
+                expected,
+                "{offset_ms}"
+            );
         }
     }
 
     #[test]
-    fn a_certificate_is_spoken_of_before_it_ends_and_after() {
-        let ends_s = 1_800_000_000;
-        for (left_s, said) in [
+    fn certificate_warning_starts_30_days_before_expiry() {
+        let expiry_s = 1_800_000_000;
+        for (left_s, warns) in [
             (3_650 * 86_400, false),
             (30 * 86_400, false),
             (30 * 86_400 - 1, true),
             (-1, true),
         ] {
-            let warning = certificate_ends("server-1", ends_s, ends_s - left_s);
+            let warning = expiry_warning("server-1", expiry_s, expiry_s - left_s);
             let begins = "server-1's certificate expires at 2027-01-15T08:00:00Z; ";
             let right = warning.as_ref().map(|warning| warning.starts_with(begins));
-            assert_eq!(right, said.then_some(true), "{left_s}: {warning:?}");
+            assert_eq!(right, warns.then_some(true), "{left_s}: {warning:?}");
         }
     }
 }

@@ -13,9 +13,9 @@ pub struct StoreConfig {
     pub watch_cache_events: usize,
     pub watch_cache_bytes: usize,
     /// No new key set is written for up to this many creations and deletions of a resource, because they are quick to read.
-    pub few_births: u64,
+    pub key_set_threshold: u64,
     /// The most changes that may be missing from the current-revision index on disk. Startup reads their events.
-    pub max_warm: usize,
+    pub max_unindexed_changes: usize,
     /// The number of outcomes cached in memory. Older ones are read from disk when a delayed proposal needs them.
     pub max_outcomes: usize,
     /// A separate limit for each of: callers waiting for an outcome, for a revision, for a log index, and open watches.
@@ -34,8 +34,8 @@ impl Default for StoreConfig {
             max_supported_version: MAX_SUPPORTED_VERSION,
             watch_cache_events: 16_384,
             watch_cache_bytes: 16 << 20,
-            few_births: 256,
-            max_warm: 16_384,
+            key_set_threshold: 256,
+            max_unindexed_changes: 16_384,
             max_outcomes: Self::MAX_OUTCOMES,
             max_waiters: 65_536,
         }

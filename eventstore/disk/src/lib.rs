@@ -20,7 +20,7 @@ pub use error::{ReadError, StoreError};
 pub use history::database::Recorded;
 pub use history::past::Version;
 pub use history::prune::Pruned;
-pub use store::outcomes::{Expecting, Settled};
+pub use store::outcomes::{OutcomeWaiter, ProposalResult};
 pub use store::past::Page;
 pub use store::scan::EventBatch;
 pub use store::status::Status;

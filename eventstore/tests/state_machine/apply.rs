@@ -4,7 +4,7 @@ use crate::builders::*;
 use eventstore::*;
 
 /// The outcome as text.
-fn said(outcome: &Outcome) -> String {
+fn describe(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Accepted { first, last } => format!("accepted {first}..={last}"),
         Outcome::Rejected(rejection) => rejection.to_string(),
@@ -13,24 +13,24 @@ fn said(outcome: &Outcome) -> String {
 
 /// Bootstraps (revision 1), applies each `given` proposal in its own entry, and checks the outcome of `asked`.
 fn check(name: &str, given: Vec<Proposal>, asked: Proposal, want: &str) {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     for proposal in given {
-        let outcome = log.take(proposal);
+        let outcome = log.propose(proposal);
         assert!(
             matches!(outcome, Outcome::Accepted { .. }),
             "{name}: given: {}",
-            said(&outcome)
+            describe(&outcome)
         );
     }
     let before = log.state.view().clone();
     let applied = log.apply(vec![asked]);
     let after = log.state.view();
-    assert_eq!(said(&applied.outcomes[0].1), want, "{name}");
+    assert_eq!(describe(&applied.outcomes[0].1), want, "{name}");
     let accepted = want.starts_with("accepted");
     assert_eq!(
         applied.events.len(),
         usize::from(accepted),
-        "{name}: an event for what is accepted, and none for what is not"
+        "{name}: only an accepted proposal has an event"
     );
     if accepted {
         assert_eq!(
@@ -48,12 +48,12 @@ fn check(name: &str, given: Vec<Proposal>, asked: Proposal, want: &str) {
             after.objects().eq(before.objects()) && after.sessions().eq(before.sessions()),
             "{name}: nothing changed"
         );
-        let lasts = |view: &View| {
+        let last_changes = |view: &View| {
             view.resources()
                 .map(|each| (each.clone(), view.last_change(each)))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(lasts(after), lasts(&before), "{name}");
+        assert_eq!(last_changes(after), last_changes(&before), "{name}");
     }
 }
 
@@ -68,19 +68,19 @@ fn expectations() {
         ]
     };
     let uid = {
-        let mut log = Log::founded();
-        log.take(made().remove(0));
+        let mut log = Log::bootstrapped();
+        log.propose(made().remove(0));
         log.state.view().get(&a).unwrap().uid()
     };
     let ask = |is| expecting(objects(9, vec![put(&b, "2")]), &a, is);
     check(
-        "absent, and is",
+        "expected absent, is absent",
         vec![],
         ask(Expected::Absent),
         "accepted 2..=2",
     );
     check(
-        "absent, and is not",
+        "expected absent, exists",
         made(),
         ask(Expected::Absent),
         "expected configmaps/default/a to be absent, but it is at revision 2",
@@ -118,19 +118,19 @@ fn expectations() {
         ),
     );
     check(
-        "living",
+        "not terminating",
         made(),
         ask(Expected::NotTerminating),
         "accepted 3..=3",
     );
     check(
-        "living, and being deleted",
+        "expected not terminating, is terminating",
         deleting(),
         ask(Expected::NotTerminating),
         "expected configmaps/default/a to be present and not terminating, but it is at revision 3",
     );
     check(
-        "living, and absent",
+        "expected not terminating, is absent",
         vec![],
         ask(Expected::NotTerminating),
         "expected configmaps/default/a to be present and not terminating, but it does not exist",
@@ -159,7 +159,7 @@ fn expectations() {
 }
 
 #[test]
-fn acts() {
+fn commands() {
     let (a, b) = (map("a"), map("b"));
     check(
         "several changes",
@@ -198,17 +198,18 @@ fn acts() {
         "configmaps/default/a\0b is no key",
     );
     check(
-        "founding again",
+        "second bootstrap",
         vec![],
         Proposal {
             id: id(2),
-            ..found()
+            ..bootstrap()
         },
         "the cluster is founded already",
     );
-    let raise = |number, level| of(proposal(number, Command::RaiseVersion { level }), server());
+    let raise =
+        |number, level| with_actor(proposal(number, Command::RaiseVersion { level }), server());
     check(
-        "raising to the level there is",
+        "raising to the current level",
         vec![],
         raise(2, 1),
         "the log is at that level already",
@@ -224,13 +225,13 @@ fn acts() {
         }
     };
     check(
-        "what needs a higher level",
+        "a command that needs a higher level",
         vec![],
         hold(2),
         "the log is at level 1, this takes level 2: every server must be upgraded first",
     );
     check(
-        "the same on it",
+        "the same command at that level",
         vec![raise(2, 2)],
         hold(3),
         "accepted 3..=3",
@@ -245,7 +246,7 @@ fn acts() {
         "the log is at level 1, this takes level 2: every server must be upgraded first",
     );
     let open = |number| {
-        of(
+        with_actor(
             proposal(
                 number,
                 Command::OpenSession {
@@ -257,7 +258,7 @@ fn acts() {
         )
     };
     let lose = |number, epoch| {
-        of(
+        with_actor(
             proposal(
                 number,
                 Command::LoseSession {
@@ -298,7 +299,7 @@ fn acts() {
     check(
         "a round",
         vec![],
-        of(
+        with_actor(
             proposal(2, Command::Round(round)),
             Actor::Reconciler {
                 name: "round".into(),
@@ -311,7 +312,7 @@ fn acts() {
 
 #[test]
 fn a_round_with_a_digest_needs_level_4() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     let digested = |number| {
         let round = Round {
             world: 1,
@@ -324,9 +325,9 @@ fn a_round_with_a_digest_needs_level_4() {
             Command::DigestedRound(round, RoundDigest::default()),
         )
     };
-    log.take(proposal(2, Command::RaiseVersion { level: 3 }));
+    log.propose(proposal(2, Command::RaiseVersion { level: 3 }));
     assert!(log.apply(vec![digested(3)]).events.is_empty());
-    log.take(proposal(4, Command::RaiseVersion { level: 4 }));
+    log.propose(proposal(4, Command::RaiseVersion { level: 4 }));
     let (event, _) = log.apply(vec![digested(5)]).events.remove(0);
     assert!(matches!(
         event.envelope.happened.round(),
@@ -337,7 +338,7 @@ fn a_round_with_a_digest_needs_level_4() {
 
 #[test]
 fn a_chosen_uid_needs_level_5_and_never_replaces_another() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     let key = Key::new("things", "", "a");
     let create = |number| {
         let what = Mutation::Create {
@@ -347,9 +348,9 @@ fn a_chosen_uid_needs_level_5_and_never_replaces_another() {
         let key = key.clone();
         objects(number, vec![Change { key, what }])
     };
-    log.take(proposal(2, Command::RaiseVersion { level: 4 }));
+    log.propose(proposal(2, Command::RaiseVersion { level: 4 }));
     assert!(log.apply(vec![create(3)]).events.is_empty());
-    log.take(proposal(4, Command::RaiseVersion { level: 5 }));
+    log.propose(proposal(4, Command::RaiseVersion { level: 5 }));
     for number in [5, 6] {
         assert_eq!(log.apply(vec![create(number)]).events.len(), 1);
         assert_eq!(log.state.view().get(&key).unwrap().uid().as_u128(), 5);
@@ -357,8 +358,8 @@ fn a_chosen_uid_needs_level_5_and_never_replaces_another() {
 }
 
 #[test]
-fn a_proposal_of_this_round_names_it() {
-    let mut log = Log::founded();
+fn this_round_placeholder_becomes_the_round_revision() {
+    let mut log = Log::bootstrapped();
     let round = |number| {
         let act = Command::Round(Round {
             world: 1,
@@ -366,7 +367,7 @@ fn a_proposal_of_this_round_names_it() {
             decided: vec![],
             logic: 1,
         });
-        of(
+        with_actor(
             proposal(number, act),
             Actor::Reconciler {
                 name: "round".into(),
@@ -376,7 +377,7 @@ fn a_proposal_of_this_round_names_it() {
     };
     let decided = |number, round| Proposal {
         cause: Cause { revision: 1, round },
-        ..of(
+        ..with_actor(
             objects(number, vec![put(&map("a"), "1")]),
             Actor::Reconciler {
                 name: "x".into(),
@@ -402,21 +403,21 @@ fn a_proposal_of_this_round_names_it() {
 }
 
 #[test]
-fn nothing_before_the_founding() {
+fn proposals_before_bootstrap_are_rejected() {
     let mut log = Log {
         state: State::default(),
         term: 1,
         clock: START,
     };
-    let outcome = log.take(objects(2, vec![put(&map("a"), "1")]));
-    assert_eq!(said(&outcome), "the cluster is not founded yet");
+    let outcome = log.propose(objects(2, vec![put(&map("a"), "1")]));
+    assert_eq!(describe(&outcome), "the cluster is not founded yet");
     assert_eq!(log.state.view().revision, 0);
 }
 
 #[test]
 fn fences() {
     let a = map("a");
-    let by = |number, actor| of(objects(number, vec![put(&a, "1")]), actor);
+    let by = |number, actor| with_actor(objects(number, vec![put(&a, "1")]), actor);
     let reconciler = |term| Actor::Reconciler {
         name: "deployment".into(),
         term,
@@ -428,19 +429,19 @@ fn fences() {
         "accepted 2..=2",
     );
     check(
-        "of a term before",
+        "a reconciler of an earlier term",
         vec![],
         by(2, reconciler(0)),
         "the leader changed: decided in term 0, applied in term 1",
     );
     check(
-        "of a term to come",
+        "a reconciler of a later term",
         vec![],
         by(2, reconciler(2)),
         "the leader changed: decided in term 2, applied in term 1",
     );
     let open = |number| {
-        of(
+        with_actor(
             proposal(
                 number,
                 Command::OpenSession {
@@ -452,7 +453,7 @@ fn fences() {
         )
     };
     let lose = |number, epoch| {
-        of(
+        with_actor(
             proposal(
                 number,
                 Command::LoseSession {
@@ -494,25 +495,25 @@ fn fences() {
 }
 
 #[test]
-fn a_repetition_gets_the_first_outcome() {
+fn duplicate_gets_the_original_outcome() {
     let a = map("a");
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     let create = expecting(objects(2, vec![put(&a, "1")]), &a, Expected::Absent);
-    let first = log.take(create.clone());
-    assert_eq!(said(&first), "accepted 2..=2");
+    let first = log.propose(create.clone());
+    assert_eq!(describe(&first), "accepted 2..=2");
     // The same id gets the same outcome: with different content, within one entry, and after a rejection.
-    assert_eq!(log.take(create.clone()), first);
-    assert_eq!(log.take(objects(2, vec![remove(&a)])), first);
+    assert_eq!(log.propose(create.clone()), first);
+    assert_eq!(log.propose(objects(2, vec![remove(&a)])), first);
     let refused = Proposal {
         id: id(3),
         ..create.clone()
     };
     let applied = log.apply(vec![refused.clone(), refused.clone()]);
     assert_eq!(applied.outcomes[0].1, applied.outcomes[1].1);
-    assert_eq!((applied.kept.len(), applied.events.len()), (1, 0));
-    log.take(objects(4, vec![remove(&a)]));
+    assert_eq!((applied.retained.len(), applied.events.len()), (1, 0));
+    log.propose(objects(4, vec![remove(&a)]));
     assert_eq!(
-        log.take(refused.clone()),
+        log.propose(refused.clone()),
         applied.outcomes[0].1,
         "though it would be accepted now"
     );
@@ -524,7 +525,7 @@ fn a_repetition_gets_the_first_outcome() {
         ..refused
     };
     assert_eq!(
-        said(&log.take(raised)),
+        describe(&log.propose(raised)),
         "accepted 4..=4",
         "another attempt is another proposal"
     );
@@ -533,39 +534,39 @@ fn a_repetition_gets_the_first_outcome() {
 /// No server sends one id with two values of `first_sent`. If one did, every server must treat them as two proposals, whatever it
 /// has cached.
 #[test]
-fn what_lies_before_its_first_sending_is_not_a_proposals_own() {
+fn outcome_before_first_sent_is_not_a_duplicate() {
     let sent = |first_sent| Proposal {
         first_sent,
         ..objects(2, vec![put(&map("a"), "1")])
     };
-    let mut log = Log::founded();
-    assert_eq!(said(&log.take(sent(1))), "accepted 2..=2");
-    assert_eq!(said(&log.take(sent(1))), "accepted 2..=2");
-    assert_eq!(said(&log.take(sent(3))), "accepted 3..=3");
+    let mut log = Log::bootstrapped();
+    assert_eq!(describe(&log.propose(sent(1))), "accepted 2..=2");
+    assert_eq!(describe(&log.propose(sent(1))), "accepted 2..=2");
+    assert_eq!(describe(&log.propose(sent(3))), "accepted 3..=3");
     // Evict the bootstrap's outcome, and then the first of the two.
-    for most in [3, 2] {
-        log.state.outcomes_mut().cool(most, 1);
-        assert_eq!(said(&log.take(sent(3))), "accepted 3..=3");
+    for limit in [3, 2] {
+        log.state.outcomes_mut().evict(limit, 1);
+        assert_eq!(describe(&log.propose(sent(3))), "accepted 3..=3");
     }
 }
 
 #[test]
 fn a_reconcilers_outcome_is_not_kept() {
-    let mut log = Log::founded();
-    let mine = of(
+    let mut log = Log::bootstrapped();
+    let mine = with_actor(
         objects(2, vec![put(&map("a"), "1")]),
         Actor::Reconciler {
             name: "x".into(),
             term: 1,
         },
     );
-    assert!(log.apply(vec![mine]).kept.is_empty());
+    assert!(log.apply(vec![mine]).retained.is_empty());
     assert_eq!(log.state.outcome(id(2)), None);
 }
 
 #[test]
-fn what_may_have_been_forgotten_is_refused() {
-    let mut log = Log::founded();
+fn proposal_older_than_retained_outcomes_is_rejected() {
+    let mut log = Log::bootstrapped();
     let many = |from: u128, count: u128| {
         (from..from + count)
             .map(|number| objects(number, vec![remove(&map("nothing"))]))
@@ -577,9 +578,9 @@ fn what_may_have_been_forgotten_is_refused() {
     let applied = log.apply(many(1_000_000, 2));
     assert_eq!(
         applied
-            .forgotten
+            .expired
             .iter()
-            .map(|forgotten| (forgotten.sequence, forgotten.index))
+            .map(|expired| (expired.sequence, expired.index))
             .collect::<Vec<_>>(),
         [(1, 1), (2, 2)]
     );
@@ -599,13 +600,13 @@ fn what_may_have_been_forgotten_is_refused() {
         (2_000_002, 3, "accepted 3..=3"),
     ] {
         assert_eq!(
-            said(&log.take(sent(number, first_sent))),
+            describe(&log.propose(sent(number, first_sent))),
             want,
             "first sent at {first_sent}"
         );
         // Each proposal expires one more outcome.
     }
-    let old = of(
+    let old = with_actor(
         sent(2_000_003, 0),
         Actor::Reconciler {
             name: "x".into(),
@@ -613,7 +614,7 @@ fn what_may_have_been_forgotten_is_refused() {
         },
     );
     assert_eq!(
-        said(&log.take(old)),
+        describe(&log.propose(old)),
         "accepted 4..=4",
         "a reconciler's term is its fence"
     );
@@ -636,14 +637,14 @@ fn a_shorter_grace_after_the_deadline_counts_from_level_3() {
         (3, 31, Deletion::WITHOUT_GRACE, 30),
     ] {
         // The deletion begins before the level is raised.
-        let mut log = Log::founded();
-        log.take(objects(10, vec![delete(&a, "1", 30)]));
+        let mut log = Log::bootstrapped();
+        log.propose(objects(10, vec![delete(&a, "1", 30)]));
         let deletion = |log: &Log| log.state.view().get(&a).unwrap().stamps.deletion.unwrap();
         let at = deletion(&log).at;
-        log.take(proposal(11, Command::RaiseVersion { level }));
+        log.propose(proposal(11, Command::RaiseVersion { level }));
         assert_eq!(log.state.view().level, level);
         log.clock = log.clock.plus_ms(later_s * 1000);
-        log.take(objects(12, vec![delete(&a, "1", asked)]));
+        log.propose(objects(12, vec![delete(&a, "1", asked)]));
         let expected = Deletion {
             at,
             grace_s: recorded,
@@ -659,7 +660,7 @@ fn a_shorter_grace_after_the_deadline_counts_from_level_3() {
 #[test]
 fn stamps() {
     let a = map("a");
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     let mut seen = Vec::new();
     // (milliseconds later, change, revision, seconds since the start of creation and deletion, grace)
     for (number, (later_ms, change, revision, created_s, deletion)) in [
@@ -676,7 +677,7 @@ fn stamps() {
     .enumerate()
     {
         log.clock = log.clock.plus_ms(later_ms);
-        log.take(objects(10 + number as u128, vec![change]));
+        log.propose(objects(10 + number as u128, vec![change]));
         let stamps = log.state.view().get(&a).unwrap().stamps;
         let since = |time: Time| (time.ms() - Time::from_s(START.s()).ms()) / 1000;
         let got = (
@@ -690,12 +691,12 @@ fn stamps() {
         seen.push(stamps.uid);
     }
     seen.dedup();
-    assert_eq!(seen.len(), 1, "the uid carries on");
+    assert_eq!(seen.len(), 1, "the uid never changes");
     // A deletion without a grace period is not changed by a later one that has one.
     let b = map("b");
-    log.take(objects(40, vec![put(&b, "1")]));
+    log.propose(objects(40, vec![put(&b, "1")]));
     for (id, grace_s) in [(41, Deletion::WITHOUT_GRACE), (42, 0)] {
-        log.take(objects(id, vec![delete(&b, "1", grace_s)]));
+        log.propose(objects(id, vec![delete(&b, "1", grace_s)]));
         let deleted = log.state.view().get(&b).unwrap().to_value();
         assert_eq!(
             deleted["metadata"]["deletionTimestamp"],
@@ -704,7 +705,7 @@ fn stamps() {
         assert!(deleted["metadata"]["deletionGracePeriodSeconds"].is_null());
     }
     // A recreated object gets a new uid and creation time, even within one proposal.
-    log.take(objects(50, vec![remove(&a), put(&a, "4")]));
+    log.propose(objects(50, vec![remove(&a), put(&a, "4")]));
     let again = log.state.view().get(&a).unwrap().clone();
     assert_ne!(again.uid(), seen[0]);
     assert_eq!(
@@ -726,7 +727,7 @@ fn stamps() {
 
 #[test]
 fn the_clock_never_goes_back() {
-    let mut log = Log::founded();
+    let mut log = Log::bootstrapped();
     log.clock = log.clock.plus_ms(-5_000);
     let applied = log.apply(vec![objects(2, vec![put(&map("a"), "1")])]);
     assert_eq!(
@@ -736,10 +737,10 @@ fn the_clock_never_goes_back() {
 }
 
 #[test]
-fn an_envelope_says_who_why_and_what_was_before() {
+fn envelope_records_actor_cause_and_previous_revisions() {
     let (a, b) = (map("a"), map("b"));
-    let mut log = Log::founded();
-    log.take(objects(2, vec![put(&a, "1")]));
+    let mut log = Log::bootstrapped();
+    log.propose(objects(2, vec![put(&a, "1")]));
     let cause = Cause {
         revision: 2,
         round: 1,
@@ -796,18 +797,21 @@ fn an_envelope_says_who_why_and_what_was_before() {
 }
 
 #[test]
-fn a_level_too_high_is_seen_before_apply() {
-    let log = Log::founded();
+fn unsupported_level_is_detected_before_apply() {
+    let log = Log::bootstrapped();
     let entry = |level| Entry {
         clock: START,
-        proposals: vec![of(proposal(2, Command::RaiseVersion { level }), server())],
+        proposals: vec![with_actor(
+            proposal(2, Command::RaiseVersion { level }),
+            server(),
+        )],
     };
     assert_eq!(log.state.can_apply(&entry(MAX_SUPPORTED_VERSION)), Ok(()));
     assert_eq!(
         log.state.can_apply(&entry(MAX_SUPPORTED_VERSION + 1)),
         Err(UnsupportedVersion {
             level: MAX_SUPPORTED_VERSION + 1,
-            knows: MAX_SUPPORTED_VERSION
+            supported: MAX_SUPPORTED_VERSION
         })
     );
 }

@@ -37,7 +37,7 @@ fn check(asked: &[Vec<Lengths>]) -> usize {
     let mut proposals: Vec<_> = numbered.map(|(at, one)| proposal_of(at, one)).collect();
     proposals.insert(1, proposals[0].clone());
     proposals.insert(1, proposal(2, Command::RaiseVersion { level: 2 }));
-    let applied = Log::founded().apply(proposals.clone());
+    let applied = Log::bootstrapped().apply(proposals.clone());
     let mut compared = 0;
     for (event, _) in &applied.events {
         let proposal = &proposals[event.envelope.slot as usize];

@@ -63,7 +63,7 @@ pub fn proposal(number: u128, act: Command) -> Proposal {
     }
 }
 
-pub fn found() -> Proposal {
+pub fn bootstrap() -> Proposal {
     Proposal {
         actor: server(),
         intent: Intent::Bootstrap,
@@ -116,7 +116,7 @@ pub fn expecting(mut proposal: Proposal, key: &Key, is: Expected) -> Proposal {
     proposal
 }
 
-pub fn of(mut proposal: Proposal, actor: Actor) -> Proposal {
+pub fn with_actor(mut proposal: Proposal, actor: Actor) -> Proposal {
     proposal.actor = actor;
     proposal
 }
@@ -129,13 +129,13 @@ pub struct Log {
 }
 
 impl Log {
-    pub fn founded() -> Self {
+    pub fn bootstrapped() -> Self {
         let mut log = Self {
             state: State::default(),
             term: 1,
             clock: START,
         };
-        log.apply(vec![found()]);
+        log.apply(vec![bootstrap()]);
         log
     }
 
@@ -154,7 +154,7 @@ impl Log {
     }
 
     /// One proposal in an entry of its own.
-    pub fn take(&mut self, proposal: Proposal) -> Outcome {
+    pub fn propose(&mut self, proposal: Proposal) -> Outcome {
         self.apply(vec![proposal]).outcomes.remove(0).1
     }
 }

@@ -46,7 +46,7 @@ fn codec_format() -> u8 {
     encode(&())[1]
 }
 
-fn acts() -> Vec<(&'static str, Command)> {
+fn commands() -> Vec<(&'static str, Command)> {
     let a = map("a");
     vec![
         (
@@ -257,7 +257,7 @@ fn proposals() -> Vec<(&'static str, Proposal)> {
     let nothing = || proposal(2, Command::Objects(vec![]));
     let mut all = Vec::new();
     all.extend(
-        acts()
+        commands()
             .into_iter()
             .map(|(name, act)| (name, Proposal { act, ..nothing() })),
     );
@@ -296,8 +296,8 @@ fn proposals() -> Vec<(&'static str, Proposal)> {
 }
 
 fn envelopes() -> Vec<(&'static str, Envelope)> {
-    let mut log = Log::founded();
-    log.take(of(
+    let mut log = Log::bootstrapped();
+    log.propose(with_actor(
         proposal(
             90,
             Command::OpenSession {
@@ -311,8 +311,8 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
         node: "n1".into(),
         epoch: 2,
     };
-    let objects = acts().remove(1).1;
-    let round = acts().remove(2).1;
+    let objects = commands().remove(1).1;
+    let round = commands().remove(2).1;
     let mut envelopes = Vec::new();
     let mut fresh = Log {
         state: State::default(),
@@ -321,13 +321,13 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
     };
     envelopes.push((
         "founded",
-        fresh.apply(vec![found()]).events[0].0.envelope.clone(),
+        fresh.apply(vec![bootstrap()]).events[0].0.envelope.clone(),
     ));
     for (number, (name, act)) in [
         ("objects", objects),
         ("round", round),
         ("session-lost", lost),
-        ("session-opened", acts().remove(3).1),
+        ("session-opened", commands().remove(3).1),
     ]
     .into_iter()
     .enumerate()
@@ -379,7 +379,7 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
     envelopes
 }
 
-fn kept() -> Vec<(&'static str, Kept)> {
+fn records() -> Vec<(&'static str, OutcomeRecord)> {
     let a = map("a");
     let rejections = [
         (
@@ -418,17 +418,17 @@ fn kept() -> Vec<(&'static str, Kept)> {
             Rejection::NotNow("the cluster is founded already".into()),
         ),
     ];
-    let keep = |outcome| Kept {
+    let keep = |outcome| OutcomeRecord {
         sequence: 70_000,
         index: 300,
         id: id(7),
         outcome,
     };
-    let mut kept = vec![("accepted", keep(Outcome::Accepted { first: 7, last: 9 }))];
-    kept.extend(
+    let mut records = vec![("accepted", keep(Outcome::Accepted { first: 7, last: 9 }))];
+    records.extend(
         rejections.map(|(name, rejection)| (name, keep(Outcome::Rejected(Box::new(rejection))))),
     );
-    kept
+    records
 }
 
 #[test]
@@ -470,8 +470,8 @@ fn envelope_format() {
 }
 
 #[test]
-fn kept_format() {
-    check("kept", kept());
+fn outcome_record_format() {
+    check("kept", records());
 }
 
 /// The expected digests were computed independently. If they change, no existing history verifies.
@@ -494,7 +494,7 @@ fn digests() {
 }
 
 #[test]
-fn what_is_not_ours_is_an_error() {
+fn invalid_encodings_are_errors() {
     let good = encode(&id(7));
     let mut longer = good.clone();
     longer.push(0);
@@ -503,12 +503,12 @@ fn what_is_not_ours_is_an_error() {
     for (bytes, want) in [
         (&b""[..], "empty"),
         (&[0xd7], "empty"),
-        (b"{}", "not written by this program: first byte 0x7b"),
+        (b"{}", "invalid magic byte 0x7b"),
         (
             &newer,
-            "format 2 is newer than this program knows (1): upgrade this server",
+            "format 2 is newer than this binary supports (1): upgrade this server",
         ),
-        (&longer, "1 bytes follow the end"),
+        (&longer, "1 trailing bytes after the value"),
     ] {
         assert_eq!(decode::<ProposalId>(bytes).unwrap_err().to_string(), want);
     }
@@ -525,7 +525,7 @@ fn what_is_not_ours_is_an_error() {
 }
 
 #[test]
-fn bodies_are_copied_unless_they_are_asked_for_shared() {
+fn only_decode_shared_borrows_bodies() {
     for (head, tail) in [("head", "tail"), ("", "tail"), ("head", ""), ("", "")] {
         let body = Body {
             head: head.into(),

@@ -85,14 +85,14 @@ fn proposal_of(step: &Step, view: &View) -> Proposal {
 }
 
 /// Rebuilds a state from its parts, as loading it from disk does.
-fn restored(state: &State, kept: &[Kept]) -> State {
+fn restored(state: &State, records: &[OutcomeRecord]) -> State {
     let view = state.view();
     let mut bare = View::default();
     (bare.cluster, bare.level, bare.revision) = (view.cluster, view.level, view.revision);
     (bare.digest, bare.clock, bare.position, bare.round) =
         (view.digest, view.clock, view.position, view.round);
     let objects: Vec<_> = view.objects().map(|object| Object::clone(object)).collect();
-    let lasts: Vec<_> = view
+    let last_changes: Vec<_> = view
         .resources()
         .map(|each| (each.clone(), view.last_change(each)))
         .collect();
@@ -100,10 +100,10 @@ fn restored(state: &State, kept: &[Kept]) -> State {
         .sessions()
         .map(|(node, session)| (node.clone(), session.clone()))
         .collect();
-    let numbers = 1..kept.last().map_or(1, |last| last.sequence + 1);
-    let mut outcomes = Outcomes::away(numbers, view.position.index, 0);
-    outcomes.recall(kept.iter().cloned(), 0);
-    State::restore(bare, objects, lasts, sessions, outcomes)
+    let numbers = 1..records.last().map_or(1, |last| last.sequence + 1);
+    let mut outcomes = Outcomes::on_disk(numbers, view.position.index, 0);
+    outcomes.load_older(records.iter().cloned(), 0);
+    State::restore(bare, objects, last_changes, sessions, outcomes)
 }
 
 fn same(left: &View, right: &View) {
@@ -124,16 +124,16 @@ fn same(left: &View, right: &View) {
 proptest! {
     #[test]
     fn any_history(steps in proptest::collection::vec(step(), 1..80), cut in 0..80usize) {
-        let mut log = Log::founded();
-        let mut again = Log::founded();
-        let mut kept = log.state.outcomes().of_requests(id(1).uuid..=id(1).uuid).cloned().collect::<Vec<_>>();
+        let mut log = Log::bootstrapped();
+        let mut again = Log::bootstrapped();
+        let mut records = log.state.outcomes().of_requests(id(1).uuid..=id(1).uuid).cloned().collect::<Vec<_>>();
         let mut digest = log.state.view().digest;
         // The second state reuses its previous view, sometimes while a reader still holds a clone.
         let mut before: Option<(View, Vec<_>)> = None;
         let mut read = Vec::new();
         for (number, step) in steps.iter().enumerate() {
             if number == cut {
-                again.state = restored(&again.state, &kept);
+                again.state = restored(&again.state, &records);
             }
             log.clock = log.clock.plus_ms(step.later_ms);
             again.clock = log.clock;
@@ -144,7 +144,7 @@ proptest! {
             // Apply the same proposal to the second state, after encoding and decoding it.
             let asked: Proposal = decode(&encode(&asked)).unwrap();
             if let Some((view, events)) = before.take().filter(|_| step.later_ms % 4 > 0) {
-                again.state.go_on_in(view, &events);
+                again.state.reuse_view(view, &events);
             }
             let shown = again.state.view().clone();
             if step.later_ms % 8 == 1 {
@@ -155,7 +155,7 @@ proptest! {
             before = Some((shown, events));
             prop_assert_eq!(&applied.outcomes, &other.outcomes);
             same(log.state.view(), again.state.view());
-            kept.extend(applied.kept.iter().cloned());
+            records.extend(applied.retained.iter().cloned());
             if let Some(known) = known {
                 prop_assert_eq!(&applied.outcomes[0].1, &known);
                 prop_assert!(applied.events.is_empty());

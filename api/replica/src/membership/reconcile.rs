@@ -13,14 +13,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reconciles the membership while this server leads. Never returns.
 pub async fn run(replica: Replica) {
-    let mut unread = BTreeMap::new();
+    let mut unsupported = BTreeMap::new();
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(CHECK_INTERVAL).await;
         // A fenced server may lead briefly, but must not act on its records, which may differ from the majority's.
         let replication_status = replica.node().replication_status();
         let Some(replication_status) = replication_status.filter(|_| replica.fenced().is_none())
@@ -30,17 +30,17 @@ pub async fn run(replica: Replica) {
         let records = record::all(&replica.view());
         let gone = |id| replica.node().is_gone(id);
         let before = std::mem::replace(
-            &mut unread,
-            cannot_read(&replica, &records, &replication_status).await,
+            &mut unsupported,
+            unsupported_learners(&replica, &records, &replication_status).await,
         );
-        for (id, why) in unread
+        for (id, why) in unsupported
             .iter()
             .filter(|(id, why)| before.get(id) != Some(why))
         {
             tracing::warn!(id, why, "cannot promote a learner yet");
         }
         let step = decide(&records, &replication_status, gone, |id| {
-            !unread.contains_key(&id)
+            !unsupported.contains_key(&id)
         });
         let Some(step) = step else {
             // Complete any joint consensus, which needs two majorities while it lasts.
@@ -54,7 +54,7 @@ pub async fn run(replica: Replica) {
             continue;
         };
         // A step that times out continues in Raft, and the next iteration checks it again.
-        match timeout(STEP_TIMEOUT, carry_out(&replica, &step)).await {
+        match timeout(STEP_TIMEOUT, execute(&replica, &step)).await {
             Ok(Ok(())) => tracing::info!(?step, "changed the membership"),
             Ok(Err(error)) => {
                 tracing::debug!(?step, error, "failed to change the membership; retrying")
@@ -66,36 +66,36 @@ pub async fn run(replica: Replica) {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    Take(Peer),
+    AddLearner(Peer),
     Promote(u64),
     Remove(u64),
     /// The leader itself is to be removed, so another member must lead first.
-    HandOver,
+    TransferLeadership,
     /// Marks the record of a former member as gone. A recovery excluded it, and it cannot rejoin.
-    Forget(u64),
+    MarkGone(u64),
 }
 
 /// The learners that are ready for promotion but not known to support the log's level, each with the reason.
-async fn cannot_read(
+async fn unsupported_learners(
     replica: &Replica,
     records: &[Record],
     replication_status: &ReplicationStatus,
 ) -> BTreeMap<u64, String> {
-    let waits = |record: &&Record| {
+    let awaits_promotion = |record: &&Record| {
         record.wanted == Wanted::Voter && replication_status.may_promote(record.id).is_ok()
     };
-    let mut cannot = BTreeMap::new();
-    for record in records.iter().filter(waits) {
+    let mut reasons = BTreeMap::new();
+    for record in records.iter().filter(awaits_promotion) {
         let peer = Peer {
             id: record.id,
             name: record.name.clone(),
             address: record.address.clone(),
         };
         if let Err(why) = log_version::reads(replica, &peer).await {
-            cannot.insert(record.id, why);
+            reasons.insert(record.id, why);
         }
     }
-    cannot
+    reasons
 }
 
 /// The first step that is both needed and safe.
@@ -109,12 +109,14 @@ fn decide(
         let id = record.id;
         match (record.wanted, replication_status.member(id)) {
             (Wanted::Gone, Some(_)) if replication_status.may_remove(id).is_err() => None,
-            (Wanted::Gone, Some(_)) if replication_status.leader == id => Some(Step::HandOver),
+            (Wanted::Gone, Some(_)) if replication_status.leader == id => {
+                Some(Step::TransferLeadership)
+            }
             (Wanted::Gone, Some(_)) => Some(Step::Remove(id)),
             (Wanted::Gone, None) => None,
             (_, None) if record.joined.is_none() => None,
-            (_, None) if gone(id) => Some(Step::Forget(id)),
-            (_, None) => Some(Step::Take(Peer {
+            (_, None) if gone(id) => Some(Step::MarkGone(id)),
+            (_, None) => Some(Step::AddLearner(Peer {
                 id,
                 name: record.name.clone(),
                 address: record.address.clone(),
@@ -135,13 +137,13 @@ pub fn may_remove(
     replication_status: &ReplicationStatus,
     id: u64,
 ) -> Result<(), String> {
-    let goes_before = |member: &MemberProgress| {
+    let is_leaving = |member: &MemberProgress| {
         let mut records = records.iter();
         let leaves = records.any(|record| record.id == member.id && !record.is_wanted());
         leaves && member.id != id
     };
     let members = replication_status.members.iter().cloned();
-    let (gone, members): (Vec<_>, Vec<_>) = members.partition(goes_before);
+    let (gone, members): (Vec<_>, Vec<_>) = members.partition(is_leaving);
     let left = ReplicationStatus {
         members,
         ..*replication_status
@@ -155,23 +157,23 @@ pub fn may_remove(
     })
 }
 
-async fn carry_out(replica: &Replica, step: &Step) -> Result<(), String> {
+async fn execute(replica: &Replica, step: &Step) -> Result<(), String> {
     let node = replica.node();
-    let said = |error: ChangeError| error.to_string();
+    let message = |error: ChangeError| error.to_string();
     match step {
-        Step::Take(peer) => node.add_learner(peer).await.map_err(said),
-        Step::Promote(id) => node.promote_member(*id).await.map_err(said),
-        Step::Remove(id) => node.remove_member(*id).await.map_err(said),
-        Step::HandOver => node
+        Step::AddLearner(peer) => node.add_learner(peer).await.map_err(message),
+        Step::Promote(id) => node.promote_member(*id).await.map_err(message),
+        Step::Remove(id) => node.remove_member(*id).await.map_err(message),
+        Step::TransferLeadership => node
             .transfer_leadership(None)
             .await
             .map(drop)
             .map_err(|error| error.to_string()),
-        Step::Forget(id) => forget(replica, *id).await,
+        Step::MarkGone(id) => mark_gone(replica, *id).await,
     }
 }
 
-async fn forget(replica: &Replica, id: u64) -> Result<(), String> {
+async fn mark_gone(replica: &Replica, id: u64) -> Result<(), String> {
     let name = replica.name().into();
     let mut request = replica.request(Actor::Server { name }, Cause::default());
     let intent = Intent::Reconcile {
@@ -236,8 +238,8 @@ mod tests {
 
     #[test]
     fn the_membership_follows_the_records() {
-        let take = |id: u64| {
-            Some(Step::Take(Peer {
+        let add_learner = |id: u64| {
+            Some(Step::AddLearner(Peer {
                 id,
                 name: format!("server-{id}"),
                 address: format!("host-{id}:6443"),
@@ -247,20 +249,20 @@ mod tests {
         let rows = [
             ("", "1v 2v 3v", "", None),
             ("4voter?", "1v", "", None),
-            ("4voter", "1v", "", take(4)),
+            ("4voter", "1v", "", add_learner(4)),
             ("4voter", "1v 4l", "", Some(Step::Promote(4))),
             ("4voter", "1v 4l-", "", None),
             ("4voter", "1v 4l!", "", None),
             ("4voter 5voter", "1v 4l! 5l", "", Some(Step::Promote(5))),
             ("4learner", "1v 4l", "", None),
             ("4voter", "1v 4v", "", None),
-            ("4voter", "1v", "4", Some(Step::Forget(4))),
+            ("4voter", "1v", "4", Some(Step::MarkGone(4))),
             ("4gone", "1v", "", None),
             ("4gone?", "1v", "", None),
             ("2gone", "1v 2v", "", Some(Step::Remove(2))),
             ("2gone", "1v 2v 3v-", "", None),
             ("1gone", "1v", "", None),
-            ("1gone", "1v 2v", "", Some(Step::HandOver)),
+            ("1gone", "1v 2v", "", Some(Step::TransferLeadership)),
             ("2gone 4voter", "1v 2v 3v- 4l", "", Some(Step::Promote(4))),
             (
                 "3gone 4voter 5voter",
@@ -281,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_to_go_already_counts_as_gone() {
+    fn removal_check_counts_pending_removals() {
         // (records, members, member to remove, part of the error or "" for success)
         let rows = [
             ("", "1v 2v", 2, ""),
@@ -302,10 +304,10 @@ mod tests {
             ("3gone", "1v 2v 3v-", 2, ""),
         ];
         for (wanted, members, id, expected) in rows {
-            let said = may_remove(&records(wanted), &replication_status(members), id);
-            let said = said.err().unwrap_or_default();
-            let right = said.is_empty() == expected.is_empty() && said.contains(expected);
-            assert!(right, "{wanted}; {members}, server {id}: {said:?}");
+            let message = may_remove(&records(wanted), &replication_status(members), id);
+            let message = message.err().unwrap_or_default();
+            let right = message.is_empty() == expected.is_empty() && message.contains(expected);
+            assert!(right, "{wanted}; {members}, server {id}: {message:?}");
         }
     }
 }

@@ -61,10 +61,12 @@ pub enum Lead {
 }
 
 impl Record {
+    /// Whether the server should be a member, as a voter or a learner.
     pub fn is_wanted(&self) -> bool {
         self.wanted != Wanted::Gone
     }
 
+    /// Whether the invitation has expired, or there is none.
     pub fn expired(&self, now: Time) -> bool {
         self.invitation
             .as_ref()

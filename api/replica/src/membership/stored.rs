@@ -13,10 +13,12 @@ use tokio::time::Instant;
 /// Attempts of one write. Each retry means that a concurrent write came first.
 const ATTEMPTS_MAX: u32 = 20;
 
+/// Decodes a hidden object's `spec`; `None` if it has another shape.
 pub fn spec<T: DeserializeOwned>(object: &Object) -> Option<T> {
     serde_json::from_value(object.to_value()["spec"].take()).ok()
 }
 
+/// A change that writes a hidden object with this kind and `spec`.
 pub fn put(key: Key, kind: &str, spec: &impl Serialize) -> Change {
     let object = json!({
         "apiVersion": "reckon.io/v1", "kind": kind,

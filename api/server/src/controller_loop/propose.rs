@@ -67,7 +67,7 @@ impl Proposer<'_> {
         for mut waiter in waiters {
             // A proposal without an outcome may still be accepted, so nothing more is decided until it has one or the term ends.
             let outcome = loop {
-                match timeout(OUTCOME_TIMEOUT, waiter.settled()).await {
+                match timeout(OUTCOME_TIMEOUT, waiter.wait()).await {
                     Ok(settled) => break settled.ok().map(|settled| settled.outcome),
                     Err(_) if self.still_leads() => {}
                     Err(_) => break None,

@@ -36,7 +36,7 @@ pub struct Base {
 
 /// An object as stored in a base.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct StoredObject {
     key: Key,
     stamps: Stamps,
     salt: Salt,
@@ -45,7 +45,7 @@ struct Written {
 
 impl Base {
     pub fn read(bytes: &[u8]) -> Result<Self, FileError> {
-        let (head, objects): (BaseHead, Vec<Written>) = file::read(KIND, bytes)?;
+        let (head, objects): (BaseHead, Vec<StoredObject>) = file::read(KIND, bytes)?;
         if head.objects != objects.len() as u64 {
             return Err(FileError::Head(format!("{} objects", head.objects)));
         }
@@ -97,7 +97,7 @@ impl Store {
         let horizon = self.horizon();
         let mut at = match from {
             Some(from) if from.revision > 0 => {
-                self.ends_event(from.revision)?;
+                self.check_event_end(from.revision)?;
                 from
             }
             _ if horizon == 0 => return Ok(None),
@@ -133,13 +133,15 @@ impl Store {
                 let range = (start, Bound::Unbounded);
                 let page = self.list_at(resource, None, at.revision, range, PAGE_OBJECTS)?;
                 for object in &page.objects {
-                    let written = Written {
+                    let written = StoredObject {
                         key: object.key.clone(),
                         stamps: object.stamps,
                         salt: object.salt,
                         body: object.body(),
                     };
-                    bytes += builder.add(&written).map_err(|error| packed(&error))?;
+                    bytes += builder
+                        .add(&written)
+                        .map_err(|error| encoding_failed(&error))?;
                     objects += 1;
                     let key = &object.key;
                     after = Some((key.namespace.to_string(), key.name.to_string()));
@@ -175,12 +177,12 @@ impl Store {
         };
         let file = builder
             .finish(KIND, &head)
-            .map_err(|error| packed(&error))?;
+            .map_err(|error| encoding_failed(&error))?;
         Ok(Some((head, file)))
     }
 }
 
 /// Compressing into a buffer fails only if memory runs out.
-fn packed(error: &FileError) -> StoreError {
+fn encoding_failed(error: &FileError) -> StoreError {
     StoreError::Broken(format!("failed to encode a backup base: {error}"))
 }

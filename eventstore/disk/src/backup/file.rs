@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 use std::io::{Read, Write};
 
-const SUM_BYTES: usize = 32;
+const CHECKSUM_BYTES: usize = 32;
 const LEN_BYTES: usize = 4;
 /// The size limit of an item: enough for an event of the largest entry, with its bodies.
 const MAX_ITEM_BYTES: usize = eventstore::DECODE_LIMIT;
@@ -22,11 +22,11 @@ pub enum FileError {
     #[error("file is truncated")]
     Short,
     #[error("checksum mismatch")]
-    Sum,
+    Checksum,
     #[error("{0}")]
     Codec(#[from] CodecError),
     #[error("failed to decompress: {0}")]
-    Packed(#[from] std::io::Error),
+    Compression(#[from] std::io::Error),
     #[error("the contents do not match the header, which declares {0}")]
     Head(String),
 }
@@ -55,7 +55,7 @@ impl Builder {
         let items = self.items.finish()?;
         let head = encode(head);
         let mut file =
-            Vec::with_capacity(kind.len() + LEN_BYTES + head.len() + items.len() + SUM_BYTES);
+            Vec::with_capacity(kind.len() + LEN_BYTES + head.len() + items.len() + CHECKSUM_BYTES);
         file.extend_from_slice(kind.as_bytes());
         file.extend_from_slice(&(head.len() as u32).to_be_bytes());
         file.extend_from_slice(&head);
@@ -72,13 +72,13 @@ pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
     file: &[u8],
 ) -> Result<(H, Vec<T>), FileError> {
     let (content, sum) = file
-        .split_last_chunk::<SUM_BYTES>()
+        .split_last_chunk::<CHECKSUM_BYTES>()
         .ok_or(FileError::Short)?;
     if !content.starts_with(kind.as_bytes()) {
         return Err(FileError::Kind(kind.trim_end()));
     }
     if Sha256::digest(content).as_slice() != sum {
-        return Err(FileError::Sum);
+        return Err(FileError::Checksum);
     }
     let (head, packed) = head(kind, content)?;
     let mut unpacked = GzDecoder::new(packed);

@@ -24,14 +24,15 @@ pub enum LoadError {
     #[error(transparent)]
     Replay(#[from] ReplayError),
     #[error("{0}")]
-    Wrong(String),
+    Invalid(String),
 }
 
+/// Builds a new database from a backup's files, verifying every event.
 pub struct Loader {
     writer: Writer,
     state: State,
     /// Resources whose history is incomplete in the archive. They are not loaded at all.
-    left_out: BTreeSet<Text>,
+    excluded: BTreeSet<Text>,
     /// Events after this revision are not loaded.
     last: u64,
 }
@@ -42,16 +43,18 @@ impl Loader {
         directory: &dyn Directory,
         name: &str,
         config: &StoreConfig,
-        left_out: impl IntoIterator<Item = Text>,
+        excluded: impl IntoIterator<Item = Text>,
     ) -> Result<Self, LoadError> {
         if directory.exists(name).map_err(StoreError::from)? {
-            return Err(LoadError::Wrong(format!("database {name} already exists")));
+            return Err(LoadError::Invalid(format!(
+                "database {name} already exists"
+            )));
         }
         let opened = open::open(directory, name, config)?;
         Ok(Self {
             writer: opened.writer,
             state: opened.state,
-            left_out: left_out.into_iter().collect(),
+            excluded: excluded.into_iter().collect(),
             last: u64::MAX,
         })
     }
@@ -73,13 +76,13 @@ impl Loader {
         if page.head.page == 0 && self.view().revision == 0 {
             self.state = State::begin(beginning.clone());
         } else if page.head.page == 0 || self.view().digest != beginning.digest {
-            return Err(LoadError::Wrong(
+            return Err(LoadError::Invalid(
                 "the pages of the base belong to different revisions".to_owned(),
             ));
         }
         let mut batch = Batch::new();
         let objects = page.objects.into_iter();
-        for object in objects.filter(|object| !self.left_out.contains(&object.key.resource)) {
+        for object in objects.filter(|object| !self.excluded.contains(&object.key.resource)) {
             let object = self.state.begin_with(object);
             let version = layout::version(&object.key, object.revision());
             let value = seal_object(&version, &object);
@@ -92,7 +95,9 @@ impl Loader {
             let key = layout::event(beginning.revision);
             let value = seal_event(&key, beginning.digest, &page.head.event);
             batch.put(key, value);
-            self.writer.warm.begin(&mut batch, beginning.revision);
+            self.writer
+                .pending_index
+                .set_checkpoint(&mut batch, beginning.revision);
             self.end_base(&mut batch);
         }
         let disk = &self.writer.history.disk;
@@ -106,7 +111,7 @@ impl Loader {
             all: self.view().revision + 1,
             resources: Vec::new(),
         };
-        let retention = self.view().retention.reaching(&horizons);
+        let retention = self.view().retention.with_horizons(&horizons);
         batch.put(layout::RETENTION, seal_coded(layout::RETENTION, &retention));
         self.state.set_retention(retention);
         let view = self.state.view();
@@ -114,7 +119,7 @@ impl Loader {
             key_sets::write(batch, view, resource);
             let stats = ResourceStats {
                 last_change: view.last_change(resource),
-                births: 0,
+                key_changes: 0,
             };
             self.writer.stats.insert(resource.clone(), stats);
             let key = layout::resource(resource);
@@ -130,9 +135,9 @@ impl Loader {
         if head.last <= self.view().revision {
             return Ok(0);
         }
-        let mut known = head.first <= self.view().revision;
-        if !known && head.before != self.view().digest {
-            return Err(LoadError::Wrong(format!(
+        let mut overlapping = head.first <= self.view().revision;
+        if !overlapping && head.before != self.view().digest {
+            return Err(LoadError::Invalid(format!(
                 "digest mismatch: the events from revision {} on do not continue the earlier events",
                 head.first
             )));
@@ -140,10 +145,10 @@ impl Loader {
         let (mut digest, mut added) = (head.before, 0);
         let mut group = Vec::with_capacity(GROUP_EVENTS);
         for archived in segment.events {
-            if known {
+            if overlapping {
                 digest = digest.chain(&archived.envelope);
                 // Skip events up to the one with the loaded state's digest.
-                known = digest != self.view().digest;
+                overlapping = digest != self.view().digest;
                 continue;
             }
             if self.view().revision >= self.last {
@@ -153,7 +158,7 @@ impl Loader {
             let event = self
                 .state
                 .replay(&archived.envelope, archived.bodies, |resource| {
-                    self.left_out.contains(resource)
+                    self.excluded.contains(resource)
                 })?;
             group.push((Arc::new(event), archived.envelope));
             if group.len() == GROUP_EVENTS {
@@ -161,8 +166,8 @@ impl Loader {
             }
         }
         self.write(group)?;
-        if known {
-            return Err(LoadError::Wrong(format!(
+        if overlapping {
+            return Err(LoadError::Invalid(format!(
                 "the segment that ends at revision {} belongs to a different history than the data already loaded",
                 head.last
             )));
@@ -190,20 +195,20 @@ impl Loader {
         let mut batch = Batch::new();
         // Write the whole current-revision index, or startup would rebuild it from events that mention excluded objects.
         let all = self.view().revision + 1;
-        self.writer.warm.cool(&mut batch, all);
+        self.writer.pending_index.write_due(&mut batch, all);
         // If only a base was loaded, the metadata has not been written yet.
         self.writer.put_meta(&mut batch, self.state.view(), &[]);
-        if !self.left_out.is_empty() {
+        if !self.excluded.is_empty() {
             let view = self.state.view();
             let horizons = Horizons {
                 all: view.retention.horizon(),
                 resources: self
-                    .left_out
+                    .excluded
                     .iter()
                     .map(|resource| (resource.clone(), view.revision + 1))
                     .collect(),
             };
-            let retention = view.retention.reaching(&horizons);
+            let retention = view.retention.with_horizons(&horizons);
             batch.put(layout::RETENTION, seal_coded(layout::RETENTION, &retention));
             self.state.set_retention(retention);
         }
@@ -216,7 +221,7 @@ impl Loader {
 
 fn check_level(level: u32) -> Result<(), LoadError> {
     if level > MAX_SUPPORTED_VERSION {
-        return Err(LoadError::Wrong(format!(
+        return Err(LoadError::Invalid(format!(
             "the archive has log format version {level}, but this binary supports versions up to {MAX_SUPPORTED_VERSION}: use a newer release of reckon"
         )));
     }

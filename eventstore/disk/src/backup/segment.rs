@@ -155,8 +155,8 @@ impl Store {
         after: u64,
         max_bytes: usize,
     ) -> Result<Option<(SegmentHead, Vec<u8>)>, ReadError> {
-        self.ends_event(after)?;
-        self.reading(None, after, |published| {
+        self.check_event_end(after)?;
+        self.read_at(None, after, |published| {
             if after >= published.view.revision {
                 return Ok(None);
             }
@@ -195,7 +195,7 @@ impl Published {
             if events.is_empty() {
                 return Err(missing(next));
             }
-            let mut ahead = self.bodies_ahead(&events, &mut batch_size, max_bytes - bytes);
+            let mut prefetched = self.prefetch_bodies(&events, &mut batch_size, max_bytes - bytes);
             for recorded in events {
                 if recorded.envelope.first != head.last + 1 {
                     return Err(missing(head.last + 1));
@@ -206,8 +206,10 @@ impl Published {
                 head.events += 1;
                 (head.last, head.time, head.digest) =
                     (recorded.revision(), recorded.envelope.time, recorded.digest);
-                let archived = self.archived(recorded, &mut ahead, &mut without)?;
-                bytes += builder.add(&archived).map_err(|error| packed(&error))?;
+                let archived = self.archived(recorded, &mut prefetched, &mut without)?;
+                bytes += builder
+                    .add(&archived)
+                    .map_err(|error| encoding_failed(&error))?;
                 if bytes >= max_bytes {
                     break;
                 }
@@ -216,7 +218,7 @@ impl Published {
         head.without = without.into_iter().collect();
         let file = builder
             .finish(KIND, &head)
-            .map_err(|error| packed(&error))?;
+            .map_err(|error| encoding_failed(&error))?;
         Ok((head, file))
     }
 
@@ -235,52 +237,55 @@ impl Published {
     /// Reads the versions that these events wrote in one batch. `left` is the file's remaining capacity in bytes. Returns `None`
     /// on an error: the bad record may lie past the end of this file, so the caller reads event by event and fails only if it
     /// reaches it.
-    fn bodies_ahead(
+    fn prefetch_bodies(
         &self,
         events: &[Recorded],
         batch_size: &mut ReadBatchSize,
         left: usize,
     ) -> Option<IntoIter<Arc<Object>>> {
-        let objects = self.history.objects(&self.made_by(events)).ok()?;
+        let objects = self
+            .history
+            .objects(&self.versions_written_by(events))
+            .ok()?;
         let bytes: usize = objects.iter().map(|object| object.bytes.len()).sum();
         *batch_size = batch_size.after(objects.len(), bytes, left.saturating_sub(bytes));
         Some(objects.into_iter())
     }
 
     /// The retained versions that these events wrote.
-    fn made_by(&self, events: &[Recorded]) -> Vec<(Key, u64)> {
+    fn versions_written_by(&self, events: &[Recorded]) -> Vec<(Key, u64)> {
         let records = events
             .iter()
             .flat_map(|event| event.envelope.happened.changes());
         records
-            .filter(|record| record.hash.is_some() && self.is_kept(record))
+            .filter(|record| record.hash.is_some() && self.is_retained(record))
             .map(|record| (record.key.clone(), record.revision))
             .collect()
     }
 
-    fn is_kept(&self, record: &ChangeRecord) -> bool {
+    fn is_retained(&self, record: &ChangeRecord) -> bool {
         record.revision >= self.view.retention.horizon_of(&record.key.resource)
     }
 
     fn archived(
         &self,
         recorded: Recorded,
-        ahead: &mut Option<IntoIter<Arc<Object>>>,
+        prefetched: &mut Option<IntoIter<Arc<Object>>>,
         without: &mut BTreeSet<Text>,
     ) -> Result<Archived, StoreError> {
-        let mut alone;
-        let found = match ahead {
-            Some(ahead) => ahead,
+        let mut single_event;
+        let found = match prefetched {
+            Some(prefetched) => prefetched,
             None => {
-                let wanted = self.made_by(slice::from_ref(&recorded));
-                alone = self.history.objects(&wanted)?.into_iter();
-                &mut alone
+                let wanted = self.versions_written_by(slice::from_ref(&recorded));
+                single_event = self.history.objects(&wanted)?.into_iter();
+                &mut single_event
             }
         };
         let records = recorded.envelope.happened.changes().iter();
-        let made = records.filter(|record| record.hash.is_some());
-        let bodies = bodies_of(made.map(|record| {
-            if self.is_kept(record) {
+        let written = records.filter(|record| record.hash.is_some());
+        let bodies = bodies_of(written.map(|record| {
+            if self.is_retained(record) {
                 return found.next();
             }
             without.insert(record.key.resource.clone());
@@ -294,6 +299,6 @@ impl Published {
 }
 
 /// Compressing into a buffer fails only if memory runs out.
-fn packed(error: &FileError) -> StoreError {
+fn encoding_failed(error: &FileError) -> StoreError {
     StoreError::Broken(format!("failed to encode a backup segment: {error}"))
 }

@@ -16,13 +16,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// `u` is rewritten once it lags by more than the limit on pending changes divided by this. Writing it with every group would
 /// cost an extra insert.
-const MOVES: u64 = 16;
+const CHECKPOINT_LAG_DIVISOR: u64 = 16;
 
 /// Recent changes whose `c` records are not written yet.
 #[derive(Debug, Default)]
-pub(crate) struct Warm {
+pub(crate) struct PendingIndex {
     /// The most changes that stay pending.
-    most: usize,
+    limit: usize,
     /// In the order of their revisions.
     changes: VecDeque<Change>,
     /// No change up to this revision is pending.
@@ -35,29 +35,33 @@ pub(crate) struct Warm {
 struct Change {
     revision: u64,
     key: Key,
-    then: Then,
+    state: KeyState,
 }
 
 /// The state of a key after a change.
 #[derive(Debug)]
-enum Then {
-    Lived,
+enum KeyState {
+    Current,
     /// The key was removed. If it was created again, that change is also pending.
-    Gone,
+    Removed,
     /// A later pending change supersedes this version.
     Replaced,
 }
 
-impl Warm {
+impl PendingIndex {
     /// Records a change. `before` is the revision of the version that it replaces.
-    pub fn changed(&mut self, key: &Key, revision: u64, lives: bool, before: Option<u64>) {
+    pub fn changed(&mut self, key: &Key, revision: u64, exists: bool, before: Option<u64>) {
         if let Some(at) = before.and_then(|before| self.find(before)) {
-            self.changes[at].then = Then::Replaced;
+            self.changes[at].state = KeyState::Replaced;
         }
         self.changes.push_back(Change {
             revision,
             key: key.clone(),
-            then: if lives { Then::Lived } else { Then::Gone },
+            state: if exists {
+                KeyState::Current
+            } else {
+                KeyState::Removed
+            },
         });
     }
 
@@ -84,14 +88,17 @@ impl Warm {
     }
 
     /// Writes the oldest changes beyond the limit, and those before the horizon, whose events are about to be pruned.
-    pub fn cool(&mut self, batch: &mut Batch, horizon: u64) {
+    pub fn write_due(&mut self, batch: &mut Batch, horizon: u64) {
         while let Some(change) = self.next(horizon) {
             self.put(batch, change);
         }
-        let gone = horizon.saturating_sub(1);
-        self.up_to = self.up_to.max(gone);
-        let late = |written| written < gone || self.up_to - written > self.most as u64 / MOVES;
-        if self.written.is_none_or(late) {
+        let pruned_up_to = horizon.saturating_sub(1);
+        self.up_to = self.up_to.max(pruned_up_to);
+        let is_stale = |written| {
+            written < pruned_up_to
+                || self.up_to - written > self.limit as u64 / CHECKPOINT_LAG_DIVISOR
+        };
+        if self.written.is_none_or(is_stale) {
             self.write(batch);
         }
     }
@@ -100,36 +107,36 @@ impl Warm {
         let Change {
             revision,
             key,
-            then,
+            state,
         } = change;
         self.up_to = revision;
-        match then {
-            Then::Lived => {
+        match state {
+            KeyState::Current => {
                 let record = layout::current(&key);
                 let value = seal_number(&record, revision);
                 batch.put(record, value);
             }
-            Then::Gone => batch.delete(layout::current(&key)),
-            Then::Replaced => {}
+            KeyState::Removed => batch.delete(layout::current(&key)),
+            KeyState::Replaced => {}
         }
     }
 
     /// Writes all pending changes and sets `u` to `revision`, so that the next start reads no events.
-    pub fn cool_all(&mut self, batch: &mut Batch, revision: u64) {
+    pub fn write_index(&mut self, batch: &mut Batch, revision: u64) {
         while let Some(change) = self.changes.pop_front() {
             self.put(batch, change);
         }
-        self.begin(batch, revision);
+        self.set_checkpoint(batch, revision);
     }
 
     fn next(&mut self, horizon: u64) -> Option<Change> {
-        let over = self.changes.len() > self.most;
+        let over = self.changes.len() > self.limit;
         self.changes
             .pop_front_if(|change| over || change.revision < horizon)
     }
 
     /// Sets `u`. The caller has written the `c` records of all objects that existed at this revision.
-    pub fn begin(&mut self, batch: &mut Batch, up_to: u64) {
+    pub fn set_checkpoint(&mut self, batch: &mut Batch, up_to: u64) {
         self.up_to = up_to;
         self.write(batch);
     }
@@ -142,17 +149,17 @@ impl Warm {
 }
 
 /// An empty pending set if the index on disk is complete up to `revision`, otherwise `None`.
-pub(crate) fn all_cool(
+pub(crate) fn complete_index(
     history: &History,
     revision: u64,
-    max_warm: usize,
-) -> Result<Option<Warm>, StoreError> {
+    max_unindexed_changes: usize,
+) -> Result<Option<PendingIndex>, StoreError> {
     let written = written(history, &*history.disk)?;
-    Ok((written == Some(revision)).then(|| Warm {
-        most: max_warm,
+    Ok((written == Some(revision)).then(|| PendingIndex {
+        limit: max_unindexed_changes,
         up_to: revision,
         written,
-        ..Warm::default()
+        ..PendingIndex::default()
     }))
 }
 
@@ -167,8 +174,8 @@ fn written(history: &History, reader: &(impl Reader + ?Sized)) -> Result<Option<
 /// The current-revision index as loaded from a database.
 pub(crate) struct Current {
     /// The current revision of each key.
-    pub living: BTreeMap<Key, u64>,
-    pub warm: Warm,
+    pub revisions: BTreeMap<Key, u64>,
+    pub pending_index: PendingIndex,
 }
 
 /// Loads the index from `reader`, whose last event is `revision`.
@@ -176,38 +183,41 @@ pub(crate) fn read(
     history: &History,
     reader: &(impl Reader + ?Sized),
     revision: u64,
-    max_warm: usize,
+    max_unindexed_changes: usize,
 ) -> Result<Current, StoreError> {
-    let mut living = BTreeMap::new();
+    let mut revisions = BTreeMap::new();
     for pair in history.pairs(reader, &layout::all_current())? {
         let (record, value) = pair?;
         let (key, revision) = read_record(history, &record, &value)?;
-        living.insert(key, revision);
+        revisions.insert(key, revision);
     }
     let written = written(history, reader)?;
     // An older database has no `u` record, because it wrote a `c` record with every change.
     let up_to = written.unwrap_or(revision);
-    let mut warm = Warm {
-        most: max_warm,
+    let mut pending_index = PendingIndex {
+        limit: max_unindexed_changes,
         up_to,
         written,
-        ..Warm::default()
+        ..PendingIndex::default()
     };
     for pair in history.pairs(reader, &layout::events(up_to + 1, revision))? {
         let (disk_key, value) = pair?;
         let event = history.read_event(&disk_key, &value)?;
         for record in event.envelope.happened.changes() {
-            let lives = record.hash.is_some();
-            let before = living.get(&record.key).copied();
-            warm.changed(&record.key, record.revision, lives, before);
-            if lives {
-                living.insert(record.key.clone(), record.revision);
+            let exists = record.hash.is_some();
+            let before = revisions.get(&record.key).copied();
+            pending_index.changed(&record.key, record.revision, exists, before);
+            if exists {
+                revisions.insert(record.key.clone(), record.revision);
             } else {
-                living.remove(&record.key);
+                revisions.remove(&record.key);
             }
         }
     }
-    Ok(Current { living, warm })
+    Ok(Current {
+        revisions,
+        pending_index,
+    })
 }
 
 fn read_record(history: &History, record: &Bytes, value: &Bytes) -> Result<(Key, u64), StoreError> {
@@ -237,14 +247,18 @@ mod tests {
             &[10, 90, 91, 400, 1_000, 1_001],
         ];
         for revisions in rows {
-            let mut warm = Warm::default();
+            let mut pending_index = PendingIndex::default();
             for revision in revisions {
                 let key = Key::new("configmaps", "shop", format!("a-{revision}"));
-                warm.changed(&key, *revision, true, None);
+                pending_index.changed(&key, *revision, true, None);
             }
             for revision in 0..=revisions.last().unwrap_or(&0) + 2 {
                 let at = revisions.iter().position(|one| *one == revision);
-                assert_eq!(warm.find(revision), at, "{revision} of {revisions:?}");
+                assert_eq!(
+                    pending_index.find(revision),
+                    at,
+                    "{revision} of {revisions:?}"
+                );
             }
         }
     }

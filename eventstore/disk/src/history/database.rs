@@ -4,8 +4,8 @@
 //! A damaged or missing record is an error that names it.
 
 use crate::StoreError;
-use crate::history::layout::{self, Birth};
-use crate::history::record::{Damage, Versioned, unseal_birth, unseal_event, unseal_version};
+use crate::history::layout::{self, KeyChange};
+use crate::history::record::{Damage, Versioned, unseal_event, unseal_key_change, unseal_version};
 use bytes::Bytes;
 use eventstore::{Digest, Envelope, Event, Folded, Key, Object, Retention, decode};
 use seams::{Damages, Directory, Disk, DiskError, DiskOptions, Order, Range, Reader, noting};
@@ -18,7 +18,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 pub(crate) const FETCH_KEYS: usize = 512;
 /// The most threads that look up past versions, and the fewest keys for each. They match the disk's parallel reads in `seams`.
 const READERS: usize = 8;
-const KEYS_OF_A_READER: usize = 64;
+const MIN_KEYS_PER_READER: usize = 64;
 
 /// An event without the objects it changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl History {
     }
 
     pub fn corrupt(&self, what: impl Display, damage: impl Display) -> StoreError {
-        let error = self.named(what, damage);
+        let error = self.corruption_error(what, damage);
         self.damages.note(&error);
         error
     }
@@ -81,16 +81,16 @@ impl History {
     }
 
     /// Adds the affected record to a corruption error from the disk, which names only the file.
-    fn unread(&self, what: impl Display, error: DiskError) -> StoreError {
+    fn read_error(&self, what: impl Display, error: DiskError) -> StoreError {
         if !error.is_corrupt() {
             return error.into();
         }
-        let error = self.named(what, error);
+        let error = self.corruption_error(what, error);
         self.damages.explain(&error);
         error
     }
 
-    fn named(&self, what: impl Display, damage: impl Display) -> StoreError {
+    fn corruption_error(&self, what: impl Display, damage: impl Display) -> StoreError {
         StoreError::Corrupt {
             database: self.name.to_string(),
             what: what.to_string(),
@@ -118,7 +118,7 @@ impl History {
             .disk
             .scan(&layout::versions_to(key, from), Order::Descending, limit)
             .map_err(|error| {
-                self.unread(format_args!("object {key} as of revision {from}"), error)
+                self.read_error(format_args!("object {key} as of revision {from}"), error)
             })?;
         pairs
             .iter()
@@ -131,12 +131,12 @@ impl History {
     /// Each key needs its own seek, so the keys are divided among threads, as the disk does for `multi_get`.
     pub fn objects_at(&self, keys: &[Key], revision: u64) -> Result<Vec<Arc<Object>>, StoreError> {
         let read = |keys: &[Key]| self.seek_objects(keys, revision);
-        let each = keys.len().div_ceil(READERS).max(KEYS_OF_A_READER);
-        if keys.len() <= each || !has_threads() {
+        let keys_per_reader = keys.len().div_ceil(READERS).max(MIN_KEYS_PER_READER);
+        if keys.len() <= keys_per_reader || !has_threads() {
             return read(keys);
         }
         let parts = std::thread::scope(|threads| {
-            let readers = keys.chunks(each).map(|part| {
+            let readers = keys.chunks(keys_per_reader).map(|part| {
                 let read = move || read(part);
                 let reader = std::thread::Builder::new().name("read".to_owned());
                 // If no thread can be spawned, read on this one.
@@ -170,7 +170,7 @@ impl History {
     fn object_at(&self, key: &Key, revision: u64) -> Result<Arc<Object>, StoreError> {
         match self.version_at(key, revision)? {
             Some((_, Versioned::Object(object))) => Ok(object),
-            Some((_, Versioned::Gone)) | None => {
+            Some((_, Versioned::Tombstone)) | None => {
                 let what = format_args!("object {key} as of revision {revision}");
                 Err(self.missing(what))
             }
@@ -180,23 +180,23 @@ impl History {
     /// The objects of exactly these versions, in order. One that is missing, or records a deletion, is corruption.
     pub fn objects(&self, wanted: &[(Key, u64)]) -> Result<Vec<Arc<Object>>, StoreError> {
         let mut objects = Vec::with_capacity(wanted.len());
-        for some in wanted.chunks(FETCH_KEYS) {
-            let keys: Vec<_> = some
+        for chunk in wanted.chunks(FETCH_KEYS) {
+            let keys: Vec<_> = chunk
                 .iter()
                 .map(|(key, revision)| layout::version(key, *revision))
                 .collect();
             let values = self
                 .disk
                 .multi_get(&keys.iter().map(Vec::as_slice).collect::<Vec<_>>())
-                .map_err(|error| self.unread_among(some, &keys, error))?;
-            for (((key, revision), disk_key), value) in some.iter().zip(&keys).zip(values) {
-                let missing = || self.missing(OfVersion(key, *revision));
+                .map_err(|error| self.batch_read_error(chunk, &keys, error))?;
+            for (((key, revision), disk_key), value) in chunk.iter().zip(&keys).zip(values) {
+                let missing = || self.missing(VersionLabel(key, *revision));
                 let (_, version) = self.read_version(key, disk_key, &value.ok_or_else(missing)?)?;
                 match version {
                     Versioned::Object(object) => objects.push(object),
-                    Versioned::Gone => {
+                    Versioned::Tombstone => {
                         return Err(self.corrupt(
-                            OfVersion(key, *revision),
+                            VersionLabel(key, *revision),
                             "expected an object, found a tombstone",
                         ));
                     }
@@ -207,16 +207,16 @@ impl History {
     }
 
     /// Rereads a failed batch key by key, to name the unreadable version.
-    fn unread_among(
+    fn batch_read_error(
         &self,
         wanted: &[(Key, u64)],
         keys: &[Vec<u8>],
         error: DiskError,
     ) -> StoreError {
-        let unread = wanted.iter().zip(keys);
-        for ((key, revision), disk_key) in unread {
+        let versions = wanted.iter().zip(keys);
+        for ((key, revision), disk_key) in versions {
             if let Err(error) = self.disk.get(disk_key) {
-                return self.unread(OfVersion(key, *revision), error);
+                return self.read_error(VersionLabel(key, *revision), error);
             }
         }
         error.into()
@@ -229,18 +229,18 @@ impl History {
         value: &Bytes,
     ) -> Result<(u64, Versioned), StoreError> {
         let revision = layout::last_number(disk_key).unwrap_or_default();
-        let damaged = |damage| self.corrupt(OfVersion(key, revision), damage);
+        let damaged = |damage| self.corrupt(VersionLabel(key, revision), damage);
         let version = unseal_version(disk_key, key, value).map_err(damaged)?;
         match &version {
             Versioned::Object(object) if object.revision() != revision => Err(damaged(
-                Damage::Sense("the object's revision does not match the key"),
+                Damage::Invalid("the object's revision does not match the key"),
             )),
-            Versioned::Object(_) | Versioned::Gone => Ok((revision, version)),
+            Versioned::Object(_) | Versioned::Tombstone => Ok((revision, version)),
         }
     }
 
     /// The event whose range holds a revision.
-    pub fn event_holding(
+    pub fn event_containing(
         &self,
         revision: u64,
         newest: u64,
@@ -256,7 +256,7 @@ impl History {
         let pairs = self
             .disk
             .scan(&layout::events(from, to), Order::Ascending, limit)
-            .map_err(|error| self.unread(Events(from, to, limit), error))?;
+            .map_err(|error| self.read_error(EventsLabel(from, to, limit), error))?;
         pairs
             .iter()
             .map(|(disk_key, value)| self.read_event(disk_key, value))
@@ -271,15 +271,15 @@ impl History {
         to: u64,
         changes: usize,
     ) -> Result<Vec<Recorded>, StoreError> {
-        let unread = |error| self.unread(Events(from, to, changes), error);
+        let read_error = |error| self.read_error(EventsLabel(from, to, changes), error);
         let pairs = self
             .disk
             .iterate(&layout::events(from, to), Order::Ascending)
-            .map_err(unread)?;
+            .map_err(read_error)?;
         let (mut events, mut counted) = (Vec::new(), 0);
         for pair in pairs {
             let event = pair
-                .map_err(unread)
+                .map_err(read_error)
                 .and_then(|(disk_key, value)| self.read_event(&disk_key, &value));
             match event {
                 Ok(event) => {
@@ -303,7 +303,7 @@ impl History {
         let (digest, encoded) = unseal_event(disk_key, value).map_err(damaged)?;
         let envelope: Envelope = decode(&encoded).map_err(|error| damaged(error.into()))?;
         if envelope.last != last || envelope.first > last {
-            return Err(damaged(Damage::Sense(
+            return Err(damaged(Damage::Invalid(
                 "the event's revisions do not match the key",
             )));
         }
@@ -315,7 +315,11 @@ impl History {
     }
 
     /// Loads the versions before and after each of an event's changes, omitting pruned changes.
-    pub fn whole(&self, recorded: Recorded, retention: &Retention) -> Result<Event, StoreError> {
+    pub fn load_event(
+        &self,
+        recorded: Recorded,
+        retention: &Retention,
+    ) -> Result<Event, StoreError> {
         let records: Vec<_> = recorded
             .envelope
             .happened
@@ -352,19 +356,24 @@ impl History {
     }
 
     /// A resource's creations and deletions in the revisions `after + 1..=to`, in order.
-    pub fn births(&self, resource: &str, after: u64, to: u64) -> Result<Vec<Birth>, StoreError> {
-        let mut births = Vec::new();
+    pub fn key_changes(
+        &self,
+        resource: &str,
+        after: u64,
+        to: u64,
+    ) -> Result<Vec<KeyChange>, StoreError> {
+        let mut key_changes = Vec::new();
         for pair in self
             .disk
-            .iterate(&layout::births(resource, after, to), Order::Ascending)?
+            .iterate(&layout::key_changes(resource, after, to), Order::Ascending)?
         {
             let (disk_key, value) = pair.map_err(|error| {
                 let what = format_args!(
                     "creations and deletions of {resource} from revision {after} to {to}"
                 );
-                self.unread(what, error)
+                self.read_error(what, error)
             })?;
-            births.push(unseal_birth(&disk_key, &value).map_err(|damage| {
+            key_changes.push(unseal_key_change(&disk_key, &value).map_err(|damage| {
                 let revision = layout::last_number(&disk_key).unwrap_or_default();
                 self.corrupt(
                     format_args!("creation or deletion of {resource} at revision {revision}"),
@@ -372,7 +381,7 @@ impl History {
                 )
             })?);
         }
-        Ok(births)
+        Ok(key_changes)
     }
 
     /// Iterates lazily over the keys and values of a range.
@@ -394,9 +403,9 @@ fn has_threads() -> bool {
 }
 
 /// Describes a read of events (from, to, limit) in an error message.
-struct Events(u64, u64, usize);
+struct EventsLabel(u64, u64, usize);
 
-impl Display for Events {
+impl Display for EventsLabel {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self(from, to, limit) = *self;
         if limit == 1 || from == to {
@@ -408,9 +417,9 @@ impl Display for Events {
 }
 
 /// Describes an object version in an error message.
-pub(crate) struct OfVersion<'a>(pub &'a Key, pub u64);
+pub(crate) struct VersionLabel<'a>(pub &'a Key, pub u64);
 
-impl Display for OfVersion<'_> {
+impl Display for VersionLabel<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "object {} at revision {}", self.0, self.1)
     }

@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
 
 /// The number of names in one record of a key set.
-const PIECE_NAMES: usize = 1_000;
+const CHUNK_NAMES: usize = 1_000;
 
-pub(crate) fn due(stats: &ResourceStats, living: usize, few_births: u64) -> bool {
-    stats.births > few_births.max(living as u64)
+pub(crate) fn due(stats: &ResourceStats, existing: usize, key_set_threshold: u64) -> bool {
+    stats.key_changes > key_set_threshold.max(existing as u64)
 }
 
 /// Writes the key set of a resource at the view's revision.
@@ -26,21 +26,21 @@ pub(crate) fn write(batch: &mut Batch, view: &View, resource: &str) {
         .list(resource, None)
         .map(|object| (object.key.namespace.clone(), object.key.name.clone()))
         .collect();
-    let mut put = |first: Option<&Name>, piece: &[Name]| {
+    let mut put = |first: Option<&Name>, chunk: &[Name]| {
         let key = layout::key_set(resource, view.revision, first);
-        let value = seal_coded(&key, &piece);
+        let value = seal_coded(&key, &chunk);
         batch.put(key, value);
     };
     if names.is_empty() {
         put(None, &[]);
     }
-    for (number, piece) in names.chunks(PIECE_NAMES).enumerate() {
-        put(piece.first().filter(|_| number > 0), piece);
+    for (number, chunk) in names.chunks(CHUNK_NAMES).enumerate() {
+        put(chunk.first().filter(|_| number > 0), chunk);
     }
 }
 
 /// The first `limit` names in `range` that existed at a revision, in order.
-pub(crate) fn living(
+pub(crate) fn names_at(
     history: &History,
     resource: &str,
     revision: u64,
@@ -55,17 +55,17 @@ pub(crate) fn living(
     let set = set
         .first()
         .and_then(|(key, _)| layout::key_set_revision(resource, key));
-    let mut births = BTreeMap::new();
-    for (name, lives) in history.births(resource, set.unwrap_or(0), revision)? {
+    let mut key_changes = BTreeMap::new();
+    for (name, exists) in history.key_changes(resource, set.unwrap_or(0), revision)? {
         if range.contains(&name) {
-            births.insert(name, lives);
+            key_changes.insert(name, exists);
         }
     }
-    let mut living = Vec::new();
-    let mut births = births.into_iter().peekable();
+    let mut existing = Vec::new();
+    let mut key_changes = key_changes.into_iter().peekable();
     if let Some(set) = set {
         // One iterator reads all chunks, so concurrent writes cannot change them midway.
-        for pair in history.pairs(&*history.disk, &pieces_from(history, resource, set, range)?)? {
+        for pair in history.pairs(&*history.disk, &chunks_from(history, resource, set, range)?)? {
             let (key, value) = pair?;
             let names: Vec<Name> = unseal_coded(&key, &value).map_err(|damage| {
                 history.corrupt(
@@ -74,52 +74,58 @@ pub(crate) fn living(
                 )
             })?;
             for name in names {
-                while let Some((born, lives)) = births.next_if(|(born, _)| *born < name) {
-                    living.extend(lives.then_some(born));
+                while let Some((changed, exists)) =
+                    key_changes.next_if(|(changed, _)| *changed < name)
+                {
+                    existing.extend(exists.then_some(changed));
                 }
-                let lives = births
-                    .next_if(|(born, _)| *born == name)
-                    .is_none_or(|(_, lives)| lives);
-                if living.len() >= limit || is_behind(range, &name) {
-                    living.truncate(limit);
-                    return Ok(living);
+                let exists = key_changes
+                    .next_if(|(changed, _)| *changed == name)
+                    .is_none_or(|(_, exists)| exists);
+                if existing.len() >= limit || is_past_end(range, &name) {
+                    existing.truncate(limit);
+                    return Ok(existing);
                 }
-                if lives && range.contains(&name) {
-                    living.push(name);
+                if exists && range.contains(&name) {
+                    existing.push(name);
                 }
             }
         }
     }
-    living.extend(births.filter(|(_, lives)| *lives).map(|(born, _)| born));
-    living.truncate(limit);
-    Ok(living)
+    existing.extend(
+        key_changes
+            .filter(|(_, exists)| *exists)
+            .map(|(changed, _)| changed),
+    );
+    existing.truncate(limit);
+    Ok(existing)
 }
 
 /// The database range of a key set's chunks, starting with the chunk that contains the start of `range`.
-fn pieces_from(
+fn chunks_from(
     history: &History,
     resource: &str,
     set: u64,
     range: &impl RangeBounds<Name>,
 ) -> Result<Range, StoreError> {
-    let mut pieces = layout::key_set_pieces(resource, set);
+    let mut chunks = layout::key_set_chunks(resource, set);
     if let Bound::Included(first) | Bound::Excluded(first) = range.start_bound() {
         let mut up_to = layout::key_set(resource, set, Some(first));
         // The end bound is exclusive, but a chunk that starts with exactly this name must be included.
         up_to.push(0);
         let before = Range {
-            from: pieces.from.clone(),
+            from: chunks.from.clone(),
             to: Some(up_to),
         };
         if let Some((key, _)) = history.disk.scan(&before, Order::Descending, 1)?.pop() {
-            pieces.from = key.to_vec();
+            chunks.from = key.to_vec();
         }
     }
-    Ok(pieces)
+    Ok(chunks)
 }
 
 /// Whether a name sorts after the end of a range.
-pub(crate) fn is_behind(range: &impl RangeBounds<Name>, name: &Name) -> bool {
+pub(crate) fn is_past_end(range: &impl RangeBounds<Name>, name: &Name) -> bool {
     match range.end_bound() {
         Bound::Included(end) => name > end,
         Bound::Excluded(end) => name >= end,

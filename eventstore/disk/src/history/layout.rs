@@ -8,11 +8,11 @@
 //! | `v` key NUL revision | a version of an object, or a tombstone |
 //! | `e` last revision | an event's digest and envelope |
 //! | `b` resource NUL revision | the key that was created or deleted |
-//! | `k` resource NUL revision first | one piece of the set of keys at that revision, starting at `first` |
+//! | `k` resource NUL revision first | one chunk of the set of keys at that revision, starting at `first` |
 //! | `q` sequence | the outcomes of one entry's proposals, under the first one's sequence number |
 //! | `o` sequence | the outcome of one proposal; found in older databases and no longer written |
 //! | `s` node | an agent's session |
-//! | `r` resource | its last change, and the number of births since its last key set |
+//! | `r` resource | its last change, and the number of key changes since its last key set |
 //! | `h` | retention: the horizons and the holds |
 //! | `p` | the progress of pruning |
 //!
@@ -24,7 +24,7 @@ use seams::Range;
 /// (namespace, name), as objects of a resource are ordered.
 pub(crate) type Name = (Text, Text);
 /// A name that was created (true) or deleted (false).
-pub(crate) type Birth = (Name, bool);
+pub(crate) type KeyChange = (Name, bool);
 
 pub(crate) const META: &[u8] = b"m";
 pub(crate) const RETENTION: &[u8] = b"h";
@@ -33,7 +33,7 @@ pub(crate) const PRUNED: &[u8] = b"p";
 const CURRENT: u8 = b'c';
 const VERSION: u8 = b'v';
 const EVENT: u8 = b'e';
-const BIRTH: u8 = b'b';
+const KEY_CHANGE: u8 = b'b';
 const KEY_SET: u8 = b'k';
 const OUTCOME: u8 = b'o';
 const OUTCOMES: u8 = b'q';
@@ -85,15 +85,15 @@ pub(crate) fn events(from: u64, to: u64) -> Range {
     Range::new(event(from), event(to.saturating_add(1)))
 }
 
-pub(crate) fn birth(resource: &str, revision: u64) -> Vec<u8> {
-    of_resource(BIRTH, resource, revision)
+pub(crate) fn key_change(resource: &str, revision: u64) -> Vec<u8> {
+    of_resource(KEY_CHANGE, resource, revision)
 }
 
 /// A resource's creations and deletions in the revisions `after + 1..=to`.
-pub(crate) fn births(resource: &str, after: u64, to: u64) -> Range {
+pub(crate) fn key_changes(resource: &str, after: u64, to: u64) -> Range {
     Range::new(
-        birth(resource, after.saturating_add(1)),
-        birth(resource, to.saturating_add(1)),
+        key_change(resource, after.saturating_add(1)),
+        key_change(resource, to.saturating_add(1)),
     )
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn key_sets_to(resource: &str, revision: u64) -> Range {
 }
 
 /// The chunks of one key set.
-pub(crate) fn key_set_pieces(resource: &str, revision: u64) -> Range {
+pub(crate) fn key_set_chunks(resource: &str, revision: u64) -> Range {
     Range::new(
         key_set(resource, revision, None),
         key_set(resource, revision.saturating_add(1), None),
@@ -142,7 +142,7 @@ pub(crate) fn outcomes_to(end: u64) -> Range {
 }
 
 /// The legacy single-outcome records with sequence numbers in `from..end`.
-pub(crate) fn lone_outcomes(from: u64, end: Option<u64>) -> Range {
+pub(crate) fn legacy_outcomes(from: u64, end: Option<u64>) -> Range {
     Range {
         from: numbered(OUTCOME, from),
         to: match end {
@@ -152,7 +152,7 @@ pub(crate) fn lone_outcomes(from: u64, end: Option<u64>) -> Range {
     }
 }
 
-pub(crate) fn is_lone_outcome(key: &[u8]) -> bool {
+pub(crate) fn is_legacy_outcome(key: &[u8]) -> bool {
     key.first() == Some(&OUTCOME)
 }
 

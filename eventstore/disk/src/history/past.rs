@@ -24,22 +24,22 @@ pub struct Version {
 }
 
 impl Published {
-    pub fn living_at(&self, key: &Key, revision: u64) -> Option<&Arc<Object>> {
+    pub fn unchanged_since(&self, key: &Key, revision: u64) -> Option<&Arc<Object>> {
         self.view
             .get(key)
             .filter(|object| object.revision() <= revision)
     }
 
-    pub fn whole(&self, recorded: Recorded) -> Result<Arc<Event>, StoreError> {
-        let event = self.history.whole(recorded, &self.view.retention)?;
+    pub fn load_event(&self, recorded: Recorded) -> Result<Arc<Event>, StoreError> {
+        let event = self.history.load_event(recorded, &self.view.retention)?;
         Ok(Arc::new(event))
     }
 
-    pub fn event_holding(&self, revision: u64) -> Result<Option<Recorded>, StoreError> {
+    pub fn event_containing(&self, revision: u64) -> Result<Option<Recorded>, StoreError> {
         if revision == 0 {
             return Ok(None);
         }
-        self.history.event_holding(revision, self.view.revision)
+        self.history.event_containing(revision, self.view.revision)
     }
 
     pub fn past_list(
@@ -51,19 +51,20 @@ impl Published {
     ) -> Result<Vec<Arc<Object>>, StoreError> {
         // Objects unchanged since that revision come from memory; the others are read from disk.
         let (mut objects, mut replaced) = (Vec::new(), Vec::new());
-        for (namespace, name) in key_sets::living(&self.history, resource, revision, bounds, limit)?
+        for (namespace, name) in
+            key_sets::names_at(&self.history, resource, revision, bounds, limit)?
         {
             let key = Key::new(resource, namespace, name);
-            let living = self.living_at(&key, revision).cloned();
-            if living.is_none() {
+            let current = self.unchanged_since(&key, revision).cloned();
+            if current.is_none() {
                 replaced.push(key);
             }
-            objects.push(living);
+            objects.push(current);
         }
         let mut past = self.history.objects_at(&replaced, revision)?.into_iter();
         let objects = objects.into_iter();
         Ok(objects
-            .filter_map(|living| living.or_else(|| past.next()))
+            .filter_map(|current| current.or_else(|| past.next()))
             .collect())
     }
 
@@ -97,7 +98,7 @@ impl Published {
                 self.history
                     .corrupt(format_args!("event {revision}"), "record is missing")
             };
-            let event = self.event_holding(*revision)?.ok_or_else(missing)?;
+            let event = self.event_containing(*revision)?.ok_or_else(missing)?;
             history.push(Version {
                 revision: *revision,
                 event,
@@ -109,7 +110,7 @@ impl Published {
     }
 
     /// The last revision at or before `time`, or `None` if that precedes `first`. Event times never decrease, so this is a binary search.
-    pub fn last_stamped(&self, time: Time, first: u64) -> Result<Option<u64>, StoreError> {
+    pub fn last_revision_at(&self, time: Time, first: u64) -> Result<Option<u64>, StoreError> {
         let (mut low, mut high) = (first - 1, self.view.revision);
         while low < high {
             let middle = low + (high - low).div_ceil(2);
@@ -117,7 +118,7 @@ impl Published {
                 self.history
                     .corrupt(format_args!("event {middle}"), "record is missing")
             };
-            let event = self.event_holding(middle)?.ok_or_else(missing)?.envelope;
+            let event = self.event_containing(middle)?.ok_or_else(missing)?.envelope;
             if event.time <= time {
                 low = event.last;
             } else {
@@ -131,6 +132,6 @@ impl Published {
 pub(crate) fn object_of(version: Versioned) -> Option<Arc<Object>> {
     match version {
         Versioned::Object(object) => Some(object),
-        Versioned::Gone => None,
+        Versioned::Tombstone => None,
     }
 }

@@ -42,10 +42,10 @@ pub struct Pruned {
 }
 
 /// Plans one step over at most `limit` events for each horizon. The caller writes the batch.
-pub(crate) fn step(published: &Published, most: usize) -> Result<(Batch, Pruned), StoreError> {
+pub(crate) fn step(published: &Published, limit: usize) -> Result<(Batch, Pruned), StoreError> {
     let mut step = Step::new(published)?;
-    step.resources(most)?;
-    step.all(most)?;
+    step.resources(limit)?;
+    step.all(limit)?;
     let Step {
         batch,
         pruned,
@@ -82,7 +82,7 @@ impl<'a> Step<'a> {
     }
 
     /// Prunes the bodies of resources that have their own horizon.
-    fn resources(&mut self, most: usize) -> Result<(), StoreError> {
+    fn resources(&mut self, limit: usize) -> Result<(), StoreError> {
         let retention = self.published.view.retention.clone();
         self.progress
             .resources
@@ -90,7 +90,7 @@ impl<'a> Step<'a> {
         for (resource, horizon) in retention.resources() {
             let done = self.progress.resources.get(resource).copied();
             let from = done.unwrap_or_default().max(self.progress.all);
-            let (events, more) = self.replaced_before(horizon, from, most)?;
+            let (events, more) = self.replaced_before(horizon, from, limit)?;
             for event in &events {
                 self.remove_replaced(event, Some(resource));
             }
@@ -98,16 +98,16 @@ impl<'a> Step<'a> {
             self.progress
                 .resources
                 .insert(resource.clone(), last.revision());
-            self.remove_births(resource, horizon)?;
-            self.step_ends(&events, more);
+            self.remove_key_changes(resource, horizon)?;
+            self.record_progress(&events, more);
         }
         Ok(())
     }
 
     /// Prunes everything before the global horizon.
-    fn all(&mut self, most: usize) -> Result<(), StoreError> {
+    fn all(&mut self, limit: usize) -> Result<(), StoreError> {
         let horizon = self.published.view.retention.horizon();
-        let (events, more) = self.replaced_before(horizon, self.progress.all, most)?;
+        let (events, more) = self.replaced_before(horizon, self.progress.all, limit)?;
         let Some(last) = events.last() else {
             return Ok(());
         };
@@ -123,9 +123,9 @@ impl<'a> Step<'a> {
         }
         let resources: Vec<Text> = self.published.view.resources().cloned().collect();
         for resource in resources {
-            self.remove_births(&resource, horizon)?;
+            self.remove_key_changes(&resource, horizon)?;
         }
-        self.step_ends(&events, more);
+        self.record_progress(&events, more);
         Ok(())
     }
 
@@ -134,7 +134,7 @@ impl<'a> Step<'a> {
         &self,
         horizon: u64,
         after: u64,
-        most: usize,
+        limit: usize,
     ) -> Result<(Vec<Recorded>, bool), StoreError> {
         let mut events = Vec::new();
         if after + 1 >= horizon {
@@ -149,7 +149,7 @@ impl<'a> Step<'a> {
             changes += event.envelope.happened.changes().len();
             bytes += value.len();
             events.push(event);
-            if events.len() >= most || changes >= CHANGES_MAX || bytes >= BYTES_MAX {
+            if events.len() >= limit || changes >= CHANGES_MAX || bytes >= BYTES_MAX {
                 return Ok((events, true));
             }
         }
@@ -172,7 +172,7 @@ impl<'a> Step<'a> {
 
     /// Removes the key sets and key changes that precede the newest key set at or before the horizon. Reads need only that set
     /// and later records.
-    fn remove_births(&mut self, resource: &Text, horizon: u64) -> Result<(), StoreError> {
+    fn remove_key_changes(&mut self, resource: &Text, horizon: u64) -> Result<(), StoreError> {
         let history = &self.published.history;
         let sets = layout::key_sets_to(resource, horizon);
         let newest = history.disk.scan(&sets, Order::Descending, 1)?;
@@ -183,8 +183,8 @@ impl<'a> Step<'a> {
             return Ok(());
         };
         let older = layout::key_sets_to(resource, newest.saturating_sub(1));
-        let births = layout::births(resource, 0, newest);
-        for range in [older, births] {
+        let key_changes = layout::key_changes(resource, 0, newest);
+        for range in [older, key_changes] {
             let found = history.disk.scan(&range, Order::Ascending, 1)?;
             if let (false, Some(to)) = (found.is_empty(), range.to) {
                 self.batch.delete_range(range.from, to);
@@ -199,7 +199,7 @@ impl<'a> Step<'a> {
         self.pruned.records += 1;
     }
 
-    fn step_ends(&mut self, events: &[Recorded], more: bool) {
+    fn record_progress(&mut self, events: &[Recorded], more: bool) {
         self.pruned.events += events.len() as u64;
         self.pruned.more |= more;
         let value = seal_coded(layout::PRUNED, &self.progress);

@@ -38,7 +38,7 @@ impl Latest {
 
 impl Published {
     /// Checks that a revision is neither in the future nor before the horizon: the resource's if one is given, otherwise the global one.
-    pub fn readable(&self, resource: Option<&str>, revision: u64) -> Result<(), ReadError> {
+    pub fn check_readable(&self, resource: Option<&str>, revision: u64) -> Result<(), ReadError> {
         let current = self.view.revision;
         if revision > current {
             return Err(ReadError::FutureRevision {
@@ -46,10 +46,10 @@ impl Published {
                 current,
             });
         }
-        self.kept(resource, revision)
+        self.check_retained(resource, revision)
     }
 
-    pub fn kept(&self, resource: Option<&str>, revision: u64) -> Result<(), ReadError> {
+    pub fn check_retained(&self, resource: Option<&str>, revision: u64) -> Result<(), ReadError> {
         let retention = &self.view.retention;
         let horizon = resource.map_or(retention.horizon(), |resource| {
             retention.horizon_of(resource)
@@ -64,7 +64,11 @@ impl Published {
     }
 
     /// Checks that all changes after a revision are retained: those of one resource, or of every resource.
-    pub fn reached_back(&self, resource: Option<&str>, after: u64) -> Result<(), ReadError> {
+    pub fn check_changes_retained(
+        &self,
+        resource: Option<&str>,
+        after: u64,
+    ) -> Result<(), ReadError> {
         let retention = &self.view.retention;
         let horizon = resource.map_or(retention.whole_from(), |resource| {
             retention.horizon_of(resource)

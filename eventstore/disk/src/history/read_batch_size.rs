@@ -25,9 +25,9 @@ impl ReadBatchSize {
         let Some(each) = bytes.checked_div(versions) else {
             return self;
         };
-        let most = FETCH_KEYS.min(GROWTH * self.versions);
+        let limit = FETCH_KEYS.min(GROWTH * self.versions);
         Self {
-            versions: (max_bytes / each.max(1)).clamp(1, most),
+            versions: (max_bytes / each.max(1)).clamp(1, limit),
         }
     }
 }
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fewer_follow_large_ones() {
+    fn batch_size_adapts_to_object_size() {
         // (previous batch size, versions read, bytes read, byte limit of the next batch, next batch size)
         for (before, versions, bytes, max_bytes, expected) in [
             (8, 8, 8_000, 1_000_000, 64),

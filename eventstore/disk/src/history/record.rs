@@ -3,7 +3,7 @@
 //! RocksDB's block checksums name a file. These name the key and revision, and also catch a value stored under the wrong key.
 //! A payload that starts with a format number is frozen: a new shape gets a new number.
 
-use crate::history::layout::Birth;
+use crate::history::layout::KeyChange;
 use bytes::Bytes;
 use eventstore::{
     CodecError, Deletion, Digest, Key, Object, Position, Salt, Stamps, Time, decode, encode,
@@ -12,22 +12,22 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 use uuid::Uuid;
 
-const SUM_BYTES: usize = 4;
+const CHECKSUM_BYTES: usize = 4;
 const OBJECT_1: u8 = 1;
-const GONE_1: u8 = 2;
+const TOMBSTONE_1: u8 = 2;
 const EVENT_1: u8 = 1;
 
 /// How a value is corrupt. The caller adds which record it is.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Damage {
     #[error("checksum mismatch")]
-    Sum,
+    Checksum,
     #[error("record is truncated")]
-    Short,
+    Truncated,
     #[error("unknown record format {0}")]
     Format(u8),
     #[error("invalid record: {0}")]
-    Sense(&'static str),
+    Invalid(&'static str),
     #[error("{0}")]
     Codec(#[from] CodecError),
 }
@@ -47,7 +47,7 @@ pub(crate) struct Meta {
     pub events: u64,
     /// The oldest readable revision; 0 if nothing was pruned.
     pub horizon: u64,
-    pub forgotten_up_to: u64,
+    pub expired_up_to: u64,
     /// The sequence number of the oldest retained outcome.
     pub outcomes_from: u64,
     /// Raft's metadata, opaque to the store.
@@ -59,33 +59,33 @@ pub(crate) struct Meta {
 pub(crate) struct ResourceStats {
     pub last_change: u64,
     /// Creations and deletions since the last key set.
-    pub births: u64,
+    pub key_changes: u64,
 }
 
 /// One version of an object, or a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Versioned {
     Object(Arc<Object>),
-    Gone,
+    Tombstone,
 }
 
 pub(crate) fn seal(key: &[u8], capacity: usize, write: impl FnOnce(&mut Vec<u8>)) -> Bytes {
-    let mut value = Vec::with_capacity(SUM_BYTES + capacity);
-    value.extend_from_slice(&[0; SUM_BYTES]);
+    let mut value = Vec::with_capacity(CHECKSUM_BYTES + capacity);
+    value.extend_from_slice(&[0; CHECKSUM_BYTES]);
     write(&mut value);
-    let sum = sum(key, &value[SUM_BYTES..]);
-    value[..SUM_BYTES].copy_from_slice(&sum.to_le_bytes());
+    let sum = sum(key, &value[CHECKSUM_BYTES..]);
+    value[..CHECKSUM_BYTES].copy_from_slice(&sum.to_le_bytes());
     value.into()
 }
 
 pub(crate) fn unseal(key: &[u8], value: &Bytes) -> Result<Bytes, Damage> {
     let (stored, rest) = value
-        .split_first_chunk::<SUM_BYTES>()
-        .ok_or(Damage::Short)?;
+        .split_first_chunk::<CHECKSUM_BYTES>()
+        .ok_or(Damage::Truncated)?;
     if u32::from_le_bytes(*stored) != sum(key, rest) {
-        return Err(Damage::Sum);
+        return Err(Damage::Checksum);
     }
-    Ok(value.slice(SUM_BYTES..))
+    Ok(value.slice(CHECKSUM_BYTES..))
 }
 
 fn sum(key: &[u8], rest: &[u8]) -> u32 {
@@ -111,28 +111,28 @@ pub(crate) fn seal_number(key: &[u8], number: u64) -> Bytes {
 pub(crate) fn unseal_number(key: &[u8], value: &Bytes) -> Result<u64, Damage> {
     let rest = unseal(key, value)?;
     Ok(u64::from_be_bytes(
-        rest.as_ref().try_into().map_err(|_| Damage::Short)?,
+        rest.as_ref().try_into().map_err(|_| Damage::Truncated)?,
     ))
 }
 
 /// Encodes a creation (`exists`) or a deletion.
-pub(crate) fn seal_birth(key: &[u8], namespace: &str, name: &str, lives: bool) -> Bytes {
+pub(crate) fn seal_key_change(key: &[u8], namespace: &str, name: &str, exists: bool) -> Bytes {
     seal(key, 2 + namespace.len() + name.len(), |out| {
-        out.push(u8::from(lives));
+        out.push(u8::from(exists));
         out.extend_from_slice(namespace.as_bytes());
         out.push(0);
         out.extend_from_slice(name.as_bytes());
     })
 }
 
-pub(crate) fn unseal_birth(key: &[u8], value: &Bytes) -> Result<Birth, Damage> {
+pub(crate) fn unseal_key_change(key: &[u8], value: &Bytes) -> Result<KeyChange, Damage> {
     let rest = unseal(key, value)?;
-    let (lives, names) = rest.split_first().ok_or(Damage::Short)?;
-    let names = std::str::from_utf8(names).map_err(|_| Damage::Sense("names are not UTF-8"))?;
+    let (exists, names) = rest.split_first().ok_or(Damage::Truncated)?;
+    let names = std::str::from_utf8(names).map_err(|_| Damage::Invalid("names are not UTF-8"))?;
     let (namespace, name) = names
         .split_once('\0')
-        .ok_or(Damage::Sense("the object name is missing"))?;
-    Ok(((namespace.into(), name.into()), *lives == 1))
+        .ok_or(Damage::Invalid("the object name is missing"))?;
+    Ok(((namespace.into(), name.into()), *exists == 1))
 }
 
 pub(crate) fn seal_event(key: &[u8], digest: Digest, envelope: &[u8]) -> Bytes {
@@ -153,8 +153,8 @@ pub(crate) fn unseal_event(key: &[u8], value: &Bytes) -> Result<(Digest, Bytes),
     }
 }
 
-pub(crate) fn seal_gone(key: &[u8]) -> Bytes {
-    seal(key, 1, |out| out.push(GONE_1))
+pub(crate) fn seal_tombstone(key: &[u8]) -> Bytes {
+    seal(key, 1, |out| out.push(TOMBSTONE_1))
 }
 
 /// Encodes an object's served bytes after a fixed-size header, so that loading it needs no JSON parsing.
@@ -191,7 +191,7 @@ pub(crate) fn unseal_version(
     let rest = unseal(disk_key, value)?;
     let mut fields = Fields(&rest);
     match fields.byte()? {
-        GONE_1 => return Ok(Versioned::Gone),
+        TOMBSTONE_1 => return Ok(Versioned::Tombstone),
         OBJECT_1 => {}
         other => return Err(Damage::Format(other)),
     }
@@ -211,7 +211,9 @@ pub(crate) fn unseal_version(
     let hash = Digest(fields.take()?);
     let bytes = rest.slice(OBJECT_HEAD_BYTES..);
     if cut.0 > cut.1 || cut.1 as usize > bytes.len() {
-        return Err(Damage::Sense("the metadata offsets are outside the object"));
+        return Err(Damage::Invalid(
+            "the metadata offsets are outside the object",
+        ));
     }
     let stamps = Stamps {
         uid,
@@ -234,7 +236,7 @@ struct Fields<'a>(&'a [u8]);
 
 impl Fields<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], Damage> {
-        let (field, rest) = self.0.split_first_chunk::<N>().ok_or(Damage::Short)?;
+        let (field, rest) = self.0.split_first_chunk::<N>().ok_or(Damage::Truncated)?;
         self.0 = rest;
         Ok(*field)
     }

@@ -19,7 +19,7 @@ use std::sync::Arc;
 const FOLDER: &str = "living";
 const FILE: &str = "versions";
 /// The size of each read and write.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// No snapshot is written if it would take more than the free space divided by this.
 const FREE_SPACE_DIVISOR: u64 = 4;
 
@@ -38,7 +38,7 @@ struct Header {
     count: u64,
 }
 
-const OF: &[u8] = b"of";
+const HEADER_KEY: &[u8] = b"of";
 
 /// Writes the objects of a view, unless disk space is short.
 pub(crate) fn write(directory: &dyn Directory, view: &View) -> Result<(), StoreError> {
@@ -52,22 +52,22 @@ pub(crate) fn write(directory: &dyn Directory, view: &View) -> Result<(), StoreE
         digest: view.digest,
         count: view.objects().count() as u64,
     };
-    let (mut piece, mut written) = (Vec::with_capacity(2 * PIECE), 0);
-    put(&mut piece, OF, &seal_coded(OF, &header));
-    let mut append = |piece: &mut Vec<u8>| {
-        directory.append_at(FOLDER, FILE, written, piece)?;
-        written += piece.len() as u64;
-        piece.clear();
+    let (mut chunk, mut written) = (Vec::with_capacity(2 * CHUNK_BYTES), 0);
+    put(&mut chunk, HEADER_KEY, &seal_coded(HEADER_KEY, &header));
+    let mut append = |chunk: &mut Vec<u8>| {
+        directory.append_at(FOLDER, FILE, written, chunk)?;
+        written += chunk.len() as u64;
+        chunk.clear();
         Ok::<_, DiskError>(())
     };
     for object in view.objects() {
         let key = layout::version(&object.key, object.revision());
-        put(&mut piece, &key, &seal_object(&key, object));
-        if piece.len() >= PIECE {
-            append(&mut piece)?;
+        put(&mut chunk, &key, &seal_object(&key, object));
+        if chunk.len() >= CHUNK_BYTES {
+            append(&mut chunk)?;
         }
     }
-    append(&mut piece)?;
+    append(&mut chunk)?;
     directory.sync(FOLDER)?;
     Ok(())
 }
@@ -91,21 +91,21 @@ impl ShutdownSnapshot {
         }
         let (mut unread, mut offset) = (Vec::new(), 0);
         loop {
-            let piece = directory.read_at(FOLDER, FILE, offset, PIECE)?;
-            offset += piece.len() as u64;
-            unread.extend_from_slice(&piece);
+            let chunk = directory.read_at(FOLDER, FILE, offset, CHUNK_BYTES)?;
+            offset += chunk.len() as u64;
+            unread.extend_from_slice(&chunk);
             let mut rest = &unread[..];
-            while let Some((key, value, behind)) = next(rest) {
+            while let Some((key, value, remaining)) = next(rest) {
                 let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-                if key == OF {
-                    self.header = unseal_coded(OF, &value).ok();
+                if key == HEADER_KEY {
+                    self.header = unseal_coded(HEADER_KEY, &value).ok();
                 } else {
                     self.versions.insert(key, value);
                 }
-                rest = behind;
+                rest = remaining;
             }
             let left = rest.len();
-            if piece.len() < PIECE {
+            if chunk.len() < CHUNK_BYTES {
                 return Ok(());
             }
             unread.drain(..unread.len() - left);
@@ -126,7 +126,7 @@ impl ShutdownSnapshot {
             let (key, _) = layout::key_of_version(disk_key)?;
             match unseal_version(disk_key, &key, value) {
                 Ok(Versioned::Object(object)) => Some(object),
-                Ok(Versioned::Gone) | Err(_) => None,
+                Ok(Versioned::Tombstone) | Err(_) => None,
             }
         });
         let mut objects: Vec<_> = objects.collect::<Option<_>>()?;
@@ -138,21 +138,21 @@ impl ShutdownSnapshot {
     pub fn take(&mut self, history: &History, key: &Key, revision: u64) -> Option<Arc<Object>> {
         let disk_key = layout::version(key, revision);
         let value = self.versions.remove(&disk_key[..])?;
-        let here = History {
+        let snapshot_history = History {
             name: FOLDER.into(),
             ..history.clone()
         };
-        match here.read_version(key, &disk_key, &value) {
+        match snapshot_history.read_version(key, &disk_key, &value) {
             Ok((_, Versioned::Object(object))) => Some(object),
-            Ok((_, Versioned::Gone)) | Err(_) => None,
+            Ok((_, Versioned::Tombstone)) | Err(_) => None,
         }
     }
 }
 
-fn put(piece: &mut Vec<u8>, key: &[u8], value: &[u8]) {
+fn put(chunk: &mut Vec<u8>, key: &[u8], value: &[u8]) {
     for part in [key, value] {
-        piece.extend_from_slice(&(part.len() as u32).to_be_bytes());
-        piece.extend_from_slice(part);
+        chunk.extend_from_slice(&(part.len() as u32).to_be_bytes());
+        chunk.extend_from_slice(part);
     }
 }
 

@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 /// A proposal id, and a number that tells its waiters apart.
-pub(crate) type Place = (ProposalId, u64);
-pub(crate) type Told = (Outcome, Option<Arc<Event>>);
+pub(crate) type WaiterKey = (ProposalId, u64);
+pub(crate) type Notification = (Outcome, Option<Arc<Event>>);
 
 #[derive(Default)]
 pub(crate) struct OutcomeWaiters {
@@ -19,7 +19,7 @@ pub(crate) struct OutcomeWaiters {
 #[derive(Default)]
 struct Waiting {
     next: u64,
-    by_id: BTreeMap<Place, oneshot::Sender<Told>>,
+    by_id: BTreeMap<WaiterKey, oneshot::Sender<Notification>>,
 }
 
 impl OutcomeWaiters {
@@ -32,7 +32,7 @@ impl OutcomeWaiters {
         &self,
         id: ProposalId,
         limit: usize,
-    ) -> Result<(Place, oneshot::Receiver<Told>), StoreError> {
+    ) -> Result<(WaiterKey, oneshot::Receiver<Notification>), StoreError> {
         let (sender, receiver) = oneshot::channel();
         let mut waiting = self.lock();
         if waiting.by_id.len() >= limit {
@@ -42,18 +42,18 @@ impl OutcomeWaiters {
             });
         }
         waiting.next += 1;
-        let place = (id, waiting.next);
-        waiting.by_id.insert(place, sender);
-        Ok((place, receiver))
+        let key = (id, waiting.next);
+        waiting.by_id.insert(key, sender);
+        Ok((key, receiver))
     }
 
-    pub fn unregister(&self, place: Place) {
-        self.lock().by_id.remove(&place);
+    pub fn unregister(&self, key: WaiterKey) {
+        self.lock().by_id.remove(&key);
     }
 
     /// Sends the outcomes of an applied group to their waiters.
     pub fn notify(&self, group: &[Applied]) {
-        let mut told = Vec::new();
+        let mut notifications = Vec::new();
         let mut waiting = self.lock();
         if waiting.by_id.is_empty() {
             return;
@@ -62,12 +62,12 @@ impl OutcomeWaiters {
             for (id, outcome) in &applied.outcomes {
                 let senders = waiting.take(*id);
                 if !senders.is_empty() {
-                    told.push((senders, outcome.clone(), event_of(applied, outcome)));
+                    notifications.push((senders, outcome.clone(), event_of(applied, outcome)));
                 }
             }
         }
         drop(waiting);
-        for (senders, outcome, event) in told {
+        for (senders, outcome, event) in notifications {
             for sender in senders {
                 // A caller that has stopped waiting retries under the same id.
                 let _ = sender.send((outcome.clone(), event.clone()));
@@ -97,15 +97,15 @@ impl OutcomeWaiters {
 }
 
 impl Waiting {
-    fn take(&mut self, id: ProposalId) -> Vec<oneshot::Sender<Told>> {
+    fn take(&mut self, id: ProposalId) -> Vec<oneshot::Sender<Notification>> {
         let places: Vec<_> = self
             .by_id
             .range((id, 0)..=(id, u64::MAX))
-            .map(|(place, _)| *place)
+            .map(|(key, _)| *key)
             .collect();
         places
             .iter()
-            .filter_map(|place| self.by_id.remove(place))
+            .filter_map(|key| self.by_id.remove(key))
             .collect()
     }
 }

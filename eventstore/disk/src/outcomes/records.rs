@@ -6,7 +6,7 @@ use crate::history::database::History;
 use crate::history::layout;
 use crate::history::record::{Damage, unseal_coded};
 use bytes::Bytes;
-use eventstore::{Forgotten, Kept, ProposalId};
+use eventstore::{OutcomePosition, OutcomeRecord, ProposalId};
 use seams::{Order, Range, Reader};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -22,38 +22,38 @@ const CHUNK_OUTCOMES: u64 = 2_048;
 pub(crate) struct Record {
     pub key: Bytes,
     /// Never empty; the sequence numbers are consecutive.
-    pub kept: Vec<Kept>,
+    pub outcomes: Vec<OutcomeRecord>,
 }
 
 impl Record {
     fn read(history: &History, key: Bytes, value: &Bytes) -> Result<Self, StoreError> {
         let first = layout::last_number(&key).unwrap_or_default();
-        let kept = if layout::is_lone_outcome(&key) {
-            unseal_coded(&key, value).map(|kept| vec![kept])
+        let outcomes = if layout::is_legacy_outcome(&key) {
+            unseal_coded(&key, value).map(|record| vec![record])
         } else {
-            unseal_coded::<Vec<Kept>>(&key, value)
+            unseal_coded::<Vec<OutcomeRecord>>(&key, value)
         };
-        let kept = kept.map_err(|damage| corrupt(history, first, damage))?;
-        if kept.is_empty() {
+        let outcomes = outcomes.map_err(|damage| corrupt(history, first, damage))?;
+        if outcomes.is_empty() {
             return Err(corrupt(history, first, "record is empty"));
         }
         let gapless = (first..)
-            .zip(&kept)
-            .all(|(number, kept)| kept.sequence == number);
+            .zip(&outcomes)
+            .all(|(number, record)| record.sequence == number);
         if !gapless {
-            let damage = Damage::Sense("the sequence numbers do not match the key");
+            let damage = Damage::Invalid("the sequence numbers do not match the key");
             return Err(corrupt(history, first, damage));
         }
-        Ok(Self { key, kept })
+        Ok(Self { key, outcomes })
     }
 
     fn first(&self) -> u64 {
-        self.kept[0].sequence
+        self.outcomes[0].sequence
     }
 
-    pub fn last(&self) -> Forgotten {
-        let last = &self.kept[self.kept.len() - 1];
-        Forgotten {
+    pub fn last(&self) -> OutcomePosition {
+        let last = &self.outcomes[self.outcomes.len() - 1];
+        OutcomePosition {
             sequence: last.sequence,
             index: last.index,
         }
@@ -87,18 +87,18 @@ fn below<'a>(
     reader: &'a (impl Reader + ?Sized),
     end: u64,
 ) -> Result<impl Iterator<Item = Result<Record, StoreError>> + 'a, StoreError> {
-    let of_entries = records(history, reader, layout::outcomes_to(end), Order::Descending)?;
-    let lone = records(
+    let per_entry = records(history, reader, layout::outcomes_to(end), Order::Descending)?;
+    let legacy = records(
         history,
         reader,
-        layout::lone_outcomes(0, Some(end)),
+        layout::legacy_outcomes(0, Some(end)),
         Order::Descending,
     )?;
-    Ok(of_entries.chain(lone))
+    Ok(per_entry.chain(legacy))
 }
 
 /// The sequence numbers of the retained outcomes. `oldest` comes from the metadata, and is 0 until an outcome has expired.
-pub(crate) fn numbers(
+pub(crate) fn retained_sequences(
     history: &History,
     reader: &(impl Reader + ?Sized),
     oldest: u64,
@@ -116,13 +116,13 @@ pub(crate) fn numbers(
 /// Reads one chunk of records in order, starting with the record that contains the first of `sequences`.
 pub(crate) fn oldest(
     history: &History,
-    numbers: ops::Range<u64>,
+    sequences: ops::Range<u64>,
 ) -> Result<Vec<Record>, StoreError> {
-    let (disk, from) = (&*history.disk, numbers.start);
-    let lone = records(
+    let (disk, from) = (&*history.disk, sequences.start);
+    let legacy = records(
         history,
         disk,
-        layout::lone_outcomes(from, None),
+        layout::legacy_outcomes(from, None),
         Order::Ascending,
     )?;
     // `from` may be in the middle of a record.
@@ -132,10 +132,10 @@ pub(crate) fn oldest(
         1,
     )?;
     let first = first.first().and_then(|(key, _)| layout::last_number(key));
-    let of_entries = layout::outcomes_from(first.unwrap_or(from));
-    let of_entries = records(history, disk, of_entries, Order::Ascending)?;
+    let per_entry = layout::outcomes_from(first.unwrap_or(from));
+    let per_entry = records(history, disk, per_entry, Order::Ascending)?;
     let (mut oldest, mut expected) = (Vec::new(), from);
-    for record in lone.chain(of_entries) {
+    for record in legacy.chain(per_entry) {
         let record = record?;
         let (first, last) = (record.first(), record.last().sequence);
         if last < from {
@@ -150,7 +150,8 @@ pub(crate) fn oldest(
             break;
         }
     }
-    if expected < numbers.end && oldest.len() < CHUNK_RECORDS && expected - from < CHUNK_OUTCOMES {
+    if expected < sequences.end && oldest.len() < CHUNK_RECORDS && expected - from < CHUNK_OUTCOMES
+    {
         return Err(missing(history, expected));
     }
     Ok(oldest)
@@ -158,72 +159,74 @@ pub(crate) fn oldest(
 
 /// Outcomes read from disk for the cache.
 #[derive(Debug, Default)]
-pub(crate) struct Recalled {
+pub(crate) struct Loaded {
     /// In ascending order.
-    pub kept: Vec<Kept>,
+    pub outcomes: Vec<OutcomeRecord>,
     /// An upper bound on the log indexes of the outcomes that were not loaded.
-    pub left_up_to: u64,
+    pub uncached_up_to: u64,
 }
 
 /// Loads the outcomes in `sequences` whose log index is above `first_sent`.
-pub(crate) fn recall(
+pub(crate) fn load(
     history: &History,
     reader: &(impl Reader + ?Sized),
-    numbers: ops::Range<u64>,
+    sequences: ops::Range<u64>,
     first_sent: u64,
-) -> Result<Recalled, StoreError> {
-    let mut recalled = Recalled::default();
-    let mut expected = numbers.end;
-    for record in below(history, reader, numbers.end)? {
-        if expected == numbers.start {
+) -> Result<Loaded, StoreError> {
+    let mut loaded = Loaded::default();
+    let mut expected = sequences.end;
+    for record in below(history, reader, sequences.end)? {
+        if expected == sequences.start {
             break;
         }
         let record = record?;
         if record.last().sequence + 1 < expected {
             return Err(missing(history, expected - 1));
         }
-        let wanted = |kept: &Kept| numbers.contains(&kept.sequence) && kept.sequence < expected;
-        let kept: Vec<Kept> = record.kept.into_iter().filter(wanted).collect();
-        let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
+        let wanted = |record: &OutcomeRecord| {
+            sequences.contains(&record.sequence) && record.sequence < expected
+        };
+        let outcomes: Vec<OutcomeRecord> = record.outcomes.into_iter().filter(wanted).collect();
+        let (Some(first), Some(last)) = (outcomes.first(), outcomes.last()) else {
             break;
         };
         if last.index <= first_sent {
-            recalled.left_up_to = last.index;
-            recalled.kept.reverse();
-            return Ok(recalled);
+            loaded.uncached_up_to = last.index;
+            loaded.outcomes.reverse();
+            return Ok(loaded);
         }
         expected = first.sequence;
-        recalled.kept.extend(kept.into_iter().rev());
+        loaded.outcomes.extend(outcomes.into_iter().rev());
     }
-    if expected > numbers.start {
+    if expected > sequences.start {
         return Err(missing(history, expected - 1));
     }
-    recalled.kept.reverse();
-    Ok(recalled)
+    loaded.outcomes.reverse();
+    Ok(loaded)
 }
 
 /// The outcomes of all attempts of the matching requests, searching `sequences` back to the log index `first_sent`. Outcomes that
 /// expire during the search are skipped.
 pub(crate) fn of_requests(
     history: &History,
-    numbers: ops::Range<u64>,
+    sequences: ops::Range<u64>,
     first_sent: u64,
-    is_asked_for: impl Fn(&Uuid) -> bool,
-) -> Result<BTreeMap<ProposalId, Kept>, StoreError> {
+    is_wanted: impl Fn(&Uuid) -> bool,
+) -> Result<BTreeMap<ProposalId, OutcomeRecord>, StoreError> {
     let mut found = BTreeMap::new();
-    for record in below(history, &*history.disk, numbers.end)? {
+    for record in below(history, &*history.disk, sequences.end)? {
         let record = record?;
         let last = record.last();
-        if last.sequence < numbers.start || last.index <= first_sent {
+        if last.sequence < sequences.start || last.index <= first_sent {
             break;
         }
-        let wanted = |kept: &Kept| is_asked_for(&kept.id.uuid);
+        let wanted = |record: &OutcomeRecord| is_wanted(&record.id.uuid);
         found.extend(
             record
-                .kept
+                .outcomes
                 .into_iter()
                 .filter(wanted)
-                .map(|kept| (kept.id, kept)),
+                .map(|record| (record.id, record)),
         );
     }
     Ok(found)
@@ -242,8 +245,8 @@ mod tests {
 
     type Numbers = &'static [u64];
 
-    fn kept(sequence: u64) -> Kept {
-        Kept {
+    fn outcome(sequence: u64) -> OutcomeRecord {
+        OutcomeRecord {
             sequence,
             index: 10 * sequence,
             id: ProposalId {
@@ -258,20 +261,20 @@ mod tests {
     }
 
     /// A database with legacy single-outcome records and per-entry records.
-    fn history(folder: &tempfile::TempDir, alone: Numbers, entries: &[Numbers]) -> History {
+    fn history(folder: &tempfile::TempDir, legacy: Numbers, entries: &[Numbers]) -> History {
         let directory = FileDirectory::open(folder.path()).unwrap();
         let disk = directory
             .open("state", &StoreConfig::default().disk)
             .unwrap();
         let mut batch = Batch::new();
-        for number in alone {
-            let key = layout::lone_outcomes(*number, None).from;
-            let value = seal_coded(&key, &kept(*number));
+        for number in legacy {
+            let key = layout::legacy_outcomes(*number, None).from;
+            let value = seal_coded(&key, &outcome(*number));
             batch.put(key, value);
         }
         for entry in entries {
             let key = layout::outcomes(entry[0]);
-            let entry: Vec<Kept> = entry.iter().map(|number| kept(*number)).collect();
+            let entry: Vec<OutcomeRecord> = entry.iter().map(|number| outcome(*number)).collect();
             let value = seal_coded(&key, &entry);
             batch.put(key, value);
         }
@@ -293,7 +296,7 @@ mod tests {
     );
 
     #[test]
-    fn they_come_from_the_records_of_entries_and_from_those_of_before() {
+    fn outcomes_load_from_per_entry_and_legacy_records() {
         let two = "outcome 2: corrupt: record is missing";
         // (legacy records, per-entry records, sequences, first_sent, result of `load`, number of records from `oldest`)
         let cases: [Case; 11] = [
@@ -337,30 +340,30 @@ mod tests {
             (&[], &[&[1], &[3]], 1..4, 0, Err(two), Err(two)),
             (&[], &[&[3]], 2..4, 0, Err(two), Err(two)),
         ];
-        for (case, (alone, entries, numbers, first_sent, recalled, oldest)) in
+        for (case, (legacy, entries, sequences, first_sent, loaded, oldest)) in
             cases.into_iter().enumerate()
         {
             let folder = tempfile::tempdir().unwrap();
-            let history = history(&folder, alone, entries);
-            let all = alone.iter().chain(entries.iter().copied().flatten());
+            let history = history(&folder, legacy, entries);
+            let all = legacy.iter().chain(entries.iter().copied().flatten());
             let last = all.max().copied();
             let next = last.map_or(1, |last| last + 1);
             assert_eq!(
-                super::numbers(&history, &*history.disk, 0).unwrap(),
+                super::retained_sequences(&history, &*history.disk, 0).unwrap(),
                 1..next,
                 "case {case}"
             );
-            let read = recall(&history, &*history.disk, numbers.clone(), first_sent)
+            let read = load(&history, &*history.disk, sequences.clone(), first_sent)
                 .map(|read| {
-                    let sequences = read.kept.iter().map(|kept| kept.sequence);
-                    (sequences.collect::<Vec<_>>(), read.left_up_to)
+                    let sequences = read.outcomes.iter().map(|record| record.sequence);
+                    (sequences.collect::<Vec<_>>(), read.uncached_up_to)
                 })
                 .map_err(|error| error.to_string());
-            let recalled = recalled
+            let loaded = loaded
                 .map(|(sequences, left)| (sequences.to_vec(), left))
                 .map_err(|why| format!("database state: {why}"));
-            assert_eq!(read, recalled, "case {case}");
-            let read = super::oldest(&history, numbers)
+            assert_eq!(read, loaded, "case {case}");
+            let read = super::oldest(&history, sequences)
                 .map(|records| records.len())
                 .map_err(|error| error.to_string());
             let oldest = oldest.map_err(|why| format!("database state: {why}"));
@@ -369,11 +372,11 @@ mod tests {
     }
 
     #[test]
-    fn what_came_of_requests_is_found_as_far_back_as_it_can_lie() {
+    fn request_lookup_searches_back_to_first_sent() {
         let folder = tempfile::tempdir().unwrap();
         let history = history(&folder, &[1, 2], &[&[3, 4, 5], &[6]]);
         let uuids: BTreeSet<_> = [1, 4, 6, 9].map(Uuid::from_u128).into();
-        for (numbers, first_sent, found) in [
+        for (sequences, first_sent, found) in [
             (1..7, 0, &[1, 4, 6][..]),
             (1..6, 0, &[1, 4]),
             (1..7, 30, &[4, 6]),
@@ -382,19 +385,25 @@ mod tests {
             (2..7, 0, &[4, 6]),
         ] {
             let asked = |uuid: &Uuid| uuids.contains(uuid);
-            let told = of_requests(&history, numbers.clone(), first_sent, asked).unwrap();
-            let told: Vec<u64> = told.values().map(|kept| kept.sequence).collect();
-            assert_eq!(told, found, "{numbers:?} first sent at {first_sent}");
+            let outcomes = of_requests(&history, sequences.clone(), first_sent, asked).unwrap();
+            let outcomes: Vec<u64> = outcomes.values().map(|record| record.sequence).collect();
+            assert_eq!(outcomes, found, "{sequences:?} first sent at {first_sent}");
         }
     }
 
     #[test]
-    fn the_newest_tells_how_many_there_are() {
+    fn newest_record_gives_the_retained_range() {
         let folder = tempfile::tempdir().unwrap();
         let history = history(&folder, &[], &[&[3, 4], &[5, 6]]);
-        assert_eq!(numbers(&history, &*history.disk, 4).unwrap(), 4..7);
-        assert_eq!(numbers(&history, &*history.disk, 7).unwrap(), 7..7);
-        let error = numbers(&history, &*history.disk, 8)
+        assert_eq!(
+            retained_sequences(&history, &*history.disk, 4).unwrap(),
+            4..7
+        );
+        assert_eq!(
+            retained_sequences(&history, &*history.disk, 7).unwrap(),
+            7..7
+        );
+        let error = retained_sequences(&history, &*history.disk, 8)
             .unwrap_err()
             .to_string();
         assert!(
@@ -404,20 +413,20 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_ends() {
+    fn read_of_oldest_records_is_bounded() {
         let folder = tempfile::tempdir().unwrap();
         let history = history(&folder, &[], &[]);
         let mut batch = Batch::new();
         let many = CHUNK_OUTCOMES / 2;
         for first in [1, 1 + many, 1 + 2 * many] {
             let key = layout::outcomes(first);
-            let entry: Vec<Kept> = (first..first + many).map(kept).collect();
+            let entry: Vec<OutcomeRecord> = (first..first + many).map(outcome).collect();
             let value = seal_coded(&key, &entry);
             batch.put(key, value);
         }
         for number in 1 + 3 * many..=5 * many {
             let key = layout::outcomes(number);
-            let value = seal_coded(&key, &vec![kept(number)]);
+            let value = seal_coded(&key, &vec![outcome(number)]);
             batch.put(key, value);
         }
         history.disk.write(batch, Synced::No).unwrap();

@@ -11,13 +11,13 @@ impl Store {
     /// The last versions of up to `limit` objects that were deleted within retained history and do not exist again, the latest deletion
     /// first. Its cost follows the number of creations and deletions, so it is for resources that have few.
     pub fn deleted(&self, resource: &str, limit: usize) -> Result<Vec<Arc<Object>>, ReadError> {
-        self.reading(Some(resource), self.view().revision, |published| {
+        self.read_at(Some(resource), self.view().revision, |published| {
             let (view, history) = (&published.view, &published.history);
             let horizon = view.retention.horizon_of(resource);
             blocking(|| {
-                let births = history.births(resource, horizon, view.revision)?;
+                let key_changes = history.key_changes(resource, horizon, view.revision)?;
                 let mut seen = BTreeSet::new();
-                let keys = births.into_iter().rev();
+                let keys = key_changes.into_iter().rev();
                 let keys = keys.map(|((namespace, name), _)| Key::new(resource, namespace, name));
                 let keys = keys.filter(|key| view.get(key).is_none() && seen.insert(key.clone()));
                 let mut objects = Vec::new();

@@ -28,11 +28,11 @@ use seams::{Directory, Disk};
 use status::Counters;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::Notify;
-use wait::Waits;
+use wait::ThresholdWaiters;
 use write::Writer;
 
 /// The log indexes of expiring outcomes are read ahead for at least this many future proposals.
-const OLDEST_AHEAD: usize = 512;
+const EXPIRY_READ_AHEAD: usize = 512;
 
 /// Cheap to clone; all clones are the same store.
 #[derive(Clone)]
@@ -47,8 +47,8 @@ pub(crate) struct Inner {
     pub flushed: Mutex<Position>,
     pub watches: Arc<Source>,
     pub outcomes: OutcomeWaiters,
-    pub revisions: Waits,
-    pub indexes: Waits,
+    pub revisions: ThresholdWaiters,
+    pub indexes: ThresholdWaiters,
     pub moved: Arc<Notify>,
     pub counters: Counters,
 }
@@ -85,8 +85,8 @@ impl Store {
             state: Mutex::new(opened.state),
             watches,
             outcomes: OutcomeWaiters::default(),
-            revisions: Waits::default(),
-            indexes: Waits::default(),
+            revisions: ThresholdWaiters::default(),
+            indexes: ThresholdWaiters::default(),
             moved: Arc::default(),
             counters: Counters::default(),
         })))
@@ -102,10 +102,10 @@ impl Store {
         let mut opened = open::open(directory, name, config)?;
         let metadata = opened.published().raft;
         let outcomes = opened.state.outcomes_mut();
-        if let Some(away) = outcomes.away_for(0) {
+        if let Some(uncached) = outcomes.uncached_for(0) {
             let history = &opened.writer.history;
-            let recalled = records::recall(history, &*history.disk, away, 0)?;
-            outcomes.recall(recalled.kept.into_iter(), recalled.left_up_to);
+            let loaded = records::load(history, &*history.disk, uncached, 0)?;
+            outcomes.load_older(loaded.outcomes.into_iter(), loaded.uncached_up_to);
         }
         Ok((opened.state, metadata))
     }
@@ -126,12 +126,12 @@ impl Store {
         metadata: &[u8],
     ) -> Result<Vec<Applied>, StoreError> {
         let mut writer = self.writer();
-        writer.usable()?;
+        writer.check_writable()?;
         self.admit(&group)?;
         self.fetch_outcomes(&mut writer, &group)?;
         writer.begin();
         if let Some(replaced) = writer.replaced.take() {
-            replaced.take_back(&mut self.state());
+            replaced.reuse(&mut self.state());
         }
         let mut applied = Vec::with_capacity(group.len());
         for (position, entry) in group {
@@ -161,8 +161,12 @@ impl Store {
         let Ok(writer) = self.0.writer.try_lock() else {
             return false;
         };
-        let told = self.state().outcomes().to_be_told(OLDEST_AHEAD).is_empty();
-        told && writer.history.disk.takes_at_once()
+        let indexes_loaded = self
+            .state()
+            .outcomes()
+            .missing_indexes(EXPIRY_READ_AHEAD)
+            .is_empty();
+        indexes_loaded && writer.history.disk.takes_at_once()
     }
 
     /// Loads the uncached outcomes and log indexes that applying this group may need. Changes nothing that readers see.
@@ -173,34 +177,37 @@ impl Store {
     ) -> Result<(), StoreError> {
         let entries = group.iter().filter_map(|(_, entry)| entry.as_ref());
         let proposals = entries.flat_map(|entry| &entry.proposals);
-        let (mut coming, mut first_sent) = (0, u64::MAX);
+        let (mut incoming, mut first_sent) = (0, u64::MAX);
         for proposal in proposals {
-            coming += 1;
+            incoming += 1;
             first_sent = first_sent.min(proposal.first_sent);
         }
-        let away = {
+        let uncached = {
             let mut state = self.state();
             // Eviction is safe here, because all cached outcomes have been written.
             state
                 .outcomes_mut()
-                .cool(self.0.config.max_outcomes, coming);
-            state.outcomes().away_for(first_sent)
+                .evict(self.0.config.max_outcomes, incoming);
+            state.outcomes().uncached_for(first_sent)
         };
-        if let Some(away) = away {
-            let recalled =
-                records::recall(&writer.history, &*writer.history.disk, away, first_sent)?;
+        if let Some(uncached) = uncached {
+            let loaded =
+                records::load(&writer.history, &*writer.history.disk, uncached, first_sent)?;
             self.state()
                 .outcomes_mut()
-                .recall(recalled.kept.into_iter(), recalled.left_up_to);
+                .load_older(loaded.outcomes.into_iter(), loaded.uncached_up_to);
         }
         loop {
-            let untold = self.state().outcomes().to_be_told(coming.max(OLDEST_AHEAD));
-            if untold.is_empty() {
+            let missing = self
+                .state()
+                .outcomes()
+                .missing_indexes(incoming.max(EXPIRY_READ_AHEAD));
+            if missing.is_empty() {
                 return Ok(());
             }
-            let records = records::oldest(&writer.history, untold)?;
+            let records = records::oldest(&writer.history, missing)?;
             let entries = records.iter().map(records::Record::last);
-            self.state().outcomes_mut().oldest_are(entries);
+            self.state().outcomes_mut().supply_indexes(entries);
             for record in records {
                 let last = record.last().sequence;
                 writer.outcomes.push_back((record.key, last));
@@ -253,7 +260,7 @@ impl Store {
 
     /// Writes the shutdown snapshot, which speeds up the next start. Nothing may be applied afterwards.
     pub fn write_shutdown_snapshot(&self) -> Result<(), StoreError> {
-        self.writer().cool_all()?;
+        self.writer().write_index()?;
         self.flush()?;
         shutdown_snapshot::write(&*self.0.directory, &self.view())
     }
@@ -270,7 +277,7 @@ impl Store {
     /// Makes a durable copy of the database under an unused name, and returns its position and Raft metadata. Blocks apply meanwhile.
     pub fn checkpoint(&self, name: &str) -> Result<(Position, Bytes), StoreError> {
         let writer = self.writer();
-        writer.usable()?;
+        writer.check_writable()?;
         writer.history.disk.checkpoint(name)?;
         Ok(self.applied())
     }

@@ -2,7 +2,7 @@
 //! Objects come from the shutdown snapshot where it has them, and from the database otherwise.
 
 use crate::history::current;
-use crate::history::current::Warm;
+use crate::history::current::PendingIndex;
 use crate::history::database::History;
 use crate::history::layout;
 use crate::history::published::Published;
@@ -21,9 +21,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Up to this many objects, point reads are as fast as prefetching.
-const FEW: usize = 500;
+const PREFETCH_MIN_OBJECTS: usize = 500;
 /// Prefetching a range pays off if at least one in this many of its versions is current.
-const WORTH_READING: u64 = 4;
+const PREFETCH_MAX_VERSIONS_PER_OBJECT: u64 = 4;
 /// The number of objects sampled to estimate the average size.
 const SAMPLES: usize = 32;
 
@@ -56,18 +56,18 @@ pub(crate) fn open(
         }
         None => return Err(history.corrupt("store metadata", "record is missing")),
     };
-    let (level, knows) = (meta.level, config.max_supported_version);
-    if level > knows {
-        return Err(UnsupportedVersion { level, knows }.into());
+    let (level, supported) = (meta.level, config.max_supported_version);
+    if level > supported {
+        return Err(UnsupportedVersion { level, supported }.into());
     }
     let stats: BTreeMap<Text, ResourceStats> =
-        named(&history, &layout::all_resources(), "statistics of resource")?;
+        read_named_records(&history, &layout::all_resources(), "statistics of resource")?;
     let sessions: BTreeMap<Text, Session> =
-        named(&history, &layout::all_sessions(), "session of node")?;
-    let kept = Outcomes::away(
-        records::numbers(&history, &*history.disk, meta.outcomes_from)?,
+        read_named_records(&history, &layout::all_sessions(), "session of node")?;
+    let outcomes = Outcomes::on_disk(
+        records::retained_sequences(&history, &*history.disk, meta.outcomes_from)?,
         meta.position.index,
-        meta.forgotten_up_to,
+        meta.expired_up_to,
     );
     let retention = match history.disk.get(layout::RETENTION)? {
         Some(value) => unseal_coded::<Retention>(layout::RETENTION, &value)
@@ -83,20 +83,27 @@ pub(crate) fn open(
         .iter()
         .map(|(resource, stats)| (resource.clone(), stats.last_change));
     let snapshot = ShutdownSnapshot::read(directory);
-    let all_cool = current::all_cool(&history, meta.revision, config.max_warm)?;
-    let left = all_cool.and_then(|warm| Some((snapshot.all(meta.revision, meta.digest)?, warm)));
-    let (living, warm) = match left {
-        Some(left) => left,
-        None => read_living(&history, snapshot, meta.revision, config.max_warm)?,
+    let complete_index =
+        current::complete_index(&history, meta.revision, config.max_unindexed_changes)?;
+    let from_snapshot = complete_index
+        .and_then(|pending_index| Some((snapshot.all(meta.revision, meta.digest)?, pending_index)));
+    let (live_objects, pending_index) = match from_snapshot {
+        Some(from_snapshot) => from_snapshot,
+        None => read_current_objects(
+            &history,
+            snapshot,
+            meta.revision,
+            config.max_unindexed_changes,
+        )?,
     };
     let state = State::restore(
         view,
-        living.into_iter().map(Arc::unwrap_or_clone),
+        live_objects.into_iter().map(Arc::unwrap_or_clone),
         last_changes,
         sessions,
-        kept,
+        outcomes,
     )
-    .knowing(knows);
+    .with_max_supported_version(supported);
     Ok(Opened {
         state,
         writer: Writer {
@@ -104,42 +111,42 @@ pub(crate) fn open(
             meta,
             stats,
             outcomes: VecDeque::new(),
-            warm,
+            pending_index,
             replaced: None,
-            few_births: config.few_births,
+            key_set_threshold: config.key_set_threshold,
             broken: None,
         },
     })
 }
 
 /// Loads the objects in the current-revision index, taking versions from the shutdown snapshot where possible.
-fn read_living(
+fn read_current_objects(
     history: &History,
     mut snapshot: ShutdownSnapshot,
     revision: u64,
-    max_warm: usize,
-) -> Result<(Vec<Arc<Object>>, Warm), StoreError> {
-    let current = current::read(history, &*history.disk, revision, max_warm)?;
-    let (mut living, mut wanted) = (Vec::new(), Vec::new());
-    for (key, revision) in current.living {
+    max_unindexed_changes: usize,
+) -> Result<(Vec<Arc<Object>>, PendingIndex), StoreError> {
+    let current = current::read(history, &*history.disk, revision, max_unindexed_changes)?;
+    let (mut live_objects, mut wanted) = (Vec::new(), Vec::new());
+    for (key, revision) in current.revisions {
         match snapshot.take(history, &key, revision) {
-            Some(object) => living.push(object),
+            Some(object) => live_objects.push(object),
             None => wanted.push((key, revision)),
         }
     }
     drop(snapshot);
-    if wanted.len() > FEW {
-        history.disk.prefetch(newest_bytes(history, &wanted)?);
+    if wanted.len() > PREFETCH_MIN_OBJECTS {
+        history.disk.prefetch(prefetch_bytes(history, &wanted)?);
     }
-    living.extend(history.objects(&wanted)?);
-    Ok((living, current.warm))
+    live_objects.extend(history.objects(&wanted)?);
+    Ok((live_objects, current.pending_index))
 }
 
 /// Estimates how many of the most recently written bytes to prefetch.
-fn newest_bytes(history: &History, living: &[(Key, u64)]) -> Result<u64, StoreError> {
-    let versions = newest_versions(living.iter().map(|(_, revision)| *revision));
-    let every = living.len().div_ceil(SAMPLES).max(1);
-    let sample: Vec<_> = living.iter().step_by(every).cloned().collect();
+fn prefetch_bytes(history: &History, live_objects: &[(Key, u64)]) -> Result<u64, StoreError> {
+    let versions = prefetch_versions(live_objects.iter().map(|(_, revision)| *revision));
+    let every = live_objects.len().div_ceil(SAMPLES).max(1);
+    let sample: Vec<_> = live_objects.iter().step_by(every).cloned().collect();
     let objects = history.objects(&sample)?;
     let bytes: usize = objects.iter().map(|object| object.bytes.len()).sum();
     Ok(versions * (bytes / objects.len().max(1)) as u64)
@@ -147,20 +154,20 @@ fn newest_bytes(history: &History, living: &[(Key, u64)]) -> Result<u64, StoreEr
 
 /// How many of the newest versions to prefetch: the longest run in which at least one in four is current. For older objects,
 /// point reads transfer no more data, because each reads about four versions' worth from disk.
-fn newest_versions(living: impl Iterator<Item = u64>) -> u64 {
-    let mut revisions: Vec<u64> = living.collect();
+fn prefetch_versions(live_objects: impl Iterator<Item = u64>) -> u64 {
+    let mut revisions: Vec<u64> = live_objects.collect();
     revisions.sort_unstable_by_key(|revision| Reverse(*revision));
     let newest = revisions.first().copied().unwrap_or_default();
     (1..)
         .zip(revisions)
         .map(|(live, revision)| (live, newest - revision + 1))
-        .filter(|(live, versions)| *versions <= WORTH_READING * live)
+        .filter(|(live, versions)| *versions <= PREFETCH_MAX_VERSIONS_PER_OBJECT * live)
         .map(|(_, versions)| versions)
         .last()
         .unwrap_or_default()
 }
 
-fn named<T: DeserializeOwned>(
+fn read_named_records<T: DeserializeOwned>(
     history: &History,
     range: &Range,
     what: &str,
@@ -186,15 +193,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn so_much_is_read_whole_as_lives_closely() {
+    fn prefetch_covers_the_range_dense_in_current_versions() {
         let mut scattered: Vec<u64> = (0..50).map(|number| 1 + 10 * number).collect();
-        assert_eq!(newest_versions(scattered.iter().copied()), 1);
+        assert_eq!(prefetch_versions(scattered.iter().copied()), 1);
         scattered.extend(1_001..=1_100);
-        assert_eq!(newest_versions(scattered.into_iter()), 100);
+        assert_eq!(prefetch_versions(scattered.into_iter()), 100);
         for (every, count) in [(1, 100), (2, 199), (4, 397), (5, 16)] {
-            let living = (0..100).map(|number| 1_000 - every * number);
-            assert_eq!(newest_versions(living), count, "one in {every}");
+            let live_objects = (0..100).map(|number| 1_000 - every * number);
+            assert_eq!(prefetch_versions(live_objects), count, "one in {every}");
         }
-        assert_eq!(newest_versions(std::iter::empty()), 0);
+        assert_eq!(prefetch_versions(std::iter::empty()), 0);
     }
 }

@@ -1,6 +1,6 @@
 //! Looking up the outcome of a proposal, and waiting for it.
 
-use crate::outcomes::outcome_waiters::{Place, Told};
+use crate::outcomes::outcome_waiters::{Notification, WaiterKey};
 use crate::outcomes::records;
 use crate::{ReadError, Store, StoreError};
 use eventstore::{Event, Outcome, ProposalId};
@@ -13,27 +13,27 @@ use uuid::Uuid;
 
 /// A proposal's outcome, with its event.
 #[derive(Clone, Debug)]
-pub struct Settled {
+pub struct ProposalResult {
     pub outcome: Outcome,
     /// The event of an accepted proposal. A duplicate gets the original's event.
     pub event: Option<Arc<Event>>,
 }
 
 /// A registration for a proposal's outcome. Dropping it stops the wait, but does not cancel the proposal.
-pub struct Expecting {
+pub struct OutcomeWaiter {
     store: Store,
-    place: Place,
-    receiver: oneshot::Receiver<Told>,
+    key: WaiterKey,
+    receiver: oneshot::Receiver<Notification>,
     known: Option<Outcome>,
 }
 
-impl Expecting {
+impl OutcomeWaiter {
     pub fn id(&self) -> ProposalId {
-        self.place.0
+        self.key.0
     }
 
     /// Waits for the outcome; the caller sets the timeout. Cancel-safe.
-    pub async fn settled(&mut self) -> Result<Settled, ReadError> {
+    pub async fn wait(&mut self) -> Result<ProposalResult, ReadError> {
         let (outcome, event) = match self.known.clone() {
             Some(outcome) => (outcome, None),
             None => match (&mut self.receiver).await {
@@ -49,34 +49,38 @@ impl Expecting {
             (Outcome::Accepted { last, .. }, None) => blocking(|| self.store.event_at(*last))?,
             (_, event) => event,
         };
-        Ok(Settled { outcome, event })
+        Ok(ProposalResult { outcome, event })
     }
 }
 
-impl Drop for Expecting {
+impl Drop for OutcomeWaiter {
     fn drop(&mut self) {
-        self.store.0.outcomes.unregister(self.place);
+        self.store.0.outcomes.unregister(self.key);
     }
 }
 
 impl Store {
     /// Registers for a proposal's outcome. Call it before sending the proposal, with the proposal's `first_sent`. An outcome that
     /// is already known is available at once.
-    pub fn expect_outcome(&self, id: ProposalId, first_sent: u64) -> Result<Expecting, StoreError> {
-        let mut expecting = self.expect_new_outcome(id)?;
+    pub fn expect_outcome(
+        &self,
+        id: ProposalId,
+        first_sent: u64,
+    ) -> Result<OutcomeWaiter, StoreError> {
+        let mut waiter = self.expect_new_outcome(id)?;
         // Look up after registering, so that an outcome applied in between is not missed.
-        expecting.known = self.known_outcome(id, first_sent)?;
-        Ok(expecting)
+        waiter.known = self.known_outcome(id, first_sent)?;
+        Ok(waiter)
     }
 
     /// Like [`Self::expect_outcome`], for a proposal that was never sent. It cannot have an outcome yet, so this skips the
     /// lookup, which would wait for the entry being applied.
-    pub fn expect_new_outcome(&self, id: ProposalId) -> Result<Expecting, StoreError> {
+    pub fn expect_new_outcome(&self, id: ProposalId) -> Result<OutcomeWaiter, StoreError> {
         let limit = self.0.config.max_waiters;
-        let (place, receiver) = self.0.outcomes.register(id, limit)?;
-        Ok(Expecting {
+        let (key, receiver) = self.0.outcomes.register(id, limit)?;
+        Ok(OutcomeWaiter {
             store: self.clone(),
-            place,
+            key,
             receiver,
             known: None,
         })
@@ -120,24 +124,29 @@ impl Store {
         &self,
         ranges: impl Iterator<Item = RangeInclusive<Uuid>>,
         first_sent: u64,
-        is_asked_for: impl Fn(&Uuid) -> bool,
+        is_wanted: impl Fn(&Uuid) -> bool,
     ) -> Result<BTreeMap<ProposalId, Outcome>, StoreError> {
         let mut known = BTreeMap::new();
         let published = self.published();
-        let away = {
+        let uncached = {
             let state = self.state();
             let outcomes = state.outcomes();
-            for kept in ranges.flat_map(|range| outcomes.of_requests(range)) {
-                if kept.index <= published.view.position.index {
-                    known.insert(kept.id, kept.outcome.clone());
+            for record in ranges.flat_map(|range| outcomes.of_requests(range)) {
+                if record.index <= published.view.position.index {
+                    known.insert(record.id, record.outcome.clone());
                 }
             }
-            outcomes.away_for(first_sent)
+            outcomes.uncached_for(first_sent)
         };
-        if let Some(away) = away {
+        if let Some(uncached) = uncached {
             let history = &published.history;
-            let found = blocking(|| records::of_requests(history, away, first_sent, is_asked_for))?;
-            known.extend(found.into_values().map(|kept| (kept.id, kept.outcome)));
+            let found =
+                blocking(|| records::of_requests(history, uncached, first_sent, is_wanted))?;
+            known.extend(
+                found
+                    .into_values()
+                    .map(|record| (record.id, record.outcome)),
+            );
         }
         Ok(known)
     }

@@ -29,8 +29,8 @@ impl Store {
 
     /// An object as it was at a revision.
     pub fn object_at(&self, key: &Key, revision: u64) -> Result<Option<Arc<Object>>, ReadError> {
-        self.reading(Some(&key.resource), revision, |published| {
-            if let Some(object) = published.living_at(key, revision) {
+        self.read_at(Some(&key.resource), revision, |published| {
+            if let Some(object) = published.unchanged_since(key, revision) {
                 return Ok(Some(object.clone()));
             }
             let version = blocking(|| published.history.version_at(key, revision))?;
@@ -49,19 +49,23 @@ impl Store {
         limit: usize,
     ) -> Result<Page, ReadError> {
         let bounds = within(namespace, &range);
-        let most = limit.saturating_add(1);
-        let mut objects: Vec<_> = self.reading(Some(resource), revision, |published| {
+        let fetch_limit = limit.saturating_add(1);
+        let mut objects: Vec<_> = self.read_at(Some(resource), revision, |published| {
             if published.view.last_change(resource) > revision {
-                return blocking(|| published.past_list(resource, revision, &bounds, most));
+                return blocking(|| published.past_list(resource, revision, &bounds, fetch_limit));
             }
             let objects = published.view.range(resource, bounds.0.clone());
             let inside = |object: &&Arc<Object>| {
-                !key_sets::is_behind(
+                !key_sets::is_past_end(
                     &bounds,
                     &(object.key.namespace.clone(), object.key.name.clone()),
                 )
             };
-            Ok(objects.take_while(inside).take(most).cloned().collect())
+            Ok(objects
+                .take_while(inside)
+                .take(fetch_limit)
+                .cloned()
+                .collect())
         })?;
         let more = objects.len() > limit;
         objects.truncate(limit);
@@ -73,9 +77,9 @@ impl Store {
         if revision > self.published().view.revision {
             return Ok(None);
         }
-        self.reading(None, revision, |published| {
-            blocking(|| match published.event_holding(revision)? {
-                Some(recorded) => published.whole(recorded).map(Some),
+        self.read_at(None, revision, |published| {
+            blocking(|| match published.event_containing(revision)? {
+                Some(recorded) => published.load_event(recorded).map(Some),
                 None => Ok(None),
             })
         })
@@ -86,18 +90,18 @@ impl Store {
         if revision > self.published().view.revision {
             return Ok(None);
         }
-        self.reading(None, revision, |published| {
-            blocking(|| published.event_holding(revision))
+        self.read_at(None, revision, |published| {
+            blocking(|| published.event_containing(revision))
         })
     }
 
     /// The last revision of the event that contains `revision`. Only such revisions were ever visible to clients.
     pub fn event_end(&self, revision: u64) -> Result<u64, ReadError> {
-        self.reading(None, revision, |published| {
+        self.read_at(None, revision, |published| {
             if revision == 0 || revision == published.view.revision {
                 return Ok(revision);
             }
-            match blocking(|| published.event_holding(revision))? {
+            match blocking(|| published.event_containing(revision))? {
                 Some(recorded) => Ok(recorded.revision()),
                 None => {
                     let what = format_args!("event {revision}");
@@ -108,7 +112,7 @@ impl Store {
     }
 
     /// Checks that a revision is an event's last, because a backup cannot start or resume inside an event.
-    pub(crate) fn ends_event(&self, revision: u64) -> Result<(), ReadError> {
+    pub(crate) fn check_event_end(&self, revision: u64) -> Result<(), ReadError> {
         match self.event_end(revision)? {
             end if end == revision => Ok(()),
             ends => Err(ReadError::Inside {
@@ -124,22 +128,22 @@ impl Store {
         if revision == 0 || revision >= published.view.revision {
             return Ok(());
         }
-        let holding = |revision| {
-            let recorded = blocking(|| published.event_holding(revision))?;
+        let containing = |revision| {
+            let recorded = blocking(|| published.event_containing(revision))?;
             Ok::<_, StoreError>(recorded.map(|recorded| recorded.envelope))
         };
         // A pruned revision is reported by the horizon check instead.
-        let Some(event) = holding(revision)?.filter(|event| event.first <= revision) else {
+        let Some(event) = containing(revision)?.filter(|event| event.first <= revision) else {
             return Ok(());
         };
         let first = match event.happened {
             EventKind::Restored { .. } if revision < event.last => {
-                let before = holding(event.first - 1)?;
-                let raised = before.filter(|before| raised_for(before, &event));
+                let before = containing(event.first - 1)?;
+                let raised = before.filter(|before| is_raise_for_restore(before, &event));
                 raised.map_or(event.first, |raised| raised.first)
             }
-            EventKind::VersionRaised { .. } => match holding(event.last + 1)? {
-                Some(next) if raised_for(&event, &next) => event.first,
+            EventKind::VersionRaised { .. } => match containing(event.last + 1)? {
+                Some(next) if is_raise_for_restore(&event, &next) => event.first,
                 _ => return Ok(()),
             },
             _ => return Ok(()),
@@ -158,7 +162,7 @@ impl Store {
         if revision == self.published().view.revision {
             return Ok(None);
         }
-        let events = self.reading(None, revision, |published| {
+        let events = self.read_at(None, revision, |published| {
             let newest = published.view.revision;
             blocking(|| published.history.recorded(revision, newest, 3))
         })?;
@@ -166,7 +170,9 @@ impl Store {
         let (Some(last), Some(next)) = (events.next(), events.next()) else {
             return Ok(None);
         };
-        let raised = events.next().is_some_and(|behind| raised_for(next, behind));
+        let raised = events
+            .next()
+            .is_some_and(|following| is_raise_for_restore(next, following));
         let restored = raised || matches!(next.happened, EventKind::Restored { .. });
         Ok((restored && last.time < time).then_some(last.time))
     }
@@ -180,12 +186,12 @@ impl Store {
         let Some((from, to)) = self.bounded(range) else {
             return Ok(Vec::new());
         };
-        self.reading(None, from, |published| {
+        self.read_at(None, from, |published| {
             blocking(|| {
                 let recorded = published.history.recorded(from, to, limit)?;
                 recorded
                     .into_iter()
-                    .map(|recorded| published.whole(recorded))
+                    .map(|recorded| published.load_event(recorded))
                     .collect()
             })
         })
@@ -200,7 +206,7 @@ impl Store {
         let Some((from, to)) = self.bounded(range) else {
             return Ok(Vec::new());
         };
-        self.reading(None, from, |published| {
+        self.read_at(None, from, |published| {
             blocking(|| published.history.recorded(from, to, limit))
         })
     }
@@ -234,8 +240,8 @@ impl Store {
             return Ok(Some(published.view.revision));
         }
         let horizon = published.view.retention.horizon();
-        let found = self.reading(None, horizon, |published| {
-            blocking(|| published.last_stamped(time, horizon.max(1)))
+        let found = self.read_at(None, horizon, |published| {
+            blocking(|| published.last_revision_at(time, horizon.max(1)))
         })?;
         match found {
             None if horizon > 0 => Err(ReadError::Compacted {
@@ -247,17 +253,17 @@ impl Store {
     }
 
     /// Runs a read at a revision. If pruning overtakes it, the result is `Compacted`, never wrong data or a corruption report.
-    pub(crate) fn reading<T>(
+    pub(crate) fn read_at<T>(
         &self,
         resource: Option<&str>,
         revision: u64,
         read: impl FnOnce(&Published) -> Result<T, StoreError>,
     ) -> Result<T, ReadError> {
         let published = self.published();
-        published.readable(resource, revision)?;
+        published.check_readable(resource, revision)?;
         let result = read(&published);
         // Records are deleted only after their horizon is published, so a revision that is still retained was intact throughout the read.
-        self.published().kept(resource, revision)?;
+        self.published().check_retained(resource, revision)?;
         published.history.note_missing(&result);
         Ok(result?)
     }
@@ -270,7 +276,7 @@ impl Store {
 }
 
 /// Whether `event` is the level raise that the restore `next` needed. The previous cluster may have issued that event's revision too.
-fn raised_for(event: &Envelope, next: &Envelope) -> bool {
+fn is_raise_for_restore(event: &Envelope, next: &Envelope) -> bool {
     matches!(event.happened, EventKind::VersionRaised { .. })
         && matches!(next.happened, EventKind::Restored { .. })
         && event.id.uuid == next.id.uuid
@@ -285,9 +291,9 @@ fn within(namespace: Option<&str>, range: &impl RangeBounds<Name>) -> Bounds {
             start = Bound::Included(first);
         }
         // This sorts directly after every name in the namespace, because namespaces contain no NUL.
-        let behind = (Text::from(format!("{namespace}\0")), Text::from(""));
-        if !matches!(&end, Bound::Included(name) | Bound::Excluded(name) if *name < behind) {
-            end = Bound::Excluded(behind);
+        let following = (Text::from(format!("{namespace}\0")), Text::from(""));
+        if !matches!(&end, Bound::Included(name) | Bound::Excluded(name) if *name < following) {
+            end = Bound::Excluded(following);
         }
     }
     (start, end)

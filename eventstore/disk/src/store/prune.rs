@@ -8,19 +8,19 @@ use std::sync::Arc;
 
 impl Store {
     /// Runs one pruning step over at most `limit` events for each horizon, or fewer if they have many changes.
-    pub fn prune(&self, most: usize) -> Result<Pruned, StoreError> {
+    pub fn prune(&self, limit: usize) -> Result<Pruned, StoreError> {
         let published = self.published();
-        let (batch, pruned) = prune::step(&published, most)?;
+        let (batch, pruned) = prune::step(&published, limit)?;
         if !batch.is_empty() {
-            self.write_beside(&published, batch)?;
+            self.write_outside_apply(&published, batch)?;
         }
         Ok(pruned)
     }
 
     /// Writes a batch outside apply, unless a snapshot has replaced the database meanwhile.
-    fn write_beside(&self, published: &Published, batch: Batch) -> Result<(), StoreError> {
+    fn write_outside_apply(&self, published: &Published, batch: Batch) -> Result<(), StoreError> {
         let mut writer = self.writer();
-        writer.usable()?;
+        writer.check_writable()?;
         if !Arc::ptr_eq(&writer.history.disk, &published.history.disk) {
             return Ok(());
         }

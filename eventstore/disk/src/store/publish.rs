@@ -16,9 +16,9 @@ pub(crate) struct Replaced {
 impl Replaced {
     /// Lets the state reuse the previous view, which usually has no readers left when the next group arrives. If it still has
     /// one, the state keeps its current view and copies nodes on write.
-    pub fn take_back(self, state: &mut State) {
+    pub fn reuse(self, state: &mut State) {
         if let Ok(published) = Arc::try_unwrap(self.published) {
-            state.go_on_in(published.view, &self.events);
+            state.reuse_view(published.view, &self.events);
         }
     }
 }

@@ -33,7 +33,7 @@ impl Store {
         let Some((from, to)) = self.bounded(range) else {
             return Ok(EventBatch::default());
         };
-        self.reading(key.map(|key| &*key.resource), from, |published| {
+        self.read_at(key.map(|key| &*key.resource), from, |published| {
             blocking(|| match key {
                 Some(key) => events_of(published, key, from, to, order, max_bytes),
                 None => all_events(published, from, to, order, max_bytes),
@@ -43,7 +43,7 @@ impl Store {
 
     /// The versions before and after one change.
     pub fn change_objects(&self, record: &ChangeRecord) -> Result<Folded, ReadError> {
-        self.reading(Some(&record.key.resource), record.revision, |published| {
+        self.read_at(Some(&record.key.resource), record.revision, |published| {
             let before = Some(record.before).filter(|revision| *revision > 0);
             let after = record.hash.map(|_| record.revision);
             let wanted = before.into_iter().chain(after);
@@ -67,7 +67,7 @@ fn all_events(
     max_bytes: usize,
 ) -> Result<EventBatch, StoreError> {
     // An event is stored under its last revision, which may lie after `to`.
-    let last = published.event_holding(to)?;
+    let last = published.event_containing(to)?;
     let last = last.filter(|event| event.envelope.first <= to);
     let range = layout::events(from, last.map_or(to, |event| event.revision()));
     let history = &published.history;
@@ -103,7 +103,7 @@ fn events_of(
             continue;
         }
         let missing = || history.missing(format_args!("event {revision}"));
-        let event = published.event_holding(revision)?.ok_or_else(missing)?;
+        let event = published.event_containing(revision)?.ok_or_else(missing)?;
         batch.bytes += value.len() + event.encoded.len();
         batch.events.push(event);
         if batch.bytes >= max_bytes {

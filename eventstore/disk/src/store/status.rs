@@ -30,7 +30,8 @@ pub struct Status {
     pub watch_cache_bytes: usize,
     /// The number of open watches.
     pub watches: u64,
-    pub expected: usize,
+    /// The number of callers waiting for an outcome.
+    pub outcome_waiters: usize,
     pub entries: u64,
     pub accepted: u64,
     pub rejected: u64,
@@ -86,7 +87,7 @@ impl Store {
             watch_cache_events,
             watch_cache_bytes,
             watches: watches.cursors.load(Relaxed),
-            expected: self.0.outcomes.waiting(),
+            outcome_waiters: self.0.outcomes.waiting(),
             entries: counters.entries.load(Relaxed),
             accepted: counters.accepted.load(Relaxed),
             rejected: counters.rejected.load(Relaxed),

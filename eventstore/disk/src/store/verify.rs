@@ -4,7 +4,7 @@
 //! current revisions, the key sets and the retained outcomes.
 
 use crate::history::current;
-use crate::history::database::{FETCH_KEYS, History, OfVersion, Recorded};
+use crate::history::database::{FETCH_KEYS, History, Recorded, VersionLabel};
 use crate::history::key_sets;
 use crate::history::layout;
 use crate::history::published::Published;
@@ -35,7 +35,7 @@ pub struct Verified {
 }
 
 /// Version records that were read ahead, in the order of their changes.
-type Ahead = IntoIter<Option<Bytes>>;
+type Prefetched = IntoIter<Option<Bytes>>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
@@ -48,15 +48,18 @@ pub enum VerifyError {
     Store(#[from] StoreError),
 }
 
-fn wrong(revision: u64, what: impl ToString) -> VerifyError {
+fn mismatch(revision: u64, what: impl ToString) -> VerifyError {
     VerifyError::Wrong {
         revision,
         what: what.to_string(),
     }
 }
 
-fn ask(go_on: &mut impl FnMut(u64) -> bool, revision: u64) -> Result<(), VerifyError> {
-    match go_on(revision) {
+fn check_cancelled(
+    should_continue: &mut impl FnMut(u64) -> bool,
+    revision: u64,
+) -> Result<(), VerifyError> {
+    match should_continue(revision) {
         true => Ok(()),
         false => Err(VerifyError::BrokenOff),
     }
@@ -65,7 +68,7 @@ fn ask(go_on: &mut impl FnMut(u64) -> bool, revision: u64) -> Result<(), VerifyE
 /// Attributes corruption to the revision being verified. Other errors, such as I/O failures, pass through.
 fn at(revision: u64) -> impl Fn(StoreError) -> VerifyError {
     move |error| match error {
-        error if error.is_corrupt() => wrong(revision, error),
+        error if error.is_corrupt() => mismatch(revision, error),
         other => VerifyError::Store(other),
     }
 }
@@ -88,13 +91,13 @@ impl Store {
     pub fn verify_while(
         &self,
         range: RangeInclusive<u64>,
-        mut go_on: impl FnMut(u64) -> bool,
+        mut should_continue: impl FnMut(u64) -> bool,
     ) -> Result<Verified, VerifyError> {
         let (mut from, to) = range.into_inner();
         let mut verified = Verified::default();
         loop {
             let published = self.published();
-            match blocking(|| published.verify(from, to, &mut verified, &mut go_on)) {
+            match blocking(|| published.verify(from, to, &mut verified, &mut should_continue)) {
                 // Pruning may have removed the record meanwhile, so resume within retained history.
                 Err(VerifyError::Wrong { revision, .. })
                     if self.published().view.retention != published.view.retention =>
@@ -114,7 +117,7 @@ impl Published {
         from: u64,
         to: u64,
         verified: &mut Verified,
-        go_on: &mut impl FnMut(u64) -> bool,
+        should_continue: &mut impl FnMut(u64) -> bool,
     ) -> Result<(), VerifyError> {
         let newest = self.view.revision;
         let to = to.min(newest);
@@ -130,29 +133,29 @@ impl Published {
             if chunk.is_empty() {
                 // The next event may end after the range. If the range reaches the newest revision, it must be missing instead.
                 if to == newest {
-                    return Err(wrong(next, "the event is missing"));
+                    return Err(mismatch(next, "the event is missing"));
                 }
                 break;
             }
-            let mut ahead = self.read_ahead(&chunk, &mut batch_size);
+            let mut prefetched = self.read_ahead(&chunk, &mut batch_size);
             for recorded in chunk {
-                self.link(&recorded, verified)?;
-                verified.versions += self.versions_of(&recorded, &mut ahead)?;
+                self.check_chain(&recorded, verified)?;
+                verified.versions += self.check_versions(&recorded, &mut prefetched)?;
                 verified.events += 1;
                 (verified.revision, verified.digest) = (recorded.revision(), recorded.digest);
             }
-            ask(go_on, verified.revision)?;
+            check_cancelled(should_continue, verified.revision)?;
         }
         if to == newest {
             if verified.revision != newest || verified.digest != self.view.digest {
-                return Err(wrong(
+                return Err(mismatch(
                     newest,
                     "the state's digest does not match the last event's digest",
                 ));
             }
-            self.current(go_on)?;
-            self.living(go_on)?;
-            self.outcomes()?;
+            self.check_current(should_continue)?;
+            self.check_key_sets(should_continue)?;
+            self.check_outcomes()?;
         }
         Ok(())
     }
@@ -161,25 +164,29 @@ impl Published {
     fn before(&self, first: u64, newest: u64) -> Result<(u64, Digest), VerifyError> {
         let holding = self
             .history
-            .event_holding(first, newest)
+            .event_containing(first, newest)
             .map_err(at(first))?;
         let end = holding.map_or(first, |event| event.envelope.first) - 1;
         if end == 0 || newest == 0 {
             return Ok((0, Digest::default()));
         }
-        match self.history.event_holding(end, newest).map_err(at(end))? {
+        match self
+            .history
+            .event_containing(end, newest)
+            .map_err(at(end))?
+        {
             Some(event) if event.revision() == end => Ok((end, event.digest)),
-            Some(_) | None => Err(wrong(end, "the event is missing")),
+            Some(_) | None => Err(mismatch(end, "the event is missing")),
         }
     }
 
-    fn link(&self, recorded: &Recorded, before: &Verified) -> Result<(), VerifyError> {
+    fn check_chain(&self, recorded: &Recorded, before: &Verified) -> Result<(), VerifyError> {
         let envelope = &recorded.envelope;
         if envelope.first != before.revision + 1 {
-            return Err(wrong(before.revision + 1, "the event is missing"));
+            return Err(mismatch(before.revision + 1, "the event is missing"));
         }
         if before.digest.chain(&recorded.encoded) != recorded.digest {
-            return Err(wrong(
+            return Err(mismatch(
                 envelope.last,
                 "the event's digest does not match the digest chain",
             ));
@@ -189,7 +196,11 @@ impl Published {
 
     /// Reads the version record of each change. Returns `None` on an error; the caller then reads them one by one, and reports
     /// the exact revision.
-    fn read_ahead(&self, events: &[Recorded], batch_size: &mut ReadBatchSize) -> Option<Ahead> {
+    fn read_ahead(
+        &self,
+        events: &[Recorded],
+        batch_size: &mut ReadBatchSize,
+    ) -> Option<Prefetched> {
         let records = events
             .iter()
             .flat_map(|event| event.envelope.happened.changes());
@@ -198,8 +209,8 @@ impl Published {
             .collect();
         let keys: Vec<_> = keys.iter().map(Vec::as_slice).collect();
         let mut values = Vec::with_capacity(keys.len());
-        for some in keys.chunks(FETCH_KEYS) {
-            values.extend(self.history.disk.multi_get(some).ok()?);
+        for chunk in keys.chunks(FETCH_KEYS) {
+            values.extend(self.history.disk.multi_get(chunk).ok()?);
         }
         let bytes: usize = values.iter().flatten().map(Bytes::len).sum();
         *batch_size = batch_size.after(values.len(), bytes, CHUNK_BYTES);
@@ -207,10 +218,10 @@ impl Published {
     }
 
     /// Checks that every version that an event wrote exists and matches the event.
-    fn versions_of(
+    fn check_versions(
         &self,
         recorded: &Recorded,
-        ahead: &mut Option<Ahead>,
+        prefetched: &mut Option<Prefetched>,
     ) -> Result<u64, VerifyError> {
         let (first, last) = (recorded.envelope.first, recorded.envelope.last);
         let records = recorded.envelope.happened.changes();
@@ -220,7 +231,7 @@ impl Published {
             _ => records.len().max(1) as u64,
         };
         if last - first + 1 != numbers {
-            return Err(wrong(
+            return Err(mismatch(
                 last,
                 "the event's number of changes does not match its revision range",
             ));
@@ -228,13 +239,13 @@ impl Published {
         for (number, record) in records.iter().enumerate() {
             let revision = first + number as u64;
             if record.revision != revision {
-                return Err(wrong(
+                return Err(mismatch(
                     revision,
                     "the event's changes are not numbered consecutively",
                 ));
             }
             let key = layout::version(&record.key, revision);
-            let value = match ahead {
+            let value = match prefetched {
                 Some(values) => values.next().flatten(),
                 None => {
                     let value = self.history.disk.get(&key);
@@ -245,9 +256,9 @@ impl Published {
                 continue;
             }
             let value = value.ok_or_else(|| {
-                wrong(
+                mismatch(
                     revision,
-                    format!("{} is missing", OfVersion(&record.key, revision)),
+                    format!("{} is missing", VersionLabel(&record.key, revision)),
                 )
             })?;
             self.version(record, &key, &value)?;
@@ -266,26 +277,26 @@ impl Published {
             .history
             .read_version(&record.key, disk_key, value)
             .map_err(at(revision))?;
-        let says = |what: &str| {
-            Err(wrong(
+        let fail = |what: &str| {
+            Err(mismatch(
                 revision,
-                format!("{}: {what}", OfVersion(&record.key, revision)),
+                format!("{}: {what}", VersionLabel(&record.key, revision)),
             ))
         };
         match (&version, record.hash) {
-            (Versioned::Gone, None) => Ok(()),
-            (Versioned::Gone, Some(_)) => says("expected an object, found a tombstone"),
-            (Versioned::Object(_), None) => says("expected a tombstone, found an object"),
+            (Versioned::Tombstone, None) => Ok(()),
+            (Versioned::Tombstone, Some(_)) => fail("expected an object, found a tombstone"),
+            (Versioned::Object(_), None) => fail("expected a tombstone, found an object"),
             (Versioned::Object(object), Some(hash)) => {
                 if Digest::of_body(object.salt, &object.body()) != hash || object.hash != hash {
-                    return says("the body does not match the hash in the event");
+                    return fail("the body does not match the hash in the event");
                 }
                 let stamps = &object.stamps;
                 let stamped = (stamps.uid, stamps.created, stamps.deletion)
                     == (record.uid, record.created, record.deletion);
                 let written = &object.bytes[object.cut.0 as usize..object.cut.1 as usize];
                 if !stamped || written != stamps.to_json().as_bytes() {
-                    return says("the uid, revision or timestamps do not match the event");
+                    return fail("the uid, revision or timestamps do not match the event");
                 }
                 Ok(())
             }
@@ -293,43 +304,46 @@ impl Published {
     }
 
     /// Checks, on one snapshot of the disk, that each key's current revision is its newest version and agrees with the state in memory.
-    fn current(&self, go_on: &mut impl FnMut(u64) -> bool) -> Result<(), VerifyError> {
-        let moment = self.history.disk.view().map_err(StoreError::from)?;
-        let current = self.current_at(&*moment).map_err(at(0))?;
-        let mut living = self.view.objects().peekable();
+    fn check_current(
+        &self,
+        should_continue: &mut impl FnMut(u64) -> bool,
+    ) -> Result<(), VerifyError> {
+        let snapshot = self.history.disk.view().map_err(StoreError::from)?;
+        let current = self.current_at(&*snapshot).map_err(at(0))?;
+        let mut in_view = self.view.objects().peekable();
         for (number, (key, revision)) in current.into_iter().enumerate() {
             if number.is_multiple_of(CHUNK_OBJECTS) {
-                ask(go_on, self.view.revision)?;
+                check_cancelled(should_continue, self.view.revision)?;
             }
-            if newest_version(&self.history, &*moment, &key)? != Some(revision) {
-                return Err(wrong(
+            if newest_version(&self.history, &*snapshot, &key)? != Some(revision) {
+                return Err(mismatch(
                     revision,
                     format!("{key} has newer versions than the current one"),
                 ));
             }
-            while let Some(object) = living.next_if(|object| object.key < key) {
-                self.went(&*moment, object)?;
+            while let Some(object) = in_view.next_if(|object| object.key < key) {
+                self.check_deleted_since(&*snapshot, object)?;
             }
-            let in_memory = living
+            let in_memory = in_view
                 .next_if(|object| object.key == key)
                 .map(|object| object.revision());
             if in_memory != Some(revision) && revision <= self.view.revision {
-                return Err(wrong(
+                return Err(mismatch(
                     revision,
                     format!("{key} is current on disk but not in memory"),
                 ));
             }
         }
-        living.try_for_each(|object| self.went(&*moment, object))
+        in_view.try_for_each(|object| self.check_deleted_since(&*snapshot, object))
     }
 
-    fn current_at(&self, moment: &dyn Reader) -> Result<BTreeMap<Key, u64>, StoreError> {
-        let meta = self.meta_at(moment)?;
-        Ok(current::read(&self.history, moment, meta.revision, 0)?.living)
+    fn current_at(&self, snapshot: &dyn Reader) -> Result<BTreeMap<Key, u64>, StoreError> {
+        let meta = self.meta_at(snapshot)?;
+        Ok(current::read(&self.history, snapshot, meta.revision, 0)?.revisions)
     }
 
-    fn meta_at(&self, moment: &dyn Reader) -> Result<Meta, StoreError> {
-        Ok(match moment.get(layout::META)? {
+    fn meta_at(&self, snapshot: &dyn Reader) -> Result<Meta, StoreError> {
+        Ok(match snapshot.get(layout::META)? {
             Some(value) => unseal_coded::<Meta>(layout::META, &value)
                 .map_err(|damage| self.history.corrupt("store metadata", damage))?,
             None => Meta::default(),
@@ -337,35 +351,38 @@ impl Published {
     }
 
     /// Checks that every retained outcome is readable.
-    fn outcomes(&self) -> Result<(), StoreError> {
-        let moment = self.history.disk.view()?;
-        let oldest = self.meta_at(&*moment)?.outcomes_from;
-        let kept = records::numbers(&self.history, &*moment, oldest)?;
-        records::recall(&self.history, &*moment, kept, 0).map(drop)
+    fn check_outcomes(&self) -> Result<(), StoreError> {
+        let snapshot = self.history.disk.view()?;
+        let oldest = self.meta_at(&*snapshot)?.outcomes_from;
+        let sequences = records::retained_sequences(&self.history, &*snapshot, oldest)?;
+        records::load(&self.history, &*snapshot, sequences, 0).map(drop)
     }
 
     /// Checks that the key sets and key changes yield exactly the current keys.
-    fn living(&self, go_on: &mut impl FnMut(u64) -> bool) -> Result<(), VerifyError> {
+    fn check_key_sets(
+        &self,
+        should_continue: &mut impl FnMut(u64) -> bool,
+    ) -> Result<(), VerifyError> {
         for resource in self.view.resources() {
-            ask(go_on, self.view.revision)?;
-            let named =
-                key_sets::living(&self.history, resource, self.view.revision, &.., usize::MAX)?;
-            let mut named = named
+            check_cancelled(should_continue, self.view.revision)?;
+            let indexed =
+                key_sets::names_at(&self.history, resource, self.view.revision, &.., usize::MAX)?;
+            let mut indexed = indexed
                 .into_iter()
                 .map(|(namespace, name)| Key::new(resource.clone(), namespace, name))
                 .peekable();
             for object in self.view.list(resource, None) {
-                if let Some(key) = named.next_if(|key| *key < object.key) {
+                if let Some(key) = indexed.next_if(|key| *key < object.key) {
                     return self.not_current(&key);
                 }
-                if named.next_if(|key| *key == object.key).is_none() {
-                    return Err(wrong(
+                if indexed.next_if(|key| *key == object.key).is_none() {
+                    return Err(mismatch(
                         object.revision(),
                         format!("{} exists but is missing from the key index", object.key),
                     ));
                 }
             }
-            if let Some(key) = named.next() {
+            if let Some(key) = indexed.next() {
                 return self.not_current(&key);
             }
         }
@@ -374,17 +391,21 @@ impl Published {
 
     fn not_current(&self, key: &Key) -> Result<(), VerifyError> {
         let newest = newest_version(&self.history, &*self.history.disk, key)?;
-        Err(wrong(
+        Err(mismatch(
             newest.unwrap_or_default(),
             format!("{key} is in the key index but does not exist"),
         ))
     }
 
     /// Checks that an object which is in the view but not current on disk was deleted after the view was taken.
-    fn went(&self, moment: &dyn Reader, object: &Object) -> Result<(), VerifyError> {
-        match newest_version(&self.history, moment, &object.key)? {
+    fn check_deleted_since(
+        &self,
+        snapshot: &dyn Reader,
+        object: &Object,
+    ) -> Result<(), VerifyError> {
+        match newest_version(&self.history, snapshot, &object.key)? {
             Some(revision) if revision > self.view.revision => Ok(()),
-            Some(_) | None => Err(wrong(
+            Some(_) | None => Err(mismatch(
                 object.revision(),
                 format!("{} exists in memory but not on disk", object.key),
             )),

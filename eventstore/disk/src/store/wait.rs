@@ -8,7 +8,7 @@ use tokio::sync::{Notify, oneshot};
 
 /// Callers that wait for a counter to reach a value. Each is woken once, in the order of their values.
 #[derive(Default)]
-pub(crate) struct Waits {
+pub(crate) struct ThresholdWaiters {
     queue: Mutex<Queue>,
 }
 
@@ -19,12 +19,12 @@ struct Queue {
 }
 
 struct Waiting<'a> {
-    waits: &'a Waits,
-    place: (u64, u64),
+    waits: &'a ThresholdWaiters,
+    key: (u64, u64),
     reached: oneshot::Receiver<()>,
 }
 
-impl Waits {
+impl ThresholdWaiters {
     fn lock(&self) -> MutexGuard<'_, Queue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -39,12 +39,12 @@ impl Waits {
             });
         }
         queue.next += 1;
-        let place = (at, queue.next);
-        queue.waiting.insert(place, sender);
+        let key = (at, queue.next);
+        queue.waiting.insert(key, sender);
         drop(queue);
         Ok(Waiting {
             waits: self,
-            place,
+            key,
             reached,
         })
     }
@@ -63,7 +63,7 @@ impl Waits {
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.waits.lock().waiting.remove(&self.place);
+        self.waits.lock().waiting.remove(&self.key);
     }
 }
 
@@ -134,7 +134,7 @@ impl Store {
 }
 
 async fn wait(
-    waits: &Waits,
+    waits: &ThresholdWaiters,
     at: u64,
     store: &Store,
     reached: impl Fn(&View) -> u64,

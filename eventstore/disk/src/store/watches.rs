@@ -7,7 +7,7 @@ use crate::{ReadError, Store};
 impl Store {
     /// Watches a resource from a revision on.
     pub fn watch(&self, request: WatchRequest) -> Result<Watch, ReadError> {
-        self.reaches(Some(&request.resource), request.from)?;
+        self.check_watchable(Some(&request.resource), request.from)?;
         // A client at such a revision may have seen changes that no later event undoes.
         self.not_lost(request.from)?;
         Ok(Watch::new(&self.0.watches, request)?)
@@ -15,7 +15,7 @@ impl Store {
 
     /// Streams the events after a revision, past and future. A revision inside an event starts with that whole event.
     pub fn all_events(&self, from: u64) -> Result<Events, ReadError> {
-        self.reaches(None, from)?;
+        self.check_watchable(None, from)?;
         Ok(Events::new(&self.0.watches, from)?)
     }
 
@@ -27,9 +27,9 @@ impl Store {
     }
 
     /// Whether history can be read from a revision on: a resource's, or everything.
-    fn reaches(&self, resource: Option<&str>, from: u64) -> Result<(), ReadError> {
+    fn check_watchable(&self, resource: Option<&str>, from: u64) -> Result<(), ReadError> {
         let published = self.published();
-        published.readable(None, from)?;
-        published.reached_back(resource, from)
+        published.check_readable(None, from)?;
+        published.check_changes_retained(resource, from)
     }
 }

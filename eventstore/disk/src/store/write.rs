@@ -1,13 +1,13 @@
 //! Writes a group of entries as one batch: events, versions, current revisions, key changes, outcomes, sessions and the position.
 
 use crate::StoreError;
-use crate::history::current::Warm;
+use crate::history::current::PendingIndex;
 use crate::history::database::History;
 use crate::history::key_sets;
 use crate::history::layout;
 use crate::history::published::Published;
 use crate::history::record::{
-    Meta, ResourceStats, seal_birth, seal_coded, seal_event, seal_gone, seal_object,
+    Meta, ResourceStats, seal_coded, seal_event, seal_key_change, seal_object, seal_tombstone,
 };
 use crate::store::publish::Replaced;
 use bytes::Bytes;
@@ -20,19 +20,19 @@ pub(crate) struct Writer {
     pub history: History,
     pub meta: Meta,
     pub stats: BTreeMap<Text, ResourceStats>,
-    pub warm: Warm,
+    pub pending_index: PendingIndex,
     /// The key and last sequence number of the oldest outcome records that were read ahead, for deleting them when they expire.
     pub outcomes: VecDeque<(Bytes, u64)>,
     /// The view that readers had before the last group.
     pub replaced: Option<Replaced>,
     /// See `StoreConfig::key_set_threshold`.
-    pub few_births: u64,
+    pub key_set_threshold: u64,
     /// The failure that made the store read-only.
     pub broken: Option<String>,
 }
 
 impl Writer {
-    pub fn usable(&self) -> Result<(), StoreError> {
+    pub fn check_writable(&self) -> Result<(), StoreError> {
         match &self.broken {
             None => Ok(()),
             Some(why) => Err(StoreError::Broken(why.clone())),
@@ -61,14 +61,15 @@ impl Writer {
     }
 
     /// Completes the current-revision index, so that the next start need not read recent events.
-    pub fn cool_all(&mut self) -> Result<(), StoreError> {
-        self.usable()?;
+    pub fn write_index(&mut self) -> Result<(), StoreError> {
+        self.check_writable()?;
         // A store that has applied nothing has no metadata record, so any other record would make it look corrupt.
         if self.meta.position == Position::default() {
             return Ok(());
         }
         let mut batch = Batch::new();
-        self.warm.cool_all(&mut batch, self.meta.revision);
+        self.pending_index
+            .write_index(&mut batch, self.meta.revision);
         if let Err(error) = self.history.disk.write(batch, Synced::No) {
             self.broken = Some(error.to_string());
             return Err(error.into());
@@ -107,7 +108,8 @@ impl Writer {
             self.put_outcomes(&mut batch, applied);
             self.meta.events += applied.events.len() as u64;
         }
-        self.warm.cool(&mut batch, view.retention.horizon());
+        self.pending_index
+            .write_due(&mut batch, view.retention.horizon());
         for resource in resources {
             self.put_stats(&mut batch, view, resource);
         }
@@ -143,42 +145,42 @@ impl Writer {
                     batch.put(version, value);
                 }
                 None => {
-                    let value = seal_gone(&version);
+                    let value = seal_tombstone(&version);
                     batch.put(version, value);
                 }
             }
-            let lives = folded.after.is_some();
+            let exists = folded.after.is_some();
             let before = folded.before.as_ref().map(|object| object.revision());
-            self.warm
-                .changed(&folded.key, folded.revision, lives, before);
+            self.pending_index
+                .changed(&folded.key, folded.revision, exists, before);
             if folded.before.is_none() || folded.after.is_none() {
-                let key = layout::birth(resource, folded.revision);
-                let value = seal_birth(
+                let key = layout::key_change(resource, folded.revision);
+                let value = seal_key_change(
                     &key,
                     &folded.key.namespace,
                     &folded.key.name,
                     folded.after.is_some(),
                 );
                 batch.put(key, value);
-                self.stats.entry(resource.clone()).or_default().births += 1;
+                self.stats.entry(resource.clone()).or_default().key_changes += 1;
             }
         }
     }
 
     /// Writes one record per entry. A record per proposal would cost a put and later a delete each, as much as the event itself.
     fn put_outcomes(&mut self, batch: &mut Batch, applied: &Applied) {
-        if let Some(first) = applied.kept.first() {
+        if let Some(first) = applied.retained.first() {
             let key = layout::outcomes(first.sequence);
-            let value = seal_coded(&key, &applied.kept);
+            let value = seal_coded(&key, &applied.retained);
             batch.put(key, value);
         }
-        let Some(forgotten) = applied.forgotten.last() else {
+        let Some(expired) = applied.expired.last() else {
             return;
         };
-        self.meta.forgotten_up_to = forgotten.index;
-        self.meta.outcomes_from = forgotten.sequence + 1;
-        let gone = |(_, last): &mut (Bytes, u64)| *last <= forgotten.sequence;
-        while let Some((key, _)) = self.outcomes.pop_front_if(gone) {
+        self.meta.expired_up_to = expired.index;
+        self.meta.outcomes_from = expired.sequence + 1;
+        let is_expired = |(_, last): &mut (Bytes, u64)| *last <= expired.sequence;
+        while let Some((key, _)) = self.outcomes.pop_front_if(is_expired) {
             batch.delete(key);
         }
     }
@@ -186,9 +188,9 @@ impl Writer {
     fn put_stats(&mut self, batch: &mut Batch, view: &View, resource: &Text) {
         let stats = self.stats.entry(resource.clone()).or_default();
         stats.last_change = view.last_change(resource);
-        if key_sets::due(stats, view.count(resource), self.few_births) {
+        if key_sets::due(stats, view.count(resource), self.key_set_threshold) {
             key_sets::write(batch, view, resource);
-            stats.births = 0;
+            stats.key_changes = 0;
         }
         let key = layout::resource(resource);
         let value = seal_coded(&key, stats);

@@ -6,14 +6,14 @@
 
 use super::block::Block;
 use super::catch_up::CatchUp;
-use super::dispatch::{Dispatcher, Sleepers};
+use super::dispatch::{Dispatcher, Waiters};
 use eventstore::{Text, View};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 /// The number of newest blocks that are scanned before falling back to a binary search.
-const NEAR_BLOCKS: usize = 16;
+const LINEAR_SCAN_BLOCKS: usize = 16;
 
 /// The result of looking up the changes after a cursor.
 pub(crate) enum Next {
@@ -47,10 +47,10 @@ struct Inner {
 struct Lane {
     blocks: VecDeque<Arc<Block>>,
     /// The revision of the last evicted change.
-    left: u64,
+    evicted_up_to: u64,
     /// The number of open cursors on this lane.
     cursors: usize,
-    sleepers: Sleepers,
+    waiters: Waiters,
 }
 
 impl Lane {
@@ -58,7 +58,13 @@ impl Lane {
     /// cache misses.
     fn first_after(&self, after: u64) -> Option<&Arc<Block>> {
         let passed = |block: &Arc<Block>| block.last <= after;
-        let at = match self.blocks.iter().rev().take(NEAR_BLOCKS).position(passed) {
+        let at = match self
+            .blocks
+            .iter()
+            .rev()
+            .take(LINEAR_SCAN_BLOCKS)
+            .position(passed)
+        {
             Some(behind) => self.blocks.len() - behind,
             None => self.blocks.partition_point(passed),
         };
@@ -75,7 +81,7 @@ impl Inner {
         let Some(lane) = lane else {
             return Next::Nothing(self.last);
         };
-        if lane.left > after {
+        if lane.evicted_up_to > after {
             return Next::Behind;
         }
         // A lane's block may end after the lane's own last change in it: then it is skipped by the watch, at no cost.
@@ -115,27 +121,30 @@ impl WatchCache {
         let mut guard = self.lock();
         let inner = &mut *guard;
         inner.all.blocks.clear();
-        inner.all.left = view.revision;
+        inner.all.evicted_up_to = view.revision;
         for lane in inner.by_resource.values_mut() {
             lane.blocks.clear();
         }
         for resource in view.resources() {
-            inner.by_resource.entry(resource.clone()).or_default().left =
-                view.last_change(resource);
+            inner
+                .by_resource
+                .entry(resource.clone())
+                .or_default()
+                .evicted_up_to = view.last_change(resource);
         }
         (inner.last, inner.events, inner.bytes) = (view.revision, 0, 0);
-        let projections = std::mem::take(&mut inner.all.sleepers);
-        let mut watches = Sleepers::new();
+        let projections = std::mem::take(&mut inner.all.waiters);
+        let mut watches = Waiters::new();
         for lane in inner.by_resource.values_mut() {
-            watches.append(&mut lane.sleepers);
+            watches.append(&mut lane.waiters);
         }
         drop(guard);
-        self.catch_up.forget_all();
+        self.catch_up.evict_all();
         self.wake(projections, watches);
     }
 
     /// Projections, such as the controllers' world, are woken at once. Clients' watches go through the dispatcher.
-    fn wake(&self, projections: Sleepers, watches: Sleepers) {
+    fn wake(&self, projections: Waiters, watches: Waiters) {
         projections.into_values().for_each(Waker::wake);
         self.dispatcher.wake(watches);
     }
@@ -143,22 +152,22 @@ impl WatchCache {
     /// Adds a group's events and wakes their watches.
     pub fn push(&self, block: Block) {
         let block = Arc::new(block);
-        let mut gone = Vec::new();
+        let mut evicted = Vec::new();
         let mut guard = self.lock();
         let inner = &mut *guard;
         inner.last = block.last;
         inner.events += block.events.len();
         inner.bytes += block.bytes;
         inner.all.blocks.push_back(block.clone());
-        let projections = std::mem::take(&mut inner.all.sleepers);
-        let mut watches = Sleepers::new();
+        let projections = std::mem::take(&mut inner.all.waiters);
+        let mut watches = Waiters::new();
         for resource in block.resources.keys() {
             let lane = match inner.by_resource.get_mut(resource) {
                 Some(lane) => lane,
                 None => inner.by_resource.entry(resource.clone()).or_default(),
             };
             lane.blocks.push_back(block.clone());
-            watches.append(&mut lane.sleepers);
+            watches.append(&mut lane.waiters);
         }
         while inner.events > self.max_events || inner.bytes > self.max_bytes {
             let Some(oldest) = inner.all.blocks.pop_front() else {
@@ -166,20 +175,20 @@ impl WatchCache {
             };
             inner.events -= oldest.events.len();
             inner.bytes -= oldest.bytes;
-            inner.all.left = oldest.last;
+            inner.all.evicted_up_to = oldest.last;
             for (resource, last) in &oldest.resources {
                 if let Some(lane) = inner.by_resource.get_mut(resource) {
                     lane.blocks.pop_front();
-                    lane.left = *last;
+                    lane.evicted_up_to = *last;
                 }
             }
-            gone.push(oldest);
+            evicted.push(oldest);
         }
         drop(guard);
         self.wake(projections, watches);
         // Free the evicted blocks outside the lock.
-        drop(gone);
-        self.catch_up.forget_unused();
+        drop(evicted);
+        self.catch_up.evict_unused();
     }
 
     /// The first block with something after `after`, of one resource or of all.
@@ -198,14 +207,14 @@ impl WatchCache {
         let mut inner = self.lock();
         let next = inner.next(resource, after);
         if matches!(next, Next::Nothing(_)) {
-            let sleepers = &mut inner.lane(resource).sleepers;
-            sleepers.insert(cursor, waker.clone());
+            let waiters = &mut inner.lane(resource).waiters;
+            waiters.insert(cursor, waker.clone());
         }
         next
     }
 
     /// Registers a cursor on one resource, or on all, and returns its id.
-    pub fn begin(&self, resource: Option<&Text>) -> u64 {
+    pub fn register(&self, resource: Option<&Text>) -> u64 {
         let mut inner = self.lock();
         inner.lane(resource).cursors += 1;
         inner.cursors += 1;
@@ -214,19 +223,19 @@ impl WatchCache {
 
     /// Unregisters a cursor. An unused lane is removed, because clients can watch arbitrary resource names. A resource's last
     /// cursor also frees its catch-up blocks.
-    pub fn end(&self, resource: Option<&Text>, cursor: u64) {
+    pub fn unregister(&self, resource: Option<&Text>, cursor: u64) {
         let mut inner = self.lock();
         let lane = inner.lane(resource);
         lane.cursors -= 1;
-        lane.sleepers.remove(&cursor);
+        lane.waiters.remove(&cursor);
         let unwatched = lane.cursors == 0;
-        let idle = unwatched && lane.blocks.is_empty() && lane.left == 0;
+        let idle = unwatched && lane.blocks.is_empty() && lane.evicted_up_to == 0;
         if let Some(resource) = resource.filter(|_| idle) {
             inner.by_resource.remove(resource);
         }
         drop(inner);
         if let Some(resource) = resource.filter(|_| unwatched) {
-            self.catch_up.forget_resource(resource);
+            self.catch_up.evict_resource(resource);
         }
     }
 

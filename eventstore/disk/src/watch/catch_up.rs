@@ -4,7 +4,7 @@
 //! catch up under load.
 
 use super::block::Block;
-use super::dispatch::Sleepers;
+use super::dispatch::Waiters;
 use eventstore::Text;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -14,27 +14,27 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The limits of the catch-up cache: blocks, total bytes, and the time since a block's last use.
-const READ_BLOCKS: usize = 64;
-const READ_BYTES: usize = 8 << 20;
-const READ_UNUSED: Duration = Duration::from_secs(10);
+const MAX_BLOCKS: usize = 64;
+const MAX_BYTES: usize = 8 << 20;
+const MAX_IDLE: Duration = Duration::from_secs(10);
 
 /// History read for watches that are behind the watch cache. The first watch to need a block reads it for all others. Committed
 /// events never change, so a block stays valid when a snapshot replaces the database.
 #[derive(Default)]
 pub(crate) struct CatchUp {
-    inner: Mutex<Pieces>,
+    inner: Mutex<Blocks>,
 }
 
 #[derive(Default)]
-struct Pieces {
+struct Blocks {
     /// Least recently used first.
-    read: Vec<Piece>,
+    read: Vec<CachedBlock>,
     /// The waiters of each read in progress, by its resource and the revision after which it starts.
-    under_way: BTreeMap<(Text, u64), Sleepers>,
+    in_progress: BTreeMap<(Text, u64), Waiters>,
 }
 
 /// All changes of a resource after a revision, up to the block's end.
-struct Piece {
+struct CachedBlock {
     resource: Text,
     after: u64,
     block: Arc<Block>,
@@ -45,9 +45,9 @@ struct Piece {
 pub(crate) enum Read<'a> {
     Block(Arc<Block>),
     /// Another watch is reading it.
-    UnderWay,
+    InProgress,
     /// The caller must read the block.
-    Nobody(Reading<'a>),
+    Miss(Reading<'a>),
 }
 
 /// A read in progress. Dropping it wakes the waiters, so that one of them retries if this read failed.
@@ -56,26 +56,26 @@ pub(crate) struct Reading<'a> {
     place: (Text, u64),
 }
 
-impl Pieces {
+impl Blocks {
     /// A block with the resource's changes directly after a revision.
     fn find(&mut self, resource: &Text, after: u64) -> Option<Arc<Block>> {
-        let place = self.read.iter().rposition(|piece| {
-            piece.resource == *resource && (piece.after..piece.block.last).contains(&after)
+        let place = self.read.iter().rposition(|cached| {
+            cached.resource == *resource && (cached.after..cached.block.last).contains(&after)
         })?;
         self.read[place..].rotate_left(1);
-        let piece = self.read.last_mut()?;
-        piece.used = Instant::now();
-        Some(piece.block.clone())
+        let cached = self.read.last_mut()?;
+        cached.used = Instant::now();
+        Some(cached.block.clone())
     }
 
     /// Inserts a block. Returns the evicted ones, to be freed outside the lock.
-    fn keep(&mut self, piece: Piece) -> Vec<Piece> {
-        self.read.push(piece);
+    fn insert(&mut self, cached: CachedBlock) -> Vec<CachedBlock> {
+        self.read.push(cached);
         let mut bytes = 0;
-        let newest = self.read.iter().rev().take(READ_BLOCKS);
-        let fitting = newest.take_while(|piece| {
-            bytes += piece.block.bytes;
-            bytes <= READ_BYTES
+        let newest = self.read.iter().rev().take(MAX_BLOCKS);
+        let fitting = newest.take_while(|cached| {
+            bytes += cached.block.bytes;
+            bytes <= MAX_BYTES
         });
         // The newest block stays whatever its size, because other watches may be waiting for it.
         let staying = fitting.count().max(1);
@@ -85,7 +85,7 @@ impl Pieces {
 }
 
 impl CatchUp {
-    fn lock(&self) -> MutexGuard<'_, Pieces> {
+    fn lock(&self) -> MutexGuard<'_, Blocks> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -97,21 +97,21 @@ impl CatchUp {
         cursor: u64,
         waker: Option<&Waker>,
     ) -> Read<'_> {
-        let mut pieces = self.lock();
-        if let Some(block) = pieces.find(resource, after) {
+        let mut blocks = self.lock();
+        if let Some(block) = blocks.find(resource, after) {
             return Read::Block(block);
         }
-        match pieces.under_way.entry((resource.clone(), after)) {
+        match blocks.in_progress.entry((resource.clone(), after)) {
             Entry::Occupied(mut waiting) => {
                 if let Some(waker) = waker {
                     waiting.get_mut().insert(cursor, waker.clone());
                 }
-                Read::UnderWay
+                Read::InProgress
             }
             Entry::Vacant(free) => {
                 let place = free.key().clone();
-                free.insert(Sleepers::new());
-                Read::Nobody(Reading {
+                free.insert(Waiters::new());
+                Read::Miss(Reading {
                     catch_up: self,
                     place,
                 })
@@ -119,21 +119,21 @@ impl CatchUp {
         }
     }
 
-    pub fn forget_unused(&self) {
-        self.forget(|piece| piece.used.elapsed() > READ_UNUSED);
+    pub fn evict_unused(&self) {
+        self.evict(|cached| cached.used.elapsed() > MAX_IDLE);
     }
 
-    pub fn forget_resource(&self, resource: &Text) {
-        self.forget(|piece| piece.resource == *resource);
+    pub fn evict_resource(&self, resource: &Text) {
+        self.evict(|cached| cached.resource == *resource);
     }
 
-    pub fn forget_all(&self) {
-        self.forget(|_| true);
+    pub fn evict_all(&self) {
+        self.evict(|_| true);
     }
 
-    fn forget(&self, which: impl FnMut(&mut Piece) -> bool) {
-        let gone: Vec<_> = self.lock().read.extract_if(.., which).collect();
-        drop(gone);
+    fn evict(&self, which: impl FnMut(&mut CachedBlock) -> bool) {
+        let evicted: Vec<_> = self.lock().read.extract_if(.., which).collect();
+        drop(evicted);
     }
 }
 
@@ -141,21 +141,21 @@ impl Reading<'_> {
     /// Caches the block that was read, and wakes the waiters.
     pub fn done(self, block: Arc<Block>) {
         let (resource, after) = self.place.clone();
-        let piece = Piece {
+        let cached = CachedBlock {
             resource,
             after,
             block,
             used: Instant::now(),
         };
-        let gone = self.catch_up.lock().keep(piece);
+        let evicted = self.catch_up.lock().insert(cached);
         drop(self);
-        drop(gone);
+        drop(evicted);
     }
 }
 
 impl Drop for Reading<'_> {
     fn drop(&mut self) {
-        let waiting = self.catch_up.lock().under_way.remove(&self.place);
+        let waiting = self.catch_up.lock().in_progress.remove(&self.place);
         let waiting = waiting.unwrap_or_default();
         waiting.into_values().for_each(Waker::wake);
     }
@@ -186,19 +186,19 @@ mod tests {
             let waker = Some(context.waker());
             match catch_up.next(&pods(), 10, cursor, waker) {
                 Read::Block(block) => Poll::Ready(Some(block.last)),
-                Read::UnderWay => Poll::Pending,
-                Read::Nobody(_) => Poll::Ready(None),
+                Read::InProgress => Poll::Pending,
+                Read::Miss(_) => Poll::Ready(None),
             }
         };
         tokio::spawn(poll_fn(next))
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_reads_and_the_others_wait() {
+    async fn concurrent_watches_share_one_read() {
         let catch_up = Arc::new(CatchUp::default());
         for read_up_to in [None, Some(20)] {
-            let Read::Nobody(reading) = catch_up.next(&pods(), 10, 1, None) else {
-                panic!("nobody has read it");
+            let Read::Miss(reading) = catch_up.next(&pods(), 10, 1, None) else {
+                panic!("expected a cache miss");
             };
             let others = [2, 3].map(|cursor| read_by_another(&catch_up, cursor));
             yield_now().await;
@@ -215,29 +215,32 @@ mod tests {
     }
 
     #[test]
-    fn what_was_used_last_is_kept_within_the_bounds() {
+    fn least_recently_used_blocks_are_evicted() {
         let catch_up = CatchUp::default();
         // Ten revisions at a time.
         let read = |after: u64, bytes: usize| match catch_up.next(&pods(), after, 1, None) {
-            Read::Nobody(reading) => reading.done(block(after + 10, bytes)),
-            Read::Block(_) | Read::UnderWay => panic!("{after} was read before"),
+            Read::Miss(reading) => reading.done(block(after + 10, bytes)),
+            Read::Block(_) | Read::InProgress => panic!("{after} was read before"),
         };
-        let is_kept = |resource: &str, after: u64| {
+        let is_cached = |resource: &str, after: u64| {
             let found = catch_up.next(&resource.into(), after, 1, None);
             matches!(found, Read::Block(_))
         };
-        read(0, READ_BYTES / 2);
-        read(10, READ_BYTES / 2);
-        assert!(is_kept("pods", 10) && !is_kept("nodes", 10));
-        assert!(is_kept("pods", 9), "from inside a block");
+        read(0, MAX_BYTES / 2);
+        read(10, MAX_BYTES / 2);
+        assert!(is_cached("pods", 10) && !is_cached("nodes", 10));
+        assert!(is_cached("pods", 9), "from inside a block");
         read(20, 1);
-        assert!(!is_kept("pods", 10), "it was used longest ago");
-        assert!(is_kept("pods", 0) && is_kept("pods", 20));
-        read(30, 2 * READ_BYTES);
-        assert!(is_kept("pods", 30) && !is_kept("pods", 0) && !is_kept("pods", 20));
-        for number in 0..=READ_BLOCKS as u64 {
+        assert!(
+            !is_cached("pods", 10),
+            "the least recently used block is evicted"
+        );
+        assert!(is_cached("pods", 0) && is_cached("pods", 20));
+        read(30, 2 * MAX_BYTES);
+        assert!(is_cached("pods", 30) && !is_cached("pods", 0) && !is_cached("pods", 20));
+        for number in 0..=MAX_BLOCKS as u64 {
             read(100 + 10 * number, 0);
         }
-        assert!(!is_kept("pods", 100) && is_kept("pods", 110));
+        assert!(!is_cached("pods", 100) && is_cached("pods", 110));
     }
 }

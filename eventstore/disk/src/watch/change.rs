@@ -12,7 +12,7 @@ pub struct Change {
     pub after: Option<Arc<Object>>,
     /// The event that it is part of.
     pub event: Arc<Event>,
-    gone: OnceLock<Arc<Object>>,
+    deleted: OnceLock<Arc<Object>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl Change {
             before: folded.before.clone(),
             after: folded.after.clone(),
             event,
-            gone: OnceLock::new(),
+            deleted: OnceLock::new(),
         }
     }
 
@@ -47,7 +47,7 @@ impl Change {
         match (&self.after, &self.before) {
             (Some(after), _) => after,
             (None, Some(before)) => self
-                .gone
+                .deleted
                 .get_or_init(|| Arc::new(before.at_revision(self.revision))),
             (None, None) => unreachable!("a change has a version before or after"),
         }

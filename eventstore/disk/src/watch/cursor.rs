@@ -8,7 +8,7 @@ use super::block::Block;
 use super::cache::Next;
 use super::catch_up::Read;
 use super::change::Change;
-use super::source::{Open, Source};
+use super::source::{Registration, Source};
 use crate::{ReadError, StoreError};
 use eventstore::Text;
 use seams::blocking;
@@ -31,7 +31,7 @@ pub struct WatchRequest {
 pub struct WatchBatch {
     pub changes: Vec<Arc<Change>>,
     pub revision: u64,
-    pub whole: bool,
+    pub at_event_end: bool,
 }
 
 /// A cursor over the changes of one resource.
@@ -39,10 +39,10 @@ pub struct Watch {
     request: WatchRequest,
     cursor: u64,
     /// Whether the cursor is at an event's last revision.
-    whole: bool,
+    at_event_end: bool,
     /// History that was read and not yet delivered.
     loaded: Option<Arc<Block>>,
-    open: Open,
+    registration: Registration,
 }
 
 impl std::fmt::Debug for Watch {
@@ -63,14 +63,14 @@ enum Step {
 
 impl Watch {
     pub(crate) fn new(source: &Arc<Source>, request: WatchRequest) -> Result<Self, StoreError> {
-        let open = Open::new(source, Some(request.resource.clone()))?;
+        let registration = Registration::new(source, Some(request.resource.clone()))?;
         let cursor = request.from;
         Ok(Self {
             request,
             cursor,
-            whole: cursor == source.published.get().view.revision,
+            at_event_end: cursor == source.published.get().view.revision,
             loaded: None,
-            open,
+            registration,
         })
     }
 
@@ -114,10 +114,10 @@ impl Watch {
             .loaded
             .as_ref()
             .is_some_and(|block| block.last > self.cursor);
-        match self.open.next(self.cursor, None) {
+        match self.registration.next(self.cursor, None) {
             Next::Nothing(up_to) if !behind => {
-                self.pass(up_to);
-                self.whole.then_some(self.cursor)
+                self.advance_to(up_to);
+                self.at_event_end.then_some(self.cursor)
             }
             Next::Block(_) | Next::Nothing(_) | Next::Behind => None,
         }
@@ -128,9 +128,9 @@ impl Watch {
         self.cursor
     }
 
-    fn pass(&mut self, up_to: u64) {
+    fn advance_to(&mut self, up_to: u64) {
         if up_to >= self.cursor {
-            (self.cursor, self.whole) = (up_to, true);
+            (self.cursor, self.at_event_end) = (up_to, true);
         }
     }
 
@@ -143,12 +143,12 @@ impl Watch {
                 Some(block) => block,
                 // Register the waker only if there is nothing to deliver.
                 None => match self
-                    .open
+                    .registration
                     .next(self.cursor, waker.filter(|_| changes.is_empty()))
                 {
                     Next::Block(block) => block,
                     Next::Nothing(up_to) => {
-                        self.pass(up_to);
+                        self.advance_to(up_to);
                         break;
                     }
                     // Read at most one block of history per step, so that other tasks can run, and none while changes await delivery.
@@ -171,7 +171,7 @@ impl Watch {
             Step::Deliver(WatchBatch {
                 changes,
                 revision: self.cursor,
-                whole: self.whole,
+                at_event_end: self.at_event_end,
             })
         } else if read_history {
             Step::Again
@@ -183,17 +183,17 @@ impl Watch {
     /// The next block of history. `None` while another watch is reading it; `waker` is woken when that read ends.
     fn history(&self, waker: Option<&Waker>) -> Result<Option<Arc<Block>>, ReadError> {
         let (resource, after) = (&self.request.resource, self.cursor);
-        let source = &self.open.source;
+        let source = &self.registration.source;
         let catch_up = &source.cache.catch_up;
-        match catch_up.next(resource, after, self.open.number, waker) {
+        match catch_up.next(resource, after, self.registration.number, waker) {
             Read::Block(block) => {
                 // It may have been read before the horizon passed the cursor.
                 let published = source.published.get();
-                published.reached_back(Some(resource), after)?;
+                published.check_changes_retained(Some(resource), after)?;
                 Ok(Some(block))
             }
-            Read::UnderWay => Ok(None),
-            Read::Nobody(reading) => {
+            Read::InProgress => Ok(None),
+            Read::Miss(reading) => {
                 let block = blocking(|| source.read_block(after, Some(resource)))?;
                 reading.done(block.clone());
                 Ok(Some(block))
@@ -203,7 +203,7 @@ impl Watch {
 
     /// Collects the matching changes of a block, and advances the cursor past them.
     fn take(&mut self, block: &Block, max: usize, changes: &mut Vec<Arc<Change>>) {
-        let mut mine = block
+        let mut matching = block
             .changes(&self.request.resource, self.cursor)
             .iter()
             .filter(|change| {
@@ -218,20 +218,20 @@ impl Watch {
                         .is_none_or(|name| change.key.name == *name)
             });
         while changes.len() < max.max(1) {
-            let Some(change) = mine.next() else {
-                (self.cursor, self.whole) = (block.last, true);
+            let Some(change) = matching.next() else {
+                (self.cursor, self.at_event_end) = (block.last, true);
                 return;
             };
             changes.push(change.clone());
             self.cursor = change.revision;
-            self.whole = false;
+            self.at_event_end = false;
         }
         let Some(last) = changes.last() else { return };
         // The batch is full. The cursor moves to the event's end if no other change of this event matches.
-        match mine.next() {
-            None => (self.cursor, self.whole) = (block.last, true),
+        match matching.next() {
+            None => (self.cursor, self.at_event_end) = (block.last, true),
             Some(next) if next.event.revision() > last.event.revision() => {
-                (self.cursor, self.whole) = (last.event.revision(), true);
+                (self.cursor, self.at_event_end) = (last.event.revision(), true);
             }
             Some(_) => {}
         }

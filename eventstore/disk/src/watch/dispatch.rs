@@ -16,28 +16,28 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 /// The number of watches woken together.
-const AT_ONCE: usize = 32;
+const BATCH_SIZE: usize = 32;
 /// The delay before a pass, within which an applied write is answered. It trades a little watch latency for lower write latency.
-const ANSWERS_FIRST: Duration = Duration::from_millis(1);
+const REPLY_DELAY: Duration = Duration::from_millis(1);
 
 /// The longest rest between two passes, whatever the number of watches.
 const REST_MAX: Duration = Duration::from_millis(100);
 
 /// Batch size while a pass yields to writes: about 0.2 ms of work, which is what a write may have to wait for.
-const AT_ONCE_YIELDING: usize = 8;
+const YIELDING_BATCH_SIZE: usize = 8;
 /// The total time for which a pass yields: per watch, and at most.
 const YIELD_PER_WATCH: Duration = Duration::from_micros(250);
 const YIELD_MAX: Duration = Duration::from_millis(100);
 /// If writes leave no gap within this time, they are continuous or stuck, and the pass stops yielding to them.
-const GAP_WITHIN: Duration = Duration::from_millis(10);
+const WRITE_GAP_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// The wakers of waiting cursors, by cursor id.
-pub(crate) type Sleepers = BTreeMap<u64, Waker>;
+pub(crate) type Waiters = BTreeMap<u64, Waker>;
 
 #[derive(Default)]
 pub(crate) struct Dispatcher {
     due: Mutex<VecDeque<Waker>>,
-    handed: Notify,
+    queued: Notify,
     /// [`Self::run`] is taking from `due`.
     running: AtomicBool,
 }
@@ -48,40 +48,41 @@ impl Dispatcher {
     }
 
     /// Wakes a few watches directly. Many are left to [`Self::run`], if it is running.
-    pub fn wake(&self, sleepers: Sleepers) {
+    pub fn wake(&self, waiters: Waiters) {
         let mut due = self.due();
-        if !self.running.load(Ordering::Acquire) || (due.is_empty() && sleepers.len() <= AT_ONCE) {
+        if !self.running.load(Ordering::Acquire) || (due.is_empty() && waiters.len() <= BATCH_SIZE)
+        {
             drop(due);
-            sleepers.into_values().for_each(Waker::wake);
+            waiters.into_values().for_each(Waker::wake);
             return;
         }
-        due.extend(sleepers.into_values());
+        due.extend(waiters.into_values());
         drop(due);
-        self.handed.notify_one();
+        self.queued.notify_one();
     }
 
     /// Dispatches until the future is dropped. `writing` tells whether a write is in progress.
     pub async fn run(&self, writing: impl Fn() -> bool) {
         self.running.store(true, Ordering::Release);
-        let _kept = Running(self);
+        let _running = Running(self);
         loop {
-            self.handed.notified().await;
-            sleep(ANSWERS_FIRST).await;
-            let took = self.round(&writing).await;
+            self.queued.notified().await;
+            sleep(REPLY_DELAY).await;
+            let took = self.pass(&writing).await;
             sleep(took.min(REST_MAX)).await;
         }
     }
 
     /// Wakes the queued watches. Returns the time that they ran, excluding pauses for writes.
-    async fn round(&self, writing: &impl Fn() -> bool) -> Duration {
+    async fn pass(&self, writing: &impl Fn() -> bool) -> Duration {
         // Watches queued during this pass wait for the next one; otherwise a pass would never end under load.
         let mut left = self.due().len();
         let mut budget = YieldBudget::of(left);
         let mut took = Duration::ZERO;
         while left > 0 {
-            let count = budget.give_way(writing).await.min(left);
+            let count = budget.yield_to_writes(writing).await.min(left);
             let began = Instant::now();
-            self.turn(count);
+            self.wake_batch(count);
             yield_now().await;
             took += began.elapsed();
             left -= count;
@@ -90,7 +91,7 @@ impl Dispatcher {
     }
 
     /// Wakes the next `count` watches.
-    fn turn(&self, count: usize) {
+    fn wake_batch(&self, count: usize) {
         let mut due = self.due();
         let count = due.len().min(count);
         let next: Vec<_> = due.drain(..count).collect();
@@ -109,21 +110,21 @@ impl YieldBudget {
     }
 
     /// Waits for a gap in the writes, within the budget. Returns the size of the next batch.
-    async fn give_way(&mut self, writing: &impl Fn() -> bool) -> usize {
+    async fn yield_to_writes(&mut self, writing: &impl Fn() -> bool) -> usize {
         if self.0.is_zero() {
-            return AT_ONCE;
+            return BATCH_SIZE;
         }
         let began = Instant::now();
         std::thread::yield_now();
         while writing() {
-            if began.elapsed() >= self.0.min(GAP_WITHIN) {
+            if began.elapsed() >= self.0.min(WRITE_GAP_TIMEOUT) {
                 self.0 = Duration::ZERO;
                 break;
             }
-            sleep(ANSWERS_FIRST).await;
+            sleep(REPLY_DELAY).await;
         }
         self.0 = self.0.saturating_sub(began.elapsed());
-        AT_ONCE_YIELDING
+        YIELDING_BATCH_SIZE
     }
 }
 
@@ -159,28 +160,28 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn few_are_woken_at_once_and_many_a_moment_later() {
+    async fn small_batches_wake_directly_and_large_ones_after_a_delay() {
         let (dispatcher, woken) = (Arc::new(Dispatcher::default()), Arc::new(Woken::default()));
-        let sleepers = |count: usize| {
+        let waiters = |count: usize| {
             let each = |number: usize| (number as u64, Waker::from(woken.clone()));
-            (0..count).map(each).collect::<Sleepers>()
+            (0..count).map(each).collect::<Waiters>()
         };
         let count = || woken.0.swap(0, Ordering::Relaxed);
-        dispatcher.wake(sleepers(AT_ONCE + 1));
-        assert_eq!(count(), AT_ONCE + 1, "the dispatcher is not running yet");
+        dispatcher.wake(waiters(BATCH_SIZE + 1));
+        assert_eq!(count(), BATCH_SIZE + 1, "the dispatcher is not running yet");
         let running = tokio::spawn({
             let dispatcher = dispatcher.clone();
             async move { dispatcher.run(|| false).await }
         });
         yield_now().await;
-        for (sleeping, at_once) in [(AT_ONCE, AT_ONCE), (AT_ONCE + 1, 0), (1_000, 0)] {
-            dispatcher.wake(sleepers(sleeping));
+        for (sleeping, at_once) in [(BATCH_SIZE, BATCH_SIZE), (BATCH_SIZE + 1, 0), (1_000, 0)] {
+            dispatcher.wake(waiters(sleeping));
             yield_now().await;
             assert_eq!(count(), at_once, "of {sleeping}");
-            sleep(ANSWERS_FIRST * 2).await;
+            sleep(REPLY_DELAY * 2).await;
             assert_eq!(count(), sleeping - at_once, "of {sleeping}, later");
         }
-        dispatcher.wake(sleepers(1_000));
+        dispatcher.wake(waiters(1_000));
         running.abort();
         assert!(running.await.unwrap_err().is_cancelled());
         assert_eq!(count(), 1_000, "the dispatcher has stopped");
@@ -188,11 +189,11 @@ mod tests {
 
     /// Writes get half of the time, whatever the number of watches.
     #[tokio::test(start_paused = true)]
-    async fn after_a_round_watches_rest_for_as_long_as_it_took() {
+    async fn dispatcher_rests_as_long_as_the_pass_took() {
         let (dispatcher, woken) = (Arc::new(Dispatcher::default()), Arc::new(Woken::default()));
         let all = || {
             let each = |number: u64| (number, Waker::from(woken.clone()));
-            (0..1_000).map(each).collect::<Sleepers>()
+            (0..1_000).map(each).collect::<Waiters>()
         };
         let count = || woken.0.load(Ordering::Relaxed);
         let running = dispatcher.clone();
@@ -210,30 +211,30 @@ mod tests {
         dispatcher.wake(all());
         sleep(took - Duration::from_millis(1)).await;
         assert_eq!(count(), 1_000);
-        sleep(ANSWERS_FIRST * 4).await;
+        sleep(REPLY_DELAY * 4).await;
         assert_eq!(count(), 2_000);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_round_waits_for_writes_but_not_for_ever() {
+    async fn pass_yields_to_writes_within_its_budget() {
         type Writing = fn(u32) -> bool;
         // (whether a write is in progress at the nth check, duration of the pass)
         let rows: [(Writing, Duration); 5] = [
             (|_| false, Duration::ZERO),
-            (|look| look < 4, ANSWERS_FIRST * 4),
-            (|look| (20..23).contains(&look), ANSWERS_FIRST * 3),
-            (|_| true, GAP_WITHIN),
-            (|look| look % 5 != 0, YIELD_MAX),
+            (|check| check < 4, REPLY_DELAY * 4),
+            (|check| (20..23).contains(&check), REPLY_DELAY * 3),
+            (|_| true, WRITE_GAP_TIMEOUT),
+            (|check| check % 5 != 0, YIELD_MAX),
         ];
         for (row, (writing, lasts)) in rows.into_iter().enumerate() {
             let (dispatcher, woken) = (Dispatcher::default(), Arc::new(Woken::default()));
             dispatcher.due().resize(1_000, Waker::from(woken.clone()));
-            let (looks, began) = (Cell::new(0), Instant::now());
+            let (checks, began) = (Cell::new(0), Instant::now());
             let took = dispatcher
-                .round(&|| writing(looks.replace(looks.get() + 1)))
+                .pass(&|| writing(checks.replace(checks.get() + 1)))
                 .await;
             assert_eq!(began.elapsed(), lasts, "{row}");
-            assert_eq!(took, Duration::ZERO, "{row}: waiting needs no rest");
+            assert_eq!(took, Duration::ZERO, "{row}: pauses do not count as work");
             assert_eq!(woken.0.load(Ordering::Relaxed), 1_000, "{row}");
         }
     }

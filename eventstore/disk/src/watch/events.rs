@@ -2,7 +2,7 @@
 
 use super::block::Block;
 use super::cache::Next;
-use super::source::{Open, Source};
+use super::source::{Registration, Source};
 use crate::{ReadError, StoreError};
 use eventstore::Event;
 use seams::blocking;
@@ -14,7 +14,7 @@ use std::task::{Poll, Waker};
 pub struct Events {
     cursor: u64,
     loaded: Option<Arc<Block>>,
-    open: Open,
+    registration: Registration,
 }
 
 impl Events {
@@ -22,7 +22,7 @@ impl Events {
         Ok(Self {
             cursor: from,
             loaded: None,
-            open: Open::new(source, None)?,
+            registration: Registration::new(source, None)?,
         })
     }
 
@@ -47,13 +47,13 @@ impl Events {
             let block = match self.loaded.take().filter(|block| block.last > self.cursor) {
                 Some(block) => block,
                 None => match self
-                    .open
+                    .registration
                     .next(self.cursor, waker.filter(|_| events.is_empty()))
                 {
                     Next::Block(block) => block,
                     Next::Behind if !read_history => {
                         read_history = true;
-                        blocking(|| self.open.source.read_block(self.cursor, None))?
+                        blocking(|| self.registration.source.read_block(self.cursor, None))?
                     }
                     Next::Nothing(_) | Next::Behind => break,
                 },
@@ -61,8 +61,8 @@ impl Events {
             let from = block
                 .events
                 .partition_point(|event| event.revision() <= self.cursor);
-            let room = max.max(1) - events.len();
-            events.extend(block.events[from..].iter().take(room).cloned());
+            let remaining = max.max(1) - events.len();
+            events.extend(block.events[from..].iter().take(remaining).cloned());
             self.cursor = events
                 .last()
                 .map_or(block.last, |event: &Arc<Event>| event.revision());

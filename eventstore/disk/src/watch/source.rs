@@ -45,14 +45,16 @@ impl Source {
     pub fn read_block(&self, after: u64, resource: Option<&str>) -> Result<Arc<Block>, ReadError> {
         let published = self.published.get();
         self.history_reads.fetch_add(1, Relaxed);
-        published.reached_back(resource, after)?;
+        published.check_changes_retained(resource, after)?;
         let history = &published.history;
         let mut last = after;
         let mut bytes = 0;
         let mut events = Vec::new();
         let read = history.recorded(after + 1, published.view.revision, CATCH_UP_EVENTS);
         // Check the horizon again, to tell concurrent pruning from missing records.
-        self.published.get().reached_back(resource, after)?;
+        self.published
+            .get()
+            .check_changes_retained(resource, after)?;
         for recorded in read? {
             if recorded.envelope.first > last + 1 {
                 break;
@@ -61,8 +63,10 @@ impl Source {
                 resource.is_none_or(|resource| touches(&recorded.envelope.happened, resource));
             last = recorded.revision();
             if wanted {
-                let event = published.whole(recorded);
-                self.published.get().reached_back(resource, after)?;
+                let event = published.load_event(recorded);
+                self.published
+                    .get()
+                    .check_changes_retained(resource, after)?;
                 let event = event?;
                 let bodies = event
                     .objects
@@ -94,18 +98,18 @@ fn touches(happened: &EventKind, resource: &str) -> bool {
 }
 
 /// An open cursor: counted against the limit and registered in the cache until it is dropped.
-pub(super) struct Open {
+pub(super) struct Registration {
     pub source: Arc<Source>,
     resource: Option<Text>,
     pub number: u64,
 }
 
-impl Open {
+impl Registration {
     pub fn new(source: &Arc<Source>, resource: Option<Text>) -> Result<Self, StoreError> {
         let limit = source.max_cursors;
-        let open = Self {
+        let registration = Self {
             source: source.clone(),
-            number: source.cache.begin(resource.as_ref()),
+            number: source.cache.register(resource.as_ref()),
             resource,
         };
         // On an error, dropping `open` undoes the increment.
@@ -115,7 +119,7 @@ impl Open {
                 limit,
             });
         }
-        Ok(open)
+        Ok(registration)
     }
 
     /// Looks up the cache after a revision. If it has nothing yet, `waker` is registered for the next change.
@@ -128,9 +132,11 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for Registration {
     fn drop(&mut self) {
         self.source.cursors.fetch_sub(1, Relaxed);
-        self.source.cache.end(self.resource.as_ref(), self.number);
+        self.source
+            .cache
+            .unregister(self.resource.as_ref(), self.number);
     }
 }

@@ -1,7 +1,7 @@
 //! Loading a backup reproduces its database. Corrupt or missing files, and files of another history, are refused.
 
 use crate::builders::*;
-use crate::folder::{Kept, directory, faulty};
+use crate::folder::{TestStore, directory, faulty};
 use eventstore::{Command, Horizons, Key, Proposal, Text};
 use eventstore_disk::backup::{Base, FileError, LoadError, Loader, Merge, Segment};
 use eventstore_disk::{ReadError, Store, StoreConfig, WatchRequest};
@@ -18,7 +18,7 @@ pub struct Files {
 
 impl Files {
     /// Backs up the store's whole retained history.
-    pub fn of(store: &Store, most_bytes: usize) -> Self {
+    pub fn of(store: &Store, max_bytes: usize) -> Self {
         let mut files = Self::default();
         let mut from = None;
         while let Some((head, page)) = store.base_page(from).unwrap() {
@@ -29,12 +29,12 @@ impl Files {
                 break;
             }
         }
-        files.go_on(store, most_bytes);
+        files.extend(store, max_bytes);
         files
     }
 
     /// Adds segments for the events since the last file.
-    pub fn go_on(&mut self, store: &Store, most_bytes: usize) {
+    pub fn extend(&mut self, store: &Store, max_bytes: usize) {
         let base = self.base.first().map(|page| Base::read(page).unwrap().head);
         let last = self
             .segments
@@ -43,7 +43,7 @@ impl Files {
         let mut after = last
             .or(base.map(|head| head.beginning.revision))
             .unwrap_or(0);
-        while let Some((head, file)) = store.segment_after(after, most_bytes).unwrap() {
+        while let Some((head, file)) = store.segment_after(after, max_bytes).unwrap() {
             assert_eq!(Segment::read_head(&file).unwrap(), head);
             after = head.last;
             self.segments.push(file);
@@ -53,7 +53,7 @@ impl Files {
 
     pub fn load(&self, directory: &Arc<dyn Directory>, name: &str) -> Result<Store, LoadError> {
         let config = StoreConfig::default();
-        let wrong = |error: FileError| LoadError::Wrong(error.to_string());
+        let wrong = |error: FileError| LoadError::Invalid(error.to_string());
         let base: Result<Vec<_>, _> = self.base.iter().map(|page| Base::read(page)).collect();
         let base = base.map_err(wrong)?;
         let segments: Result<Vec<_>, _> = self
@@ -66,8 +66,8 @@ impl Files {
         let of_segments = segments
             .iter()
             .flat_map(|segment| segment.head.without.clone());
-        let left_out: BTreeSet<Text> = of_base.chain(of_segments).collect();
-        let mut loader = Loader::new(&**directory, name, &config, left_out)?;
+        let excluded: BTreeSet<Text> = of_base.chain(of_segments).collect();
+        let mut loader = Loader::new(&**directory, name, &config, excluded)?;
         for page in base {
             loader.base(page)?;
         }
@@ -89,24 +89,24 @@ fn change(number: u64) -> Proposal {
 }
 
 /// A store with events 1 to 41, and its backup in segments of a few events each.
-fn some() -> (tempfile::TempDir, Arc<dyn Directory>, Kept, Files) {
+fn backed_up_store() -> (tempfile::TempDir, Arc<dyn Directory>, TestStore, Files) {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
-    let mut kept = Kept::open(&directory, StoreConfig::default());
+    let mut fixture = TestStore::open(&directory, StoreConfig::default());
     for number in 2..=40 {
-        kept.take(change(number));
+        fixture.commit(change(number));
     }
-    kept.take(proposal(41, Command::RaiseVersion { level: 2 }));
-    let files = Files::of(&kept.store, 2_000);
+    fixture.commit(proposal(41, Command::RaiseVersion { level: 2 }));
+    let files = Files::of(&fixture.store, 2_000);
     assert!(files.segments.len() > 3 && files.base.is_empty());
-    (folder, directory, kept, files)
+    (folder, directory, fixture, files)
 }
 
 #[test]
-fn it_is_the_same_again() {
-    let (_folder, directory, kept, files) = some();
+fn loaded_backup_equals_the_original() {
+    let (_folder, directory, fixture, files) = backed_up_store();
     let again = files.load(&directory, "again").unwrap();
-    let (was, is) = (kept.store.view(), again.view());
+    let (was, is) = (fixture.store.view(), again.view());
     assert_eq!(
         (is.digest, is.position, is.clock),
         (was.digest, was.position, was.clock)
@@ -122,20 +122,20 @@ fn it_is_the_same_again() {
 
 /// A batched read takes little longer than a single one, but the memory for large objects must be bounded.
 #[test]
-fn versions_are_read_many_at_once() {
+fn versions_are_read_in_bounded_batches() {
     // Checks the batch sizes for writing the first segment, and for verifying the whole history.
-    let check = |bytes, events, most_bytes, archived: &[usize], verified: &[usize]| {
+    let check = |bytes, events, max_bytes, archived: &[usize], verified: &[usize]| {
         let folder = tempfile::tempdir().unwrap();
         let (faults, directory) = faulty(folder.path());
-        let mut kept = Kept::open(&directory, StoreConfig::default());
+        let mut fixture = TestStore::open(&directory, StoreConfig::default());
         let value = "x".repeat(bytes);
         let entry = |number| vec![objects(number, vec![put(&map("a"), &value)])];
-        kept.apply((2..=events).map(entry).collect());
-        faults.take_named();
-        kept.store.segment_after(0, most_bytes).unwrap().unwrap();
-        assert_eq!(faults.take_named(), archived, "{bytes} bytes each");
-        kept.store.verify(0..=u64::MAX, |_| {}).unwrap();
-        assert_eq!(faults.take_named(), verified, "{bytes} bytes each");
+        fixture.apply((2..=events).map(entry).collect());
+        faults.take_batch_sizes();
+        fixture.store.segment_after(0, max_bytes).unwrap().unwrap();
+        assert_eq!(faults.take_batch_sizes(), archived, "{bytes} bytes each");
+        fixture.store.verify(0..=u64::MAX, |_| {}).unwrap();
+        assert_eq!(faults.take_batch_sizes(), verified, "{bytes} bytes each");
     };
     let small = [7, 64, 512, 316];
     check(10, 900, usize::MAX, &small, &small);
@@ -143,15 +143,15 @@ fn versions_are_read_many_at_once() {
 }
 
 #[test]
-fn segments_become_one() {
-    let (_folder, directory, kept, files) = some();
+fn consecutive_segments_merge() {
+    let (_folder, directory, fixture, files) = backed_up_store();
     let segments: Vec<_> = files
         .segments
         .iter()
         .map(|file| Segment::read(file).unwrap())
         .collect();
     let digests = |segment: &Segment| (segment.head.before, segment.head.digest);
-    let (whole, _) = kept.store.segment_after(0, usize::MAX).unwrap().unwrap();
+    let (whole, _) = fixture.store.segment_after(0, usize::MAX).unwrap().unwrap();
     let mut merge = Merge::begin(segments[0].clone()).unwrap();
     // A segment that leaves a gap, or is already merged, is refused.
     assert!(!merge.add(segments[2].clone()).unwrap());
@@ -169,7 +169,11 @@ fn segments_become_one() {
         assert!(has.contains(&before) && has.contains(&end));
         let to_end = segment.head.last as usize;
         let to_begin = segment.head.first as usize - 1;
-        assert_eq!(merged.events_to(before), Some(to_begin), "an event each");
+        assert_eq!(
+            merged.events_to(before),
+            Some(to_begin),
+            "one event per revision"
+        );
         assert_eq!(merged.events_to(end), Some(to_end));
         assert_eq!(segment.events_to(before), Some(0));
         assert_eq!(segment.events_to(end), Some(segment.events.len()));
@@ -183,7 +187,7 @@ fn segments_become_one() {
 
     // The next segment may overlap the merged ones.
     let inside = segments[0].head.last - 1;
-    let (_, more) = kept
+    let (_, more) = fixture
         .store
         .segment_after(inside, usize::MAX)
         .unwrap()
@@ -197,7 +201,7 @@ fn segments_become_one() {
     let mut loader = loader.up_to(10);
     let added = loader.segment(merged).unwrap();
     let ended = loader.finish().unwrap();
-    let event = kept.store.recorded_at(10).unwrap().unwrap();
+    let event = fixture.store.recorded_at(10).unwrap().unwrap();
     assert_eq!(
         (ended.revision, ended.digest),
         (event.revision(), event.digest)
@@ -207,24 +211,24 @@ fn segments_become_one() {
 
 /// A restore starts a new cluster on this one's events.
 #[test]
-fn it_goes_on_as_another_cluster() {
-    let (_folder, directory, mut kept, _) = some();
+fn restore_changes_the_cluster_id_and_skips_revisions() {
+    let (_folder, directory, mut fixture, _) = backed_up_store();
     let session = Command::OpenSession {
         node: "n1".into(),
         server: "server-1".into(),
     };
-    kept.take(of(proposal(50, session), server()));
-    let before = kept.store.view();
+    fixture.commit(with_actor(proposal(50, session), server()));
+    let before = fixture.store.view();
     let restored = |at| Command::Restored {
         cluster: uuid::Uuid::from_u128(99),
         gap: 1_000,
         at,
     };
-    let refused = kept.apply(vec![vec![proposal(51, restored(before.revision + 1))]]);
-    assert!(refused[0].events.is_empty(), "that revision is not there");
-    let revision = kept.take(proposal(52, restored(5)));
+    let refused = fixture.apply(vec![vec![proposal(51, restored(before.revision + 1))]]);
+    assert!(refused[0].events.is_empty(), "the revision does not exist");
+    let revision = fixture.commit(proposal(52, restored(5)));
     assert_eq!(revision, before.revision + 1_000);
-    assert_eq!(kept.take(change(53)), revision + 1);
+    assert_eq!(fixture.commit(change(53)), revision + 1);
     let check = |store: &Store| {
         let view = store.view();
         assert_eq!(view.cluster, uuid::Uuid::from_u128(99));
@@ -256,67 +260,67 @@ fn it_goes_on_as_another_cluster() {
         }
         store.verify(0..=u64::MAX, |_| {}).unwrap();
     };
-    check(&kept.store);
-    kept.store.flush().unwrap();
-    drop(kept);
-    let kept = Kept::open(&directory, StoreConfig::default());
-    check(&kept.store);
-    let files = Files::of(&kept.store, 2_000);
+    check(&fixture.store);
+    fixture.store.flush().unwrap();
+    drop(fixture);
+    let fixture = TestStore::open(&directory, StoreConfig::default());
+    check(&fixture.store);
+    let files = Files::of(&fixture.store, 2_000);
     check(&files.load(&directory, "again").unwrap());
 }
 
 /// A revision inside an event is the caller's error, and is not counted as corruption.
 #[test]
-fn nothing_begins_inside_an_event() {
-    let (_folder, _directory, mut kept, _) = some();
+fn segment_cannot_start_inside_an_event() {
+    let (_folder, _directory, mut fixture, _) = backed_up_store();
     let three = ["a", "b", "c"].map(|name| put(&map(name), "1"));
-    let end = kept.take(objects(60, three.to_vec()));
-    kept.take(change(61));
+    let end = fixture.commit(objects(60, three.to_vec()));
+    fixture.commit(change(61));
     for after in [end - 2, end - 1] {
-        match kept.store.segment_after(after, 1 << 20) {
+        match fixture.store.segment_after(after, 1 << 20) {
             Err(ReadError::Inside { asked, ends }) => assert_eq!((asked, ends), (after, end)),
             other => panic!("{after}: {other:?}"),
         }
     }
-    let (head, _) = kept.store.segment_after(end, 1 << 20).unwrap().unwrap();
+    let (head, _) = fixture.store.segment_after(end, 1 << 20).unwrap().unwrap();
     assert_eq!(head.first, end + 1);
-    assert_eq!(kept.store.damages().first(), None);
+    assert_eq!(fixture.store.damages().first(), None);
 }
 
 /// Covers backups with and without a base, and with a partly pruned resource.
 #[test]
-fn what_was_held_is_held() {
-    let (_folder, directory, mut kept, _) = some();
+fn holds_survive_a_backup() {
+    let (_folder, directory, mut fixture, _) = backed_up_store();
     let hold = |name: &str, revision| Command::Hold {
         name: name.into(),
         revision,
     };
-    kept.take(proposal(60, hold("audit", 20)));
-    kept.take(proposal(61, hold("over", 15)));
+    fixture.commit(proposal(60, hold("audit", 20)));
+    fixture.commit(proposal(61, hold("over", 15)));
     let over = "over".into();
-    kept.take(proposal(62, Command::Release { name: over }));
+    fixture.commit(proposal(62, Command::Release { name: over }));
     let check = |name: &str, files: &Files| {
         let view = files.load(&directory, name).unwrap().view();
         let holds: Vec<_> = view.retention.holds().collect();
         assert_eq!(holds, [(&Text::from("audit"), 20)], "{name}");
     };
-    check("whole", &Files::of(&kept.store, 2_000));
+    check("whole", &Files::of(&fixture.store, 2_000));
     // Prune one resource, and then all history up to the hold.
     let maps = vec![("configmaps".into(), 10)];
     for (number, all, resources, bases) in [(63, 0, maps, 0), (64, 30, vec![], 1)] {
-        kept.take(proposal(
+        fixture.commit(proposal(
             number,
             Command::Prune(Horizons { all, resources }),
         ));
-        let files = Files::of(&kept.store, 2_000);
+        let files = Files::of(&fixture.store, 2_000);
         assert_eq!(files.base.len(), bases);
         check(&format!("pruned-{number}"), &files);
     }
 }
 
 #[test]
-fn what_is_wrong_is_named() {
-    let (_folder, directory, kept, files) = some();
+fn invalid_backup_errors_name_the_cause() {
+    let (_folder, directory, fixture, files) = backed_up_store();
     let check = |name: &str, change: &dyn Fn(&mut Files), expected: &str| {
         let mut changed = files.clone();
         change(&mut changed);
@@ -364,14 +368,14 @@ fn what_is_wrong_is_named() {
     );
     // A segment of a different history.
     let elsewhere = tempfile::tempdir().unwrap();
-    let mut other = Kept::open(
+    let mut other = TestStore::open(
         &crate::folder::directory(elsewhere.path()),
         StoreConfig::default(),
     );
     for number in 102..=150 {
-        other.take(change(number));
+        other.commit(change(number));
     }
-    let revision = kept.store.view().revision;
+    let revision = fixture.store.view().revision;
     let (_, file) = other
         .store
         .segment_after(revision, 1 << 20)
@@ -424,12 +428,12 @@ fn what_is_wrong_is_named() {
     assert!(twice.load(&directory, "twice").is_ok());
     assert!(
         twice.load(&directory, "twice").is_err(),
-        "it is there already"
+        "the database already exists"
     );
 }
 
 /// Flips every bit of a base, and truncates it at every length.
-fn every_flip_is_seen(files: &Files) {
+fn check_base_corruption_is_detected(files: &Files) {
     for (page, good) in files.base.iter().enumerate() {
         for bit in 0..8 * good.len() {
             let mut bad = good.clone();
@@ -452,10 +456,10 @@ fn every_flip_is_seen(files: &Files) {
 }
 
 #[test]
-fn what_was_pruned_before_it_was_archived() {
-    let (_folder, directory, mut kept, _) = some();
+fn backup_excludes_history_pruned_before_archiving() {
+    let (_folder, directory, mut fixture, _) = backed_up_store();
     for number in 50..=60 {
-        kept.take(objects(
+        fixture.commit(objects(
             number,
             vec![put(
                 &Key::new("apps/deployments", "n", "d"),
@@ -463,9 +467,9 @@ fn what_was_pruned_before_it_was_archived() {
             )],
         ));
     }
-    let mut before = Files::of(&kept.store, 2_000);
+    let mut before = Files::of(&fixture.store, 2_000);
     for number in 61..=70 {
-        kept.take(objects(
+        fixture.commit(objects(
             number,
             vec![put(
                 &Key::new("apps/deployments", "n", "d"),
@@ -473,23 +477,23 @@ fn what_was_pruned_before_it_was_archived() {
             )],
         ));
     }
-    let newest = kept.store.view().revision;
+    let newest = fixture.store.view().revision;
     let asked = Horizons {
         all: 20,
         resources: vec![("apps/deployments".into(), newest)],
     };
-    kept.take(proposal(71, Command::Prune(asked)));
-    while kept.store.prune(8).unwrap().more {}
-    kept.take(change(72));
+    fixture.commit(proposal(71, Command::Prune(asked)));
+    while fixture.store.prune(8).unwrap().more {}
+    fixture.commit(change(72));
 
     // An archive started before pruning has the full history of the resources under the global horizon.
-    before.go_on(&kept.store, 2_000);
+    before.extend(&fixture.store, 2_000);
     let again = before.load(&directory, "before").unwrap();
-    assert_eq!(again.view().digest, kept.store.view().digest);
+    assert_eq!(again.view().digest, fixture.store.view().digest);
     assert_eq!(again.horizon(), 0);
     assert!(again.object_at(&map("m3"), 5).unwrap().is_some());
     let of_deployments = again.view().retention.horizon_of("apps/deployments");
-    assert_eq!(of_deployments, kept.store.view().revision + 1);
+    assert_eq!(of_deployments, fixture.store.view().revision + 1);
     assert!(
         again
             .list_at("apps/deployments", None, newest, .., 9)
@@ -498,11 +502,11 @@ fn what_was_pruned_before_it_was_archived() {
     again.verify(0..=u64::MAX, |_| {}).unwrap();
 
     // An archive started now begins at the horizon.
-    let now = Files::of(&kept.store, 2_000);
+    let now = Files::of(&fixture.store, 2_000);
     assert!(!now.base.is_empty());
-    every_flip_is_seen(&now);
+    check_base_corruption_is_detected(&now);
     let again = now.load(&directory, "now").unwrap();
-    assert_eq!(again.view().digest, kept.store.view().digest);
+    assert_eq!(again.view().digest, fixture.store.view().digest);
     assert_eq!(again.horizon(), 21);
     assert!(again.object_at(&map("m3"), 19).is_err());
     for revision in [21, 30, newest] {
@@ -511,7 +515,8 @@ fn what_was_pruned_before_it_was_archived() {
                 .list_at("configmaps", None, revision, .., 99)
                 .unwrap()
                 .objects,
-            kept.store
+            fixture
+                .store
                 .list_at("configmaps", None, revision, .., 99)
                 .unwrap()
                 .objects,
@@ -522,33 +527,33 @@ fn what_was_pruned_before_it_was_archived() {
 
 /// The base contains the resource, but some later versions were pruned before they were archived.
 #[test]
-fn what_is_left_out_is_not_loaded_from_the_base_either() {
-    let (_folder, directory, mut kept, _) = some();
+fn excluded_resource_is_not_loaded_from_the_base() {
+    let (_folder, directory, mut fixture, _) = backed_up_store();
     let key = Key::new("apps/deployments", "n", "d");
-    let put_again = |kept: &mut Kept, numbers: std::ops::RangeInclusive<u128>| {
+    let put_again = |fixture: &mut TestStore, numbers: std::ops::RangeInclusive<u128>| {
         for number in numbers {
             let change = put(&key, &number.to_string());
-            kept.take(objects(number, vec![change]));
+            fixture.commit(objects(number, vec![change]));
         }
     };
-    put_again(&mut kept, 50..=60);
+    put_again(&mut fixture, 50..=60);
     let pruned = |all, resources| Command::Prune(Horizons { all, resources });
-    let horizon = kept.store.view().revision - 3;
-    kept.take(proposal(61, pruned(horizon, Vec::new())));
-    let mut files = Files::of(&kept.store, 2_000);
+    let horizon = fixture.store.view().revision - 3;
+    fixture.commit(proposal(61, pruned(horizon, Vec::new())));
+    let mut files = Files::of(&fixture.store, 2_000);
     let base = Base::read(&files.base[0]).unwrap();
     assert!(base.objects.iter().any(|object| object.key == key));
     assert!(base.head.without.is_empty());
 
-    put_again(&mut kept, 70..=80);
-    let newest = kept.store.view().revision;
+    put_again(&mut fixture, 70..=80);
+    let newest = fixture.store.view().revision;
     let of_deployments = vec![("apps/deployments".into(), newest)];
-    kept.take(proposal(81, pruned(0, of_deployments)));
-    while kept.store.prune(8).unwrap().more {}
-    files.go_on(&kept.store, 2_000);
+    fixture.commit(proposal(81, pruned(0, of_deployments)));
+    while fixture.store.prune(8).unwrap().more {}
+    files.extend(&fixture.store, 2_000);
     let again = files.load(&directory, "again").unwrap();
     let view = again.view();
-    assert_eq!(view.digest, kept.store.view().digest);
+    assert_eq!(view.digest, fixture.store.view().digest);
     assert!(view.get(&key).is_none(), "{:?}", view.get(&key));
     assert!(view.list("configmaps", None).count() > 0);
     again.verify(again.horizon()..=u64::MAX, |_| {}).unwrap();
@@ -556,18 +561,18 @@ fn what_is_left_out_is_not_loaded_from_the_base_either() {
 
 /// The archiver may be stopped right after writing the base.
 #[test]
-fn a_base_alone_is_a_database() {
-    let (_folder, directory, mut kept, _) = some();
+fn base_without_segments_loads() {
+    let (_folder, directory, mut fixture, _) = backed_up_store();
     let asked = Horizons {
         all: 20,
         resources: Vec::new(),
     };
-    kept.take(proposal(42, Command::Prune(asked)));
-    let mut files = Files::of(&kept.store, 2_000);
+    fixture.commit(proposal(42, Command::Prune(asked)));
+    let mut files = Files::of(&fixture.store, 2_000);
     files.segments.clear();
     let alone = files.load(&directory, "alone").unwrap();
     assert_eq!(alone.view().revision, 20);
-    let objects = kept.store.list_at("configmaps", None, 20, .., 99);
+    let objects = fixture.store.list_at("configmaps", None, 20, .., 99);
     let view = alone.view();
     let now: Vec<_> = view.list("configmaps", None).cloned().collect();
     assert_eq!(now, objects.unwrap().objects);

@@ -1,31 +1,31 @@
 //! Silent corruption: a corrupt record gives an error that names it, and verify finds what checksums cannot.
 
 use crate::builders::*;
-use crate::folder::{Kept, directory, faulty};
+use crate::folder::{TestStore, directory, faulty};
 use eventstore::{Command, Key, Position};
 use eventstore_disk::{ReadError, Store, StoreConfig, StoreError, VerifyError, WatchRequest};
 use seams::{Batch, Disk, DiskOptions, Order, Range, Synced};
 use std::path::Path;
 
 /// Revisions: 1 bootstrap, 2 and 3 the ConfigMap `a`, 4 a session, 5 and 6 `b` and `c`, 7 `a` again, 8 the removal of `c`.
-fn history(kept: &mut Kept) {
+fn history(fixture: &mut TestStore) {
     let open = Command::OpenSession {
         node: "n1".into(),
         server: "server-1".into(),
     };
-    kept.take(objects(2, vec![put(&map("a"), "1")]));
-    kept.take(objects(3, vec![put(&map("a"), "2")]));
-    kept.take(of(proposal(4, open), server()));
-    kept.take(objects(5, vec![put(&map("b"), "1"), put(&map("c"), "1")]));
-    kept.take(objects(6, vec![put(&map("a"), "3")]));
-    kept.take(objects(7, vec![remove(&map("c"))]));
-    kept.store.flush().unwrap();
+    fixture.commit(objects(2, vec![put(&map("a"), "1")]));
+    fixture.commit(objects(3, vec![put(&map("a"), "2")]));
+    fixture.commit(with_actor(proposal(4, open), server()));
+    fixture.commit(objects(5, vec![put(&map("b"), "1"), put(&map("c"), "1")]));
+    fixture.commit(objects(6, vec![put(&map("a"), "3")]));
+    fixture.commit(objects(7, vec![remove(&map("c"))]));
+    fixture.store.flush().unwrap();
 }
 
 /// Writes the current-revision index with every change.
 fn all_records() -> StoreConfig {
     StoreConfig {
-        max_warm: 0,
+        max_unindexed_changes: 0,
         ..StoreConfig::default()
     }
 }
@@ -55,9 +55,9 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
         watch_cache_events: 1,
         ..all_records()
     };
-    let mut kept = Kept::open(&faulty, config.clone());
-    history(&mut kept);
-    let store = &kept.store;
+    let mut fixture = TestStore::open(&faulty, config.clone());
+    history(&mut fixture);
+    let store = &fixture.store;
     let (a, c) = (map("a"), map("c"));
     let check = |what: &str, prefix: &[u8], read: &dyn Fn() -> String, want: &str| {
         let good = read();
@@ -70,20 +70,20 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
             format!("database state: {want}: corrupt: checksum mismatch"),
             "{what}"
         );
-        assert_eq!(read(), good, "{what}: nothing bad is remembered");
+        assert_eq!(read(), good, "{what}: the corrupt value is not cached");
     };
-    let said = |result: Result<String, eventstore_disk::ReadError>| {
+    let text = |result: Result<String, eventstore_disk::ReadError>| {
         result.unwrap_or_else(|error| error.to_string())
     };
     let debug = |value: &dyn std::fmt::Debug| format!("{value:?}");
-    let object = || said(store.object_at(&a, 3).map(|object| debug(&object)));
+    let object = || text(store.object_at(&a, 3).map(|object| debug(&object)));
     check(
         "an object of the past",
         &version(&a, 3),
         &object,
         "object configmaps/default/a at revision 3",
     );
-    let gone = || said(store.history(&c, None, 9).map(|versions| debug(&versions)));
+    let gone = || text(store.history(&c, None, 9).map(|versions| debug(&versions)));
     check(
         "a deletion",
         &version(&c, 8),
@@ -93,18 +93,18 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
     check(
         "an event",
         &event(6),
-        &|| said(store.event_at(5).map(|event| debug(&event))),
+        &|| text(store.event_at(5).map(|event| debug(&event))),
         "event 6",
     );
     let list = || {
-        said(
+        text(
             store
                 .list_at("configmaps", None, 6, .., 9)
                 .map(|page| debug(&page)),
         )
     };
     check(
-        "a birth",
+        "a creation record",
         b"b",
         &list,
         "creation or deletion of configmaps at revision 2",
@@ -116,7 +116,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
         "object configmaps/default/c at revision 6",
     );
     let time = || {
-        said(
+        text(
             store
                 .revision_at(START.plus_ms(-1))
                 .map(|revision| debug(&revision)),
@@ -131,7 +131,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
             from: 1,
         };
         let mut watch = store.watch(request).unwrap();
-        said(
+        text(
             watch
                 .ready(99)
                 .map(|batch| debug(&batch.map(|batch| batch.revision))),
@@ -143,7 +143,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
         &watch,
         "object configmaps/default/c at revision 6",
     );
-    drop(kept);
+    drop(fixture);
     let open = || match Store::open(faulty.clone(), "state", config.clone()) {
         Ok(store) => store.view().digest.to_string(),
         Err(error) => error.to_string(),
@@ -151,12 +151,12 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
     for (what, prefix, want) in [
         ("the position", b"m".to_vec(), "store metadata"),
         (
-            "what is current",
+            "the current-revision index",
             bytes(&[b"c", &a.to_bytes()]),
             "current revision of configmaps/default/a",
         ),
         (
-            "how far that is so",
+            "the index checkpoint",
             b"u".to_vec(),
             "checkpoint of the current-revision index",
         ),
@@ -278,11 +278,11 @@ fn verify_finds_what_no_checksum_can() {
     ] {
         let folder = tempfile::tempdir().unwrap();
         let directory = directory(folder.path());
-        let mut kept = Kept::open(&directory, all_records());
-        history(&mut kept);
-        let before = kept.store.verify(0..=u64::MAX, |_| {}).unwrap();
+        let mut fixture = TestStore::open(&directory, all_records());
+        history(&mut fixture);
+        let before = fixture.store.verify(0..=u64::MAX, |_| {}).unwrap();
         assert_eq!((before.events, before.versions, before.revision), (7, 6, 8));
-        drop(kept);
+        drop(fixture);
         if let Some(how) = how {
             tamper(
                 &*directory
@@ -292,8 +292,8 @@ fn verify_finds_what_no_checksum_can() {
             );
         }
         let store = Store::open(directory, "state", all_records()).unwrap();
-        let mut told = Vec::new();
-        let verified = match store.verify(0..=u64::MAX, |revision| told.push(revision)) {
+        let mut progress = Vec::new();
+        let verified = match store.verify(0..=u64::MAX, |revision| progress.push(revision)) {
             Ok(_) => "fine".to_owned(),
             Err(error) => error.to_string(),
         };
@@ -303,27 +303,27 @@ fn verify_finds_what_no_checksum_can() {
 
 /// Although versions are read in batches, the error names the unreadable one, and only a read that reaches it fails.
 #[test]
-fn what_can_not_be_read_is_named_where_it_lies() {
+fn unreadable_version_is_reported_at_its_revision() {
     let folder = tempfile::tempdir().unwrap();
     let (faults, directory) = faulty(folder.path());
-    let mut kept = Kept::open(&directory, all_records());
-    history(&mut kept);
-    let unread = "corrupt: reading a block: corrupt: as the test wants";
+    let mut fixture = TestStore::open(&directory, all_records());
+    history(&mut fixture);
+    let unreadable = "corrupt: reading a block: corrupt: injected fault";
     for (name, revision) in [("a", 2), ("a", 3), ("b", 5), ("c", 6), ("a", 7)] {
-        *faults.unread.lock().unwrap() = Some(version(&map(name), revision));
-        let verified = kept.store.verify(0..=u64::MAX, |_| {});
+        *faults.unreadable.lock().unwrap() = Some(version(&map(name), revision));
+        let verified = fixture.store.verify(0..=u64::MAX, |_| {});
         assert_eq!(
             verified.unwrap_err().to_string(),
             format!(
-                "verification failed at revision {revision}: reading a block: corrupt: as the test wants"
+                "verification failed at revision {revision}: reading a block: corrupt: injected fault"
             )
         );
         // One segment per event.
         for (after, end) in [(0, 1), (1, 2), (2, 3), (3, 4), (4, 6), (6, 7), (7, 8)] {
-            let error = kept.store.segment_after(after, 1).err();
+            let error = fixture.store.segment_after(after, 1).err();
             let has_it = after < revision && revision <= end;
             let named = format!(
-                "database state: object configmaps/default/{name} at revision {revision}: {unread}"
+                "database state: object configmaps/default/{name} at revision {revision}: {unreadable}"
             );
             assert_eq!(
                 error.map(|error| error.to_string()),
@@ -334,7 +334,7 @@ fn what_can_not_be_read_is_named_where_it_lies() {
     }
     // Earlier corruption is reported first.
     faults.flip(Some(&version(&map("a"), 3)));
-    let verified = kept.store.verify(0..=u64::MAX, |_| {});
+    let verified = fixture.store.verify(0..=u64::MAX, |_| {});
     let error = verified.unwrap_err().to_string();
     assert!(
         error.starts_with("verification failed at revision 3"),
@@ -343,21 +343,21 @@ fn what_can_not_be_read_is_named_where_it_lies() {
 }
 
 /// The history of these tests without the event that ends at a revision.
-fn without(folder: &Path, lost: u64) -> Store {
+fn store_without_event(folder: &Path, lost: u64) -> Store {
     let directory = directory(folder);
-    let mut kept = Kept::open(&directory, all_records());
-    history(&mut kept);
-    drop(kept);
+    let mut fixture = TestStore::open(&directory, all_records());
+    history(&mut fixture);
+    drop(fixture);
     let disk = directory.open("state", &DiskOptions::without_wal());
     tamper(&*disk.unwrap(), &Tamper::Lose(event(lost)));
     Store::open(directory, "state", all_records()).unwrap()
 }
 
 #[test]
-fn a_backup_neither_waits_for_an_event_that_is_lost_nor_passes_over_it() {
+fn backup_fails_on_a_missing_event() {
     for (lost, after, named) in [(8, 7, 8), (6, 4, 5), (6, 0, 5)] {
         let folder = tempfile::tempdir().unwrap();
-        let store = without(folder.path(), lost);
+        let store = store_without_event(folder.path(), lost);
         let error = store.segment_after(after, 1 << 20).unwrap_err();
         let missing = format!("database state: event {named}: corrupt: record is missing");
         assert_eq!(error.to_string(), missing, "{lost} after {after}");
@@ -367,7 +367,7 @@ fn a_backup_neither_waits_for_an_event_that_is_lost_nor_passes_over_it() {
 #[test]
 fn missing_record_is_a_typed_error_and_counts_as_corruption_once() {
     let folder = tempfile::tempdir().unwrap();
-    let store = without(folder.path(), 6);
+    let store = store_without_event(folder.path(), 6);
     let Err(ReadError::Store(error)) = store.segment_after(4, 1 << 20) else {
         panic!("expected a store error");
     };
@@ -377,9 +377,9 @@ fn missing_record_is_a_typed_error_and_counts_as_corruption_once() {
 }
 
 #[tokio::test]
-async fn a_watch_does_not_pass_over_an_event_that_is_lost() {
+async fn watch_fails_on_a_missing_event() {
     let folder = tempfile::tempdir().unwrap();
-    let store = without(folder.path(), 6);
+    let store = store_without_event(folder.path(), 6);
     let request = WatchRequest {
         resource: "configmaps".into(),
         namespace: None,
@@ -402,10 +402,10 @@ async fn a_watch_does_not_pass_over_an_event_that_is_lost() {
 }
 
 #[test]
-fn verify_goes_by_ranges() {
+fn verify_covers_the_requested_range() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), all_records());
-    history(&mut kept);
+    let mut fixture = TestStore::open(&directory(folder.path()), all_records());
+    history(&mut fixture);
     // (range, events, versions, last revision). An event that contains the range's start is verified; one that extends past its end is not.
     for (range, events, versions, revision) in [
         (0..=8, 7, 6, 8),
@@ -415,37 +415,37 @@ fn verify_goes_by_ranges() {
         (8..=8, 1, 1, 8),
         (2..=u64::MAX, 6, 6, 8),
     ] {
-        let verified = kept.store.verify(range.clone(), |_| {}).unwrap();
+        let verified = fixture.store.verify(range.clone(), |_| {}).unwrap();
         assert_eq!(
             (verified.events, verified.versions, verified.revision),
             (events, versions, revision),
             "{range:?}"
         );
-        let recorded = kept.store.recorded_at(revision).unwrap().unwrap();
+        let recorded = fixture.store.recorded_at(revision).unwrap().unwrap();
         assert_eq!(verified.digest, recorded.digest, "{range:?}");
     }
 }
 
 /// Verification can be cancelled at every callback, and makes no further call.
 #[test]
-fn verify_ends_when_it_is_told() {
+fn verify_can_be_cancelled() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), all_records());
+    let mut fixture = TestStore::open(&directory(folder.path()), all_records());
     for number in 2..700 {
         let key = map(&format!("m{number}"));
-        kept.take(objects(number, vec![put(&key, "1")]));
+        fixture.commit(objects(number, vec![put(&key, "1")]));
     }
     let mut all = 0;
-    kept.store.verify(0..=u64::MAX, |_| all += 1).unwrap();
+    fixture.store.verify(0..=u64::MAX, |_| all += 1).unwrap();
     assert!(all > 5, "{all}");
-    for most in 0..all {
+    for max in 0..all {
         let mut asked = 0;
-        let ended = kept.store.verify_while(0..=u64::MAX, |_| {
+        let ended = fixture.store.verify_while(0..=u64::MAX, |_| {
             asked += 1;
-            asked <= most
+            asked <= max
         });
         assert!(matches!(ended, Err(VerifyError::BrokenOff)), "{ended:?}");
-        assert_eq!(asked, most + 1);
+        assert_eq!(asked, max + 1);
     }
 }
 
@@ -453,10 +453,10 @@ fn verify_ends_when_it_is_told() {
 fn a_database_without_its_position_is_not_opened() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
-    let mut kept = Kept::open(&directory, all_records());
-    history(&mut kept);
-    assert_eq!(kept.store.applied().0, Position { term: 1, index: 7 });
-    drop(kept);
+    let mut fixture = TestStore::open(&directory, all_records());
+    history(&mut fixture);
+    assert_eq!(fixture.store.applied().0, Position { term: 1, index: 7 });
+    drop(fixture);
     let disk = directory
         .open("state", &DiskOptions::without_wal())
         .unwrap();

@@ -1,7 +1,7 @@
 //! Crashes and disk failures: replaying unflushed entries gives the same state, and a failed write is never visible.
 
 use crate::builders::*;
-use crate::folder::{Kept, crash_image, directory, faulty};
+use crate::folder::{TestStore, crash_image, directory, faulty};
 use eventstore::{Entry, MAX_SUPPORTED_VERSION, Position, Proposal, UnsupportedVersion};
 use eventstore_disk::{Store, StoreConfig, StoreError, WatchRequest};
 use seams::DiskError;
@@ -16,26 +16,29 @@ fn change(number: u64) -> Proposal {
 
 #[test]
 fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
-    for (flush_after, max_warm) in [(0, 5), (1, 5), (17, 0), (17, 5), (17, 99), (40, 5)] {
+    for (flush_after, max_unindexed_changes) in
+        [(0, 5), (1, 5), (17, 0), (17, 5), (17, 99), (40, 5)]
+    {
         let (before, after) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let config = StoreConfig {
-            max_warm,
+            max_unindexed_changes,
             ..StoreConfig::default()
         };
-        let kept = Kept::open(&directory(before.path()), config.clone());
+        let fixture = TestStore::open(&directory(before.path()), config.clone());
         let mut log = Vec::new();
         let mut flushed = Position::default();
         for number in 1..=40 {
-            let group = kept.group(vec![vec![change(number)], vec![change(number)]]);
-            kept.store
+            let group = fixture.group(vec![vec![change(number)], vec![change(number)]]);
+            fixture
+                .store
                 .apply(group.clone(), format!("{number}").as_bytes())
                 .unwrap();
             log.push((group, number));
             if number == flush_after {
-                flushed = kept.store.flush().unwrap();
-                assert_eq!(flushed, kept.store.view().position);
+                flushed = fixture.store.flush().unwrap();
+                assert_eq!(flushed, fixture.store.view().position);
             }
-            assert_eq!(kept.store.flushed(), flushed);
+            assert_eq!(fixture.store.flushed(), flushed);
         }
         crash_image(before.path(), after.path());
         let again = Store::open(directory(after.path()), "state", config).unwrap();
@@ -45,12 +48,12 @@ fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
             (flushed, flushed),
             "flushed after {flush_after}"
         );
-        let stood = if flush_after == 0 {
+        let expected_metadata = if flush_after == 0 {
             String::new()
         } else {
             flush_after.to_string()
         };
-        assert_eq!(metadata, stood.as_bytes());
+        assert_eq!(metadata, expected_metadata.as_bytes());
         if flush_after == 0 {
             again
                 .apply(
@@ -58,7 +61,7 @@ fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
                         Position { term: 1, index: 1 },
                         Some(Entry {
                             clock: START,
-                            proposals: vec![found()],
+                            proposals: vec![bootstrap()],
                         }),
                     )],
                     b"",
@@ -73,7 +76,7 @@ fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
                     .unwrap();
             }
         }
-        let (was, is) = (kept.store.view(), again.view());
+        let (was, is) = (fixture.store.view(), again.view());
         assert_eq!(
             (is.digest, is.position, is.revision),
             (was.digest, was.position, was.revision)
@@ -81,7 +84,7 @@ fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
         assert!(is.objects().eq(was.objects()));
         assert_eq!(
             again.verify(0..=u64::MAX, |_| {}).unwrap(),
-            kept.store.verify(0..=u64::MAX, |_| {}).unwrap()
+            fixture.store.verify(0..=u64::MAX, |_| {}).unwrap()
         );
     }
 }
@@ -90,42 +93,45 @@ fn a_crash_goes_back_to_the_last_flush_and_the_log_replays_the_rest() {
 fn outcomes_sessions_and_positions_survive_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
-    let mut kept = Kept::open(&directory, StoreConfig::default());
+    let mut fixture = TestStore::open(&directory, StoreConfig::default());
     let open = eventstore::Command::OpenSession {
         node: "n1".into(),
         server: "server-1".into(),
     };
-    kept.apply(vec![
-        vec![of(proposal(2, open), server())],
+    fixture.apply(vec![
+        vec![with_actor(proposal(2, open), server())],
         vec![objects(3, vec![remove(&map("nothing"))]), change(3)],
     ]);
     let position = Position { term: 2, index: 9 };
-    kept.store.advance(position, b"members").unwrap();
-    let was = kept.store.view();
-    kept.store.flush().unwrap();
-    drop(kept);
-    let mut kept = Kept::open(&directory, StoreConfig::default());
-    kept.term = 2;
-    assert_eq!(kept.store.applied(), (position, (&b"members"[..]).into()));
-    let is = kept.store.view();
+    fixture.store.advance(position, b"members").unwrap();
+    let was = fixture.store.view();
+    fixture.store.flush().unwrap();
+    drop(fixture);
+    let mut fixture = TestStore::open(&directory, StoreConfig::default());
+    fixture.term = 2;
+    assert_eq!(
+        fixture.store.applied(),
+        (position, (&b"members"[..]).into())
+    );
+    let is = fixture.store.view();
     assert!(is.sessions().eq(was.sessions()) && is.sessions().count() == 1);
     assert_eq!((is.cluster, is.level, is.clock), (CLUSTER, 1, START));
-    let repeated = kept.apply(vec![vec![objects(3, vec![put(&map("x"), "")]), change(3)]]);
+    let repeated = fixture.apply(vec![vec![objects(3, vec![put(&map("x"), "")]), change(3)]]);
     assert!(
         repeated[0].events.is_empty(),
         "both are known: {:?}",
         repeated[0].outcomes
     );
-    assert_eq!(is.revision, kept.store.view().revision);
+    assert_eq!(is.revision, fixture.store.view().revision);
 }
 
 #[test]
-fn a_write_that_fails_is_not_seen_and_nothing_is_written_after_it() {
+fn failed_write_is_invisible_and_makes_the_store_read_only() {
     let folder = tempfile::tempdir().unwrap();
     let (faults, faulty) = faulty(folder.path());
-    let mut kept = Kept::open(&faulty, StoreConfig::default());
-    kept.take(change(1));
-    let mut watch = kept
+    let mut fixture = TestStore::open(&faulty, StoreConfig::default());
+    fixture.commit(change(1));
+    let mut watch = fixture
         .store
         .watch(WatchRequest {
             resource: "configmaps".into(),
@@ -134,14 +140,14 @@ fn a_write_that_fails_is_not_seen_and_nothing_is_written_after_it() {
             from: 2,
         })
         .unwrap();
-    let was = kept.store.view();
+    let was = fixture.store.view();
     faults.full.store(true, SeqCst);
-    let error = kept.try_apply(vec![vec![change(2)]]).unwrap_err();
+    let error = fixture.try_apply(vec![vec![change(2)]]).unwrap_err();
     assert!(
         matches!(error, StoreError::Disk(DiskError::Full { .. })),
         "{error}"
     );
-    let is = kept.store.view();
+    let is = fixture.store.view();
     assert_eq!(
         (is.revision, is.digest, is.position),
         (was.revision, was.digest, was.position)
@@ -149,16 +155,16 @@ fn a_write_that_fails_is_not_seen_and_nothing_is_written_after_it() {
     assert!(is.objects().eq(was.objects()));
     assert!(watch.ready(9).unwrap().is_none());
     // The outcome is not reported, although the proposal was applied in memory.
-    let mut expecting = kept.store.expect_outcome(change(2).id, 0).unwrap();
-    assert!(now(expecting.settled()).is_none());
+    let mut expecting = fixture.store.expect_outcome(change(2).id, 0).unwrap();
+    assert!(now(expecting.wait()).is_none());
     faults.full.store(false, SeqCst);
-    let error = kept.try_apply(vec![vec![change(2)]]).unwrap_err();
+    let error = fixture.try_apply(vec![vec![change(2)]]).unwrap_err();
     assert!(matches!(error, StoreError::Broken(_)), "{error}");
-    drop((expecting, watch, kept));
+    drop((expecting, watch, fixture));
     // After reopening, writes work again.
-    let mut kept = Kept::open(&faulty, StoreConfig::default());
-    assert_eq!(kept.store.view().digest, was.digest);
-    assert_eq!(kept.take(change(2)), 3);
+    let mut fixture = TestStore::open(&faulty, StoreConfig::default());
+    assert_eq!(fixture.store.view().digest, was.digest);
+    assert_eq!(fixture.commit(change(2)), 3);
 }
 
 /// A future's result, if it has one at once.
@@ -174,19 +180,19 @@ fn now<T>(future: impl Future<Output = T>) -> Option<T> {
 }
 
 #[test]
-fn what_must_not_be_applied_is_refused_before_anything_is() {
+fn invalid_group_is_refused_before_any_change() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    kept.term = 3;
-    kept.take(change(1));
-    let was = kept.store.view();
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    fixture.term = 3;
+    fixture.commit(change(1));
+    let was = fixture.store.view();
     let entry = |proposals| {
         Some(Entry {
             clock: START,
             proposals,
         })
     };
-    let raise = of(
+    let raise = with_actor(
         proposal(
             9,
             eventstore::Command::RaiseVersion {
@@ -211,7 +217,7 @@ fn what_must_not_be_applied_is_refused_before_anything_is() {
             ],
         ),
     ] {
-        let error = kept.store.apply(group, b"").unwrap_err();
+        let error = fixture.store.apply(group, b"").unwrap_err();
         let fits = match name {
             "a higher level" => {
                 matches!(error, StoreError::Level(UnsupportedVersion { level, .. }) if level == MAX_SUPPORTED_VERSION + 1)
@@ -220,15 +226,19 @@ fn what_must_not_be_applied_is_refused_before_anything_is() {
         };
         assert!(fits, "{name}: {error}");
         assert_eq!(
-            (kept.store.view().position, kept.store.view().digest),
+            (fixture.store.view().position, fixture.store.view().digest),
             (was.position, was.digest),
             "{name}"
         );
     }
-    assert_eq!(kept.take(change(2)), 3, "and it goes on");
+    assert_eq!(
+        fixture.commit(change(2)),
+        3,
+        "the store still accepts writes"
+    );
     let error = Store::read_entry(at(3, 9), &"{}".into()).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "failed to decode log entry 3.9: not written by this program: first byte 0x7b"
+        "failed to decode log entry 3.9: invalid magic byte 0x7b"
     );
 }

@@ -2,7 +2,7 @@
 //! error that names the file and the record, never different data.
 
 use crate::builders::*;
-use crate::folder::{Kept, crash_image, directory};
+use crate::folder::{TestStore, crash_image, directory};
 use eventstore_disk::{Store, StoreConfig};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,20 +11,20 @@ use std::path::{Path, PathBuf};
 /// Writes a database with two flushes, so that it has several tables, and a snapshot of it. Small objects go into tables, large
 /// ones into blob files.
 fn written(folder: &Path) {
-    let mut kept = Kept::open(&directory(folder), StoreConfig::default());
+    let mut fixture = TestStore::open(&directory(folder), StoreConfig::default());
     for number in 2..=12 {
         let name = format!("m{}", number % 4);
         let value = format!("{number}").repeat(if number % 2 == 0 { 40 } else { 600 });
-        kept.take(objects(
+        fixture.commit(objects(
             u128::from(number as u64),
             vec![put(&map(&name), &value)],
         ));
         if number == 6 {
-            kept.store.flush().unwrap();
+            fixture.store.flush().unwrap();
         }
     }
-    kept.store.flush().unwrap();
-    kept.store.checkpoint("snapshot").unwrap();
+    fixture.store.flush().unwrap();
+    fixture.store.checkpoint("snapshot").unwrap();
 }
 
 /// Reads everything as a server would: the current state at startup, all events, and every version of every object.
@@ -32,23 +32,23 @@ fn read(folder: &Path, name: &str) -> Result<(u64, Vec<String>), String> {
     let store = Store::open(directory(folder), name, StoreConfig::default())
         .map_err(|error| error.to_string())?;
     let view = store.view();
-    let mut said = Vec::new();
+    let mut text = Vec::new();
     for number in 0..4 {
         let key = map(&format!("m{number}"));
         let versions = store.history(&key, None, 99);
         for version in versions.map_err(|error| error.to_string())? {
-            said.push(format!("{version:?}"));
+            text.push(format!("{version:?}"));
         }
         let now = store.object_at(&key, view.revision);
-        said.push(format!("{:?}", now.map_err(|error| error.to_string())?));
+        text.push(format!("{:?}", now.map_err(|error| error.to_string())?));
     }
     for revision in 1..=view.revision {
         let event = store.event_at(revision);
-        said.push(format!("{:?}", event.map_err(|error| error.to_string())?));
+        text.push(format!("{:?}", event.map_err(|error| error.to_string())?));
     }
     let verified = store.verify(0..=u64::MAX, |_| {});
     verified.map_err(|error| error.to_string())?;
-    Ok((view.revision, said))
+    Ok((view.revision, text))
 }
 
 fn files(folder: &Path, name: &str) -> Vec<PathBuf> {
@@ -107,20 +107,21 @@ fn damaged(name: &str) {
                     *refused.entry(kind.to_owned()).or_default() += 1;
                     let named = error.contains(&reported(&path));
                     // A table's properties are not checksummed on open, so RocksDB only reports them as invalid.
-                    let by_sense = file_name.ends_with(".sst") && error.contains("properties");
-                    assert!(named || by_sense, "{what}: {error}");
+                    let invalid_properties =
+                        file_name.ends_with(".sst") && error.contains("properties");
+                    assert!(named || invalid_properties, "{what}: {error}");
                     assert!(error.contains("corrupt"), "{what}: {error}");
                 }
                 // The damage hit no data, but a filter or RocksDB's own metadata.
                 Ok(read) if read == good => unharmed += 1,
                 // Truncating the MANIFEST drops its last record, which undoes the last flush. That is recoverable, because the
                 // Raft log is kept from the previous flush on until a snapshot covers this one.
-                Ok((revision, said)) => {
+                Ok((revision, text)) => {
                     older += 1;
                     let manifest = file_name.starts_with("MANIFEST") && how.starts_with("torn");
                     assert!(manifest && revision < 12, "{what}: reads another history");
-                    let before = revision == 0 || good.1.contains(said.last().unwrap());
-                    assert!(before, "{what}: {said:?} never was");
+                    let before = revision == 0 || good.1.contains(text.last().unwrap());
+                    assert!(before, "{what}: {text:?} is not in the original history");
                 }
             }
         }
@@ -143,7 +144,7 @@ fn a_damaged_snapshot_is_never_served() {
 
 /// A failed read of history names both the file and the revision.
 #[test]
-fn what_can_not_be_read_of_the_past_is_named_by_file_and_revision() {
+fn failed_history_read_names_file_and_revision() {
     let folder = tempfile::tempdir().unwrap();
     written(folder.path());
     let mut names = BTreeSet::new();

@@ -16,13 +16,13 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, ThreadId};
 
 /// A store, with the term and clock for its next entry.
-pub struct Kept {
+pub struct TestStore {
     pub store: Store,
     pub term: u64,
     pub clock: Time,
 }
 
-impl Kept {
+impl TestStore {
     /// Opens `state` in a directory, and bootstraps the cluster if it is new.
     pub fn open(directory: &Arc<dyn Directory>, config: StoreConfig) -> Self {
         Self::named(directory, "state", config)
@@ -30,15 +30,15 @@ impl Kept {
 
     pub fn named(directory: &Arc<dyn Directory>, name: &str, config: StoreConfig) -> Self {
         let store = Store::open(directory.clone(), name, config).unwrap();
-        let mut kept = Self {
+        let mut fixture = Self {
             store,
             term: 1,
             clock: START,
         };
-        if kept.store.view().level == 0 {
-            kept.apply(vec![vec![found()]]);
+        if fixture.store.view().level == 0 {
+            fixture.apply(vec![vec![bootstrap()]]);
         }
-        kept
+        fixture
     }
 
     pub fn group(&self, entries: Vec<Vec<Proposal>>) -> Vec<(Position, Option<Entry>)> {
@@ -74,7 +74,7 @@ impl Kept {
     }
 
     /// One proposal, which must be accepted.
-    pub fn take(&mut self, proposal: Proposal) -> u64 {
+    pub fn commit(&mut self, proposal: Proposal) -> u64 {
         let applied = self.apply(vec![vec![proposal]]);
         assert_eq!(applied[0].events.len(), 1, "{:?}", applied[0].outcomes);
         self.store.view().revision
@@ -106,11 +106,11 @@ pub struct Faults {
     /// Reads of keys with this prefix return the value with one bit flipped.
     pub flip: Mutex<Option<Vec<u8>>>,
     /// A key whose point reads fail.
-    pub unread: Mutex<Option<Vec<u8>>>,
+    pub unreadable: Mutex<Option<Vec<u8>>>,
     /// The number of records read, by the first letter of their keys.
     read: Mutex<BTreeMap<char, u64>>,
     /// The number of keys in each `multi_get`.
-    named: Mutex<Vec<usize>>,
+    batch_sizes: Mutex<Vec<usize>>,
     /// The threads that read versions.
     readers: Mutex<HashSet<ThreadId>>,
 }
@@ -126,8 +126,8 @@ impl Faults {
     }
 
     /// The size of each `multi_get` since the last call.
-    pub fn take_named(&self) -> Vec<usize> {
-        std::mem::take(&mut self.named.lock().unwrap())
+    pub fn take_batch_sizes(&self) -> Vec<usize> {
+        std::mem::take(&mut self.batch_sizes.lock().unwrap())
     }
 
     /// The number of threads that read versions since the last call.
@@ -222,8 +222,8 @@ impl Directory for FaultyDirectory {
 
 impl Reader for FaultyDisk {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        if self.faults.unread.lock().unwrap().as_deref() == Some(key) {
-            return Err(DiskError::corrupt("reading a block", "as the test wants"));
+        if self.faults.unreadable.lock().unwrap().as_deref() == Some(key) {
+            return Err(DiskError::corrupt("reading a block", "injected fault"));
         }
         Ok(self
             .inner
@@ -231,7 +231,7 @@ impl Reader for FaultyDisk {
             .map(|value| self.faults.read(key, value)))
     }
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        self.faults.named.lock().unwrap().push(keys.len());
+        self.faults.batch_sizes.lock().unwrap().push(keys.len());
         keys.iter().map(|key| self.get(key)).collect()
     }
     fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {

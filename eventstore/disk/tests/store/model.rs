@@ -2,7 +2,7 @@
 
 use crate::backup::Files;
 use crate::builders::*;
-use crate::folder::{Kept, directory};
+use crate::folder::{TestStore, directory};
 use eventstore::{Change, Command, Horizons, Key, Mutation, Object, Proposal, Text, Time};
 use eventstore_disk::{Pruned, ReadError, Store, StoreConfig, Watch, WatchRequest};
 use proptest::prelude::*;
@@ -78,7 +78,7 @@ struct Script {
     later_ms: Vec<i64>,
     watches: Vec<Opened>,
     /// Reads of the past: (position in history out of 255, limit, start key).
-    looks: Vec<(u8, usize, u8)>,
+    past_reads: Vec<(u8, usize, u8)>,
     reopen: usize,
     /// Two rounds of pruning: the global horizon and one resource's, as positions in history out of 255.
     prunes: [(u8, u8); 2],
@@ -100,22 +100,22 @@ fn script() -> impl Strategy<Value = Script> {
         1..6usize,
     );
     let watches = proptest::collection::vec(watch, 8);
-    let looks = proptest::collection::vec((any::<u8>(), 1..12usize, any::<u8>()), 24);
+    let past_reads = proptest::collection::vec((any::<u8>(), 1..12usize, any::<u8>()), 24);
     (
         groups,
         proptest::collection::vec(0..1_500i64, GROUPS),
         watches,
-        looks,
+        past_reads,
         0..GROUPS,
         any::<[(u8, u8); 2]>(),
         1..60usize,
     )
         .prop_map(
-            |(groups, later_ms, watches, looks, reopen, prunes, prune_events)| Script {
+            |(groups, later_ms, watches, past_reads, reopen, prunes, prune_events)| Script {
                 groups,
                 later_ms,
                 watches,
-                looks,
+                past_reads,
                 reopen,
                 prunes,
                 prune_events,
@@ -143,15 +143,15 @@ fn key((of, namespace, name): (u8, u8, u8)) -> Key {
 }
 
 fn proposal_of(number: u128, changes: &[Put], store: &Store) -> Proposal {
-    let mut living: BTreeMap<Key, bool> = BTreeMap::new();
+    let mut live: BTreeMap<Key, bool> = BTreeMap::new();
     let mut all = Vec::new();
     for (of, namespace, name, what) in changes {
         let key = key((*of, *namespace, *name));
-        let lives = *living
+        let exists = *live
             .entry(key.clone())
             .or_insert_with_key(|key| store.view().get(key).is_some());
-        let removes = lives && *what < 4;
-        living.insert(key.clone(), !removes);
+        let removes = exists && *what < 4;
+        live.insert(key.clone(), !removes);
         let body = eventstore::Body::cut(
             &serde_json::json!({"metadata": {"name": &*key.name}, "value": number.to_string()}),
         );
@@ -176,11 +176,13 @@ fn drain(watch: &mut Watch, batch: usize, store: &Store, model: &Model) -> Vec<(
             Some(some) => {
                 assert!(some.changes.len() <= batch && !some.changes.is_empty());
                 assert!(
-                    !some.whole || model.is_end(some.revision),
-                    "{} is no event's end",
+                    !some.at_event_end || model.is_end(some.revision),
+                    "{} is not an event's last revision",
                     some.revision
                 );
-                assert!(some.whole || some.changes.last().unwrap().revision == some.revision);
+                assert!(
+                    some.at_event_end || some.changes.last().unwrap().revision == some.revision
+                );
                 for change in &some.changes {
                     assert_eq!(change.object().revision(), change.revision);
                     assert_eq!(
@@ -208,24 +210,24 @@ fn run(script: &Script) {
     // A small watch cache, frequent key sets and few pending index changes, so that every code path runs.
     let config = StoreConfig {
         watch_cache_events: 7,
-        few_births: 5,
-        max_warm: 7,
+        key_set_threshold: 5,
+        max_unindexed_changes: 7,
         ..StoreConfig::default()
     };
     let opened = directory(folder.path());
-    let mut kept = Kept::open(&opened, config.clone());
+    let mut fixture = TestStore::open(&opened, config.clone());
     let mut model = Model::default();
     model.events.push((1, 1, START));
     let mut watches = Vec::new();
     for (number, group) in script.groups.iter().enumerate() {
         if number == script.reopen {
-            let (view, clock) = (kept.store.view(), kept.clock);
-            kept.store.flush().unwrap();
+            let (view, clock) = (fixture.store.view(), fixture.clock);
+            fixture.store.flush().unwrap();
             watches.clear();
-            drop(kept);
-            kept = Kept::open(&opened, config.clone());
-            kept.clock = clock;
-            let again = kept.store.view();
+            drop(fixture);
+            fixture = TestStore::open(&opened, config.clone());
+            fixture.clock = clock;
+            let again = fixture.store.view();
             assert_eq!(
                 (again.digest, again.position, again.round),
                 (view.digest, view.position, view.round)
@@ -238,12 +240,16 @@ fn run(script: &Script) {
                     resource: resource(*of).into(),
                     namespace: namespace.map(|namespace| key((*of, namespace, 0)).namespace),
                     name: name.map(|name| key((*of, 0, name)).name),
-                    from: kept.store.view().revision.saturating_sub(*back),
+                    from: fixture.store.view().revision.saturating_sub(*back),
                 };
-                watches.push((kept.store.watch(request.clone()).unwrap(), request, *batch));
+                watches.push((
+                    fixture.store.watch(request.clone()).unwrap(),
+                    request,
+                    *batch,
+                ));
             }
         }
-        kept.clock = kept.clock.plus_ms(script.later_ms[number]);
+        fixture.clock = fixture.clock.plus_ms(script.later_ms[number]);
         // One entry per proposal, all in one group. Each is built from the state before the group.
         let proposals: Vec<_> = group
             .iter()
@@ -252,13 +258,13 @@ fn run(script: &Script) {
                 vec![proposal_of(
                     (100 * number + slot + 2) as u128,
                     changes,
-                    &kept.store,
+                    &fixture.store,
                 )]
             })
             .collect();
-        model.add(&kept.apply(proposals));
+        model.add(&fixture.apply(proposals));
     }
-    let store = &kept.store;
+    let store = &fixture.store;
     let current: Vec<_> = model.at(u64::MAX).into_values().collect();
     assert!(store.view().objects().eq(current.iter()));
     for (mut watch, request, batch) in watches {
@@ -268,8 +274,8 @@ fn run(script: &Script) {
             "{request:?}"
         );
     }
-    for look in &script.looks {
-        look_back(store, &model, *look);
+    for past_read in &script.past_reads {
+        check_past_reads(store, &model, *past_read);
     }
     histories(store, &model);
     let verified = store.verify(0..=u64::MAX, |_| {}).unwrap();
@@ -279,20 +285,20 @@ fn run(script: &Script) {
     );
     assert_eq!(verified.digest, store.view().digest);
     backed_up(script, store, &model, &opened, "copy");
-    pruned(script, kept, &mut model, &opened, config);
+    pruned(script, fixture, &mut model, &opened, config);
 }
 
 /// Checks that reads before the horizons are refused, and that all others are unchanged.
 fn pruned(
     script: &Script,
-    mut kept: Kept,
+    mut fixture: TestStore,
     model: &mut Model,
     opened: &Arc<dyn seams::Directory>,
     config: StoreConfig,
 ) {
-    let newest = kept.store.view().revision;
+    let newest = fixture.store.view().revision;
     let raise = proposal(1_000_000, Command::RaiseVersion { level: 2 });
-    model.add(&kept.apply(vec![vec![raise]]));
+    model.add(&fixture.apply(vec![vec![raise]]));
     for (number, (all, own)) in script.prunes.into_iter().enumerate() {
         let part = |part: u8| newest * u64::from(part) / 255;
         let asked = Horizons {
@@ -300,35 +306,35 @@ fn pruned(
             resources: vec![(resource(1).into(), part(own))],
         };
         let prune = proposal(1_000_001 + number as u128, Command::Prune(asked));
-        model.add(&kept.apply(vec![vec![prune]]));
+        model.add(&fixture.apply(vec![vec![prune]]));
         // Prune partly, reopen after an unflushed step, and then finish.
-        let half = kept.store.prune(script.prune_events).unwrap();
+        let half = fixture.store.prune(script.prune_events).unwrap();
         assert!(half.events <= 2 * script.prune_events as u64);
-        let (view, clock) = (kept.store.view(), kept.clock);
-        kept.store.flush().unwrap();
-        let _lost = kept.store.prune(script.prune_events).unwrap();
-        drop(kept);
-        kept = Kept::open(opened, config.clone());
-        kept.clock = clock;
-        assert_eq!(kept.store.view().retention, view.retention);
+        let (view, clock) = (fixture.store.view(), fixture.clock);
+        fixture.store.flush().unwrap();
+        let _lost = fixture.store.prune(script.prune_events).unwrap();
+        drop(fixture);
+        fixture = TestStore::open(opened, config.clone());
+        fixture.clock = clock;
+        assert_eq!(fixture.store.view().retention, view.retention);
         for _ in 0..10_000 {
-            if !kept.store.prune(script.prune_events).unwrap().more {
+            if !fixture.store.prune(script.prune_events).unwrap().more {
                 break;
             }
         }
-        assert_eq!(kept.store.prune(1_000).unwrap(), Pruned::default());
-        for look in &script.looks {
-            look_back(&kept.store, model, *look);
+        assert_eq!(fixture.store.prune(1_000).unwrap(), Pruned::default());
+        for past_read in &script.past_reads {
+            check_past_reads(&fixture.store, model, *past_read);
         }
-        histories(&kept.store, model);
-        let verified = kept.store.verify(0..=u64::MAX, |_| {}).unwrap();
-        let horizon = kept.store.horizon();
+        histories(&fixture.store, model);
+        let verified = fixture.store.verify(0..=u64::MAX, |_| {}).unwrap();
+        let horizon = fixture.store.horizon();
         let left = model.events.iter().filter(|(_, last, _)| *last >= horizon);
         assert_eq!(verified.events, left.count() as u64);
-        assert_eq!(verified.digest, kept.store.view().digest);
+        assert_eq!(verified.digest, fixture.store.view().digest);
         backed_up(
             script,
-            &kept.store,
+            &fixture.store,
             model,
             opened,
             &format!("copy-{number}"),
@@ -347,8 +353,8 @@ fn backed_up(
     let files = Files::of(store, 100 * script.prune_events);
     let copy = files.load(opened, name).unwrap();
     assert_eq!(copy.view().digest, store.view().digest);
-    for look in &script.looks {
-        look_back(&copy, model, *look);
+    for past_read in &script.past_reads {
+        check_past_reads(&copy, model, *past_read);
     }
     histories(&copy, model);
     let verified = copy.verify(copy.horizon()..=u64::MAX, |_| {}).unwrap();
@@ -359,11 +365,11 @@ fn backed_up(
 fn refused<T: std::fmt::Debug>(result: Result<T, ReadError>) -> bool {
     match result {
         Err(ReadError::Compacted { asked, horizon }) => asked < horizon,
-        other => panic!("read behind the horizon: {other:?}"),
+        other => panic!("read before the horizon: {other:?}"),
     }
 }
 
-fn look_back(store: &Store, model: &Model, (part, limit, start): (u8, usize, u8)) {
+fn check_past_reads(store: &Store, model: &Model, (part, limit, start): (u8, usize, u8)) {
     let newest = store.view().revision;
     let revision = newest * u64::from(part) / 255;
     let then = model.at(revision);
@@ -420,7 +426,7 @@ fn look_back(store: &Store, model: &Model, (part, limit, start): (u8, usize, u8)
         assert_eq!(
             (&page.objects[..], page.more),
             (&behind[..limit.min(behind.len())], behind.len() > limit),
-            "behind {from:?}"
+            "after {from:?}"
         );
         let mine: Vec<_> = all
             .iter()

@@ -1,7 +1,7 @@
 //! Outcomes reach their proposers whenever they register, and duplicates are not applied again.
 
 use crate::builders::*;
-use crate::folder::{Kept, directory, faulty};
+use crate::folder::{TestStore, directory, faulty};
 use eventstore::{Entry, Expected, Outcome, Outcomes, Position, Proposal, Rejection, State};
 use eventstore_disk::{StoreConfig, StoreError};
 use seams::{Order, Range};
@@ -15,7 +15,7 @@ const SOON: Duration = Duration::from_millis(50);
 async fn registered_before_during_and_after() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
-    let mut kept = Kept::open(&directory, StoreConfig::default());
+    let mut fixture = TestStore::open(&directory, StoreConfig::default());
     let a = map("a");
     let create = |number| {
         expecting(
@@ -24,18 +24,18 @@ async fn registered_before_during_and_after() {
             Expected::Absent,
         )
     };
-    let mut before = kept.store.expect_outcome(id(2), 0).unwrap();
-    let mut also = kept.store.expect_outcome(id(2), 0).unwrap();
-    let mut refused = kept.store.expect_outcome(id(3), 0).unwrap();
-    assert!(timeout(SOON, before.settled()).await.is_err());
-    assert_eq!(kept.store.status().expected, 3);
-    kept.apply(vec![vec![create(2)], vec![create(3), create(2)]]);
+    let mut before = fixture.store.expect_outcome(id(2), 0).unwrap();
+    let mut also = fixture.store.expect_outcome(id(2), 0).unwrap();
+    let mut refused = fixture.store.expect_outcome(id(3), 0).unwrap();
+    assert!(timeout(SOON, before.wait()).await.is_err());
+    assert_eq!(fixture.store.status().outcome_waiters, 3);
+    fixture.apply(vec![vec![create(2)], vec![create(3), create(2)]]);
     for expecting in [&mut before, &mut also] {
-        let settled = expecting.settled().await.unwrap();
+        let settled = expecting.wait().await.unwrap();
         assert_eq!(settled.outcome, Outcome::Accepted { first: 2, last: 3 });
         assert_eq!(settled.event.unwrap().objects.len(), 2);
     }
-    let settled = refused.settled().await.unwrap();
+    let settled = refused.wait().await.unwrap();
     let rejection = Rejection::Expectation {
         key: a.clone(),
         expected: Expected::Absent,
@@ -46,29 +46,29 @@ async fn registered_before_during_and_after() {
         (Outcome::Rejected(Box::new(rejection.clone())), true)
     );
     assert_eq!(
-        before.settled().await.unwrap().event.unwrap().revision(),
+        before.wait().await.unwrap().event.unwrap().revision(),
         3,
-        "asked again, told again"
+        "a second wait returns the same event"
     );
-    assert_eq!(kept.store.status().expected, 0);
+    assert_eq!(fixture.store.status().outcome_waiters, 0);
     // Known already, also after a restart: the event comes from history.
     for _ in 0..2 {
-        let settled = kept
+        let settled = fixture
             .store
             .expect_outcome(id(2), 0)
             .unwrap()
-            .settled()
+            .wait()
             .await
             .unwrap();
         assert_eq!(
             (settled.outcome, settled.event.unwrap().revision()),
             (Outcome::Accepted { first: 2, last: 3 }, 3)
         );
-        let settled = kept
+        let settled = fixture
             .store
             .expect_outcome(id(3), 0)
             .unwrap()
-            .settled()
+            .wait()
             .await
             .unwrap();
         assert_eq!(
@@ -76,24 +76,24 @@ async fn registered_before_during_and_after() {
             Outcome::Rejected(Box::new(rejection.clone()))
         );
         drop((before, also, refused));
-        kept.store.flush().unwrap();
-        drop(kept);
-        kept = Kept::open(&directory, StoreConfig::default());
-        before = kept.store.expect_outcome(id(2), 0).unwrap();
-        also = kept.store.expect_outcome(id(2), 0).unwrap();
-        refused = kept.store.expect_outcome(id(3), 0).unwrap();
+        fixture.store.flush().unwrap();
+        drop(fixture);
+        fixture = TestStore::open(&directory, StoreConfig::default());
+        before = fixture.store.expect_outcome(id(2), 0).unwrap();
+        also = fixture.store.expect_outcome(id(2), 0).unwrap();
+        refused = fixture.store.expect_outcome(id(3), 0).unwrap();
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repetition_is_told_of_the_first_event() {
+async fn duplicate_gets_the_original_event() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    kept.take(objects(2, vec![put(&map("a"), "1")]));
-    kept.take(objects(3, vec![put(&map("a"), "2")]));
-    let mut again = kept.store.expect_outcome(id(2), 0).unwrap();
-    kept.apply(vec![vec![objects(2, vec![put(&map("a"), "1")])]]);
-    let settled = again.settled().await.unwrap();
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    fixture.commit(objects(2, vec![put(&map("a"), "1")]));
+    fixture.commit(objects(3, vec![put(&map("a"), "2")]));
+    let mut again = fixture.store.expect_outcome(id(2), 0).unwrap();
+    fixture.apply(vec![vec![objects(2, vec![put(&map("a"), "1")])]]);
+    let settled = again.wait().await.unwrap();
     assert_eq!(
         (settled.outcome, settled.event.unwrap().revision()),
         (Outcome::Accepted { first: 2, last: 2 }, 2)
@@ -101,18 +101,18 @@ async fn a_repetition_is_told_of_the_first_event() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn giving_up_leaves_nothing_behind() {
+async fn cancelled_waiters_are_unregistered() {
     let folder = tempfile::tempdir().unwrap();
     let config = StoreConfig {
         max_waiters: 2,
         ..StoreConfig::default()
     };
-    let kept = Kept::open(&directory(folder.path()), config);
+    let fixture = TestStore::open(&directory(folder.path()), config);
     let waiting = [
-        kept.store.expect_outcome(id(2), 0).unwrap(),
-        kept.store.expect_outcome(id(3), 0).unwrap(),
+        fixture.store.expect_outcome(id(2), 0).unwrap(),
+        fixture.store.expect_outcome(id(3), 0).unwrap(),
     ];
-    let error = kept.store.expect_outcome(id(4), 0).err().unwrap();
+    let error = fixture.store.expect_outcome(id(4), 0).err().unwrap();
     assert!(
         matches!(
             error,
@@ -124,11 +124,11 @@ async fn giving_up_leaves_nothing_behind() {
         "{error}"
     );
     drop(waiting);
-    assert_eq!(kept.store.status().expected, 0);
+    assert_eq!(fixture.store.status().outcome_waiters, 0);
     for _ in 0..5 {
         assert!(
-            timeout(SOON, kept.store.wait_revision(9)).await.is_err(),
-            "a wait given up makes room"
+            timeout(SOON, fixture.store.wait_revision(9)).await.is_err(),
+            "a cancelled wait frees its slot"
         );
     }
 }
@@ -145,7 +145,7 @@ fn change(number: u64) -> Proposal {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
+async fn uncached_outcomes_are_loaded_on_demand() {
     const KEPT: u64 = 50;
     let folder = tempfile::tempdir().unwrap();
     let (faults, faulty) = faulty(folder.path());
@@ -153,23 +153,26 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
         max_outcomes: 4,
         ..StoreConfig::default()
     };
-    let mut kept = Kept::open(&faulty, config.clone());
+    let mut fixture = TestStore::open(&faulty, config.clone());
     for number in 2..=KEPT {
-        kept.take(change(number));
+        fixture.commit(change(number));
     }
     let read = || faults.take_read().get(&'q').copied().unwrap_or_default();
-    assert_eq!(read(), 0, "each is sent when the one before is known");
+    assert_eq!(read(), 0, "recent proposals need no disk read");
     for restarted in [false, true] {
         if restarted {
-            kept.store.flush().unwrap();
-            drop(kept);
-            kept = Kept::open(&faulty, config.clone());
-            assert_eq!(read(), 1, "a start reads the last one");
+            fixture.store.flush().unwrap();
+            drop(fixture);
+            fixture = TestStore::open(&faulty, config.clone());
+            assert_eq!(read(), 1, "startup reads only the last record");
         }
         // A lookup searches only as far back as `first_sent`.
         for (number, first_sent, known) in [(20, 0, true), (20, 19, true), (20, 20, false)] {
-            let mut expecting = kept.store.expect_outcome(id(number), first_sent).unwrap();
-            let settled = timeout(SOON, expecting.settled()).await;
+            let mut expecting = fixture
+                .store
+                .expect_outcome(id(number), first_sent)
+                .unwrap();
+            let settled = timeout(SOON, expecting.wait()).await;
             assert_eq!(
                 settled.is_ok(),
                 known,
@@ -184,7 +187,9 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
                 "first sent at {first_sent}"
             );
         }
-        let all = kept.store.outcomes_of(&(2..=KEPT).map(uuid).collect(), 0);
+        let all = fixture
+            .store
+            .outcomes_of(&(2..=KEPT).map(uuid).collect(), 0);
         assert_eq!(all.unwrap().len(), KEPT as usize - 1);
         read();
     }
@@ -193,28 +198,28 @@ async fn what_is_on_disk_alone_is_read_when_it_may_be_needed() {
         act: objects(0, vec![put(&map("b"), "")]).act,
         ..change(number)
     };
-    let applied = kept.apply(vec![vec![repeated(41)]]);
-    assert!(applied[0].events.is_empty() && applied[0].kept.is_empty());
+    let applied = fixture.apply(vec![vec![repeated(41)]]);
+    assert!(applied[0].events.is_empty() && applied[0].retained.is_empty());
     assert_eq!(read(), 11);
-    let applied = kept.apply(vec![vec![repeated(45)], vec![repeated(41)]]);
+    let applied = fixture.apply(vec![vec![repeated(45)], vec![repeated(41)]]);
     assert!(applied.iter().all(|applied| applied.events.is_empty()));
     assert!(read() <= 8, "most of them are in memory");
-    let applied = kept.apply(vec![vec![repeated(2)]]);
+    let applied = fixture.apply(vec![vec![repeated(2)]]);
     assert!(applied[0].events.is_empty());
     assert!(read() > 40);
     // A corrupt record is an error, and is not skipped.
-    drop(kept);
-    let mut kept = Kept::open(&faulty, config);
+    drop(fixture);
+    let mut fixture = TestStore::open(&faulty, config);
     faults.flip(Some(&[b"q", &30_u64.to_be_bytes()[..]].concat()));
-    let error = kept.try_apply(vec![vec![repeated(2)]]).unwrap_err();
+    let error = fixture.try_apply(vec![vec![repeated(2)]]).unwrap_err();
     assert_eq!(
         error.to_string(),
         "database state: outcome 30: corrupt: checksum mismatch"
     );
-    assert!(kept.store.expect_outcome(id(2), 0).is_err());
-    assert!(kept.store.expect_outcome(id(2), 45).is_ok());
+    assert!(fixture.store.expect_outcome(id(2), 0).is_err());
+    assert!(fixture.store.expect_outcome(id(2), 45).is_ok());
     faults.flip(None);
-    assert!(kept.apply(vec![vec![repeated(2)]])[0].events.is_empty());
+    assert!(fixture.apply(vec![vec![repeated(2)]])[0].events.is_empty());
 }
 
 fn uuid(number: u64) -> Uuid {
@@ -224,28 +229,28 @@ fn uuid(number: u64) -> Uuid {
 /// With a small cache and frequent restarts, apply gives the same results and expiries as with all outcomes in memory. Expired
 /// outcomes are deleted from disk.
 #[test]
-fn what_is_kept_and_forgotten_is_so_wherever_it_lies() {
+fn outcomes_do_not_depend_on_cache_size_or_restarts() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
     let config = StoreConfig {
         max_outcomes: 1_000,
         ..StoreConfig::default()
     };
-    let mut kept = Kept::open(&directory, config.clone());
+    let mut fixture = TestStore::open(&directory, config.clone());
     let mut all = State::default();
     let position = Position { term: 1, index: 1 };
-    let founding = Entry {
+    let first_entry = Entry {
         clock: START,
-        proposals: vec![found()],
+        proposals: vec![bootstrap()],
     };
-    all.apply(position, &founding);
+    all.apply(position, &first_entry);
     let (mut number, mut index) = (1_u64, 1_u64);
     let mut draw = 7_u64;
-    let mut below = |most: u64| {
+    let mut below = |max: u64| {
         draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (draw >> 33) % most
+        (draw >> 33) % max
     };
-    let (mut repeated, mut refused, mut forgotten) = (0, 0, 0);
+    let (mut repeated, mut refused, mut expired) = (0, 0, 0);
     while number < Outcomes::MAX_RETAINED as u64 + 30_000 {
         let full = number > Outcomes::MAX_RETAINED as u64 - 2_000;
         let mut entries = Vec::new();
@@ -268,19 +273,19 @@ fn what_is_kept_and_forgotten_is_so_wherever_it_lies() {
             }
             entries.push(entry);
         }
-        let expected: Vec<_> = kept
+        let expected: Vec<_> = fixture
             .group(entries.clone())
             .into_iter()
             .map(|(position, entry)| all.apply(position, &entry.unwrap()))
             .collect();
-        let applied = kept.apply(entries);
+        let applied = fixture.apply(entries);
         index += applied.len() as u64;
         for (applied, expected) in applied.iter().zip(&expected) {
             assert_eq!(applied.outcomes, expected.outcomes);
-            assert_eq!(applied.kept, expected.kept);
-            assert_eq!(applied.forgotten, expected.forgotten);
-            repeated += applied.outcomes.len() - applied.kept.len();
-            forgotten += applied.forgotten.len();
+            assert_eq!(applied.retained, expected.retained);
+            assert_eq!(applied.expired, expected.expired);
+            repeated += applied.outcomes.len() - applied.retained.len();
+            expired += applied.expired.len();
             let too_old = |outcome: &Outcome| match outcome {
                 Outcome::Rejected(why) => matches!(**why, Rejection::TooOld { .. }),
                 Outcome::Accepted { .. } => false,
@@ -292,14 +297,14 @@ fn what_is_kept_and_forgotten_is_so_wherever_it_lies() {
                 .count();
         }
         if below(if full { 20 } else { 4 }) == 0 {
-            kept.store.flush().unwrap();
-            drop(kept);
-            kept = Kept::open(&directory, config.clone());
+            fixture.store.flush().unwrap();
+            drop(fixture);
+            fixture = TestStore::open(&directory, config.clone());
         }
     }
-    println!("{repeated} repeated, {refused} refused, {forgotten} forgotten in {index} entries");
-    assert!(repeated > 100 && refused > 0 && forgotten > 20_000);
-    drop(kept);
+    println!("{repeated} repeated, {refused} refused, {expired} expired in {index} entries");
+    assert!(repeated > 100 && refused > 0 && expired > 20_000);
+    drop(fixture);
     let disk = directory.open("state", &config.disk).unwrap();
     let records = disk.scan(&Range::prefix(*b"q"), Order::Ascending, 2);
     let starts: Vec<u64> = records
@@ -307,7 +312,7 @@ fn what_is_kept_and_forgotten_is_so_wherever_it_lies() {
         .iter()
         .map(|(key, _)| u64::from_be_bytes(*key.last_chunk().unwrap()))
         .collect();
-    let oldest = forgotten as u64 + 1;
+    let oldest = expired as u64 + 1;
     assert!(
         starts[0] <= oldest && oldest < starts[1],
         "{oldest}: {starts:?}"

@@ -1,7 +1,7 @@
 //! Reads of the past that the model's random histories do not cover: large lists and edge cases.
 
 use crate::builders::*;
-use crate::folder::{Kept, directory, faulty};
+use crate::folder::{TestStore, directory, faulty};
 use eventstore::{Change, Command, Key};
 use eventstore_disk::{ReadError, StoreConfig};
 use std::ops::Bound;
@@ -12,7 +12,7 @@ const OBJECTS: usize = 10_000;
 fn a_list_of_ten_thousand() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
-    let mut kept = Kept::open(&directory, StoreConfig::default());
+    let mut fixture = TestStore::open(&directory, StoreConfig::default());
     let key = |number: usize| {
         Key::new(
             "configmaps",
@@ -21,19 +21,19 @@ fn a_list_of_ten_thousand() {
         )
     };
     let mut number = 1;
-    let mut all = |kept: &mut Kept, what: &dyn Fn(usize) -> Change| {
+    let mut all = |fixture: &mut TestStore, what: &dyn Fn(usize) -> Change| {
         for from in (0..OBJECTS).step_by(500) {
             number += 1;
-            kept.take(objects(number, (from..from + 500).map(what).collect()));
+            fixture.commit(objects(number, (from..from + 500).map(what).collect()));
         }
-        kept.store.view().revision
+        fixture.store.view().revision
     };
-    let made = all(&mut kept, &|number| put(&key(number), "made"));
-    let changed = all(&mut kept, &|number| put(&key(number), "changed"));
-    let gone = all(&mut kept, &|number| remove(&key(number)));
-    let again = all(&mut kept, &|number| put(&key(number), "again"));
+    let made = all(&mut fixture, &|number| put(&key(number), "made"));
+    let changed = all(&mut fixture, &|number| put(&key(number), "changed"));
+    let gone = all(&mut fixture, &|number| remove(&key(number)));
+    let again = all(&mut fixture, &|number| put(&key(number), "again"));
     let half = changed - OBJECTS as u64 / 2;
-    for (revision, living) in [
+    for (revision, live) in [
         (1, 0),
         (made, OBJECTS),
         (half, OBJECTS),
@@ -42,13 +42,13 @@ fn a_list_of_ten_thousand() {
         (gone, 0),
         (again, OBJECTS),
     ] {
-        let page = kept
+        let page = fixture
             .store
             .list_at("configmaps", None, revision, .., usize::MAX)
             .unwrap();
         assert_eq!(
             (page.objects.len(), page.more),
-            (living, false),
+            (live, false),
             "at {revision}"
         );
         assert!(
@@ -60,7 +60,7 @@ fn a_list_of_ten_thousand() {
             page.objects
                 .is_sorted_by(|left, right| left.key < right.key)
         );
-        let mine = kept
+        let mine = fixture
             .store
             .list_at("configmaps", Some("ns3"), revision, .., usize::MAX)
             .unwrap();
@@ -82,7 +82,7 @@ fn a_list_of_ten_thousand() {
     let mut from = Bound::Unbounded;
     let mut seen = 0;
     loop {
-        let page = kept
+        let page = fixture
             .store
             .list_at("configmaps", None, changed, (from, Bound::Unbounded), 700)
             .unwrap();
@@ -95,36 +95,36 @@ fn a_list_of_ten_thousand() {
         assert_eq!(page.objects.len(), 700);
     }
     assert_eq!(seen, OBJECTS);
-    kept.store.flush().unwrap();
-    let digest = kept.store.view().digest;
-    drop(kept);
-    let kept = Kept::open(&directory, StoreConfig::default());
+    fixture.store.flush().unwrap();
+    let digest = fixture.store.view().digest;
+    drop(fixture);
+    let fixture = TestStore::open(&directory, StoreConfig::default());
     assert_eq!(
         (
-            kept.store.view().count("configmaps"),
-            kept.store.view().digest
+            fixture.store.view().count("configmaps"),
+            fixture.store.view().digest
         ),
         (OBJECTS, digest)
     );
-    let verified = kept.store.verify(0..=u64::MAX, |_| {}).unwrap();
+    let verified = fixture.store.verify(0..=u64::MAX, |_| {}).unwrap();
     assert_eq!(verified.versions, 4 * OBJECTS as u64);
 }
 
 /// Replaced versions are looked up on several threads, with the same result.
 #[tokio::test(flavor = "multi_thread")]
-async fn many_objects_of_the_past_are_looked_for_by_several() {
+async fn large_past_list_is_read_in_parallel() {
     let folder = tempfile::tempdir().unwrap();
     let (faults, directory) = faulty(folder.path());
-    let mut kept = Kept::open(&directory, StoreConfig::default());
+    let mut fixture = TestStore::open(&directory, StoreConfig::default());
     let change = |number: usize, value: &str| put(&map(&format!("m{number:03}")), value);
     let all = (0..300).map(|number| change(number, "made"));
-    let made = kept.take(objects(2, all.collect()));
-    let before: Vec<_> = kept.store.view().objects().cloned().collect();
+    let made = fixture.commit(objects(2, all.collect()));
+    let before: Vec<_> = fixture.store.view().objects().cloned().collect();
     // Every third object stays unchanged.
     let some = (0..300).filter(|number| number % 3 > 0);
     let some = some.map(|number| change(number, "changed"));
-    kept.take(objects(3, some.collect()));
-    let store = &kept.store;
+    fixture.commit(objects(3, some.collect()));
+    let store = &fixture.store;
     let list = || store.list_at("configmaps", None, made, .., usize::MAX);
     faults.take_readers();
     assert_eq!(list().unwrap().objects, before);
@@ -139,7 +139,7 @@ async fn many_objects_of_the_past_are_looked_for_by_several() {
 
 /// The previous cluster's state between its last known event and the restore is unknown.
 #[test]
-fn a_time_that_a_restore_lost_is_told() {
+fn time_lost_in_a_restore_is_reported() {
     let restored = Command::Restored {
         cluster: uuid::Uuid::from_u128(99),
         gap: 1_000,
@@ -156,23 +156,23 @@ fn a_time_that_a_restore_lost_is_told() {
         (vec![], false),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
+        let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
         let raises = |act: &Command| matches!(act, Command::RaiseVersion { .. });
         if !follows.iter().any(raises) {
-            kept.take(proposal(2, Command::RaiseVersion { level: 2 }));
+            fixture.commit(proposal(2, Command::RaiseVersion { level: 2 }));
         }
-        let known = kept.take(objects(3, vec![put(&map("a"), "1")]));
-        kept.clock = START.plus_ms(4_000);
+        let known = fixture.commit(objects(3, vec![put(&map("a"), "1")]));
+        fixture.clock = START.plus_ms(4_000);
         for (attempt, act) in (1..).zip(follows.clone()) {
             let mut proposal = proposal(4, act);
             proposal.id.attempt = attempt;
-            kept.take(proposal);
+            fixture.commit(proposal);
         }
         for (later_ms, lies_between) in [(0, false), (1, true), (3_999, true), (4_000, false)] {
             let time = START.plus_ms(later_ms);
-            let revision = kept.store.revision_at(time).unwrap().unwrap();
+            let revision = fixture.store.revision_at(time).unwrap().unwrap();
             assert_eq!(revision == known, later_ms < 4_000 || follows.is_empty());
-            let ends = kept.store.lost_since(revision, time).unwrap();
+            let ends = fixture.store.lost_since(revision, time).unwrap();
             let expected = (is_lost && lies_between).then_some(START);
             assert_eq!(ends, expected, "{later_ms} ms later, {follows:?}");
         }
@@ -182,10 +182,10 @@ fn a_time_that_a_restore_lost_is_told() {
 #[test]
 fn edges() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    kept.clock = START.plus_ms(1_000);
-    kept.take(objects(2, vec![put(&map("a"), "1"), put(&map("b"), "1")]));
-    let store = &kept.store;
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    fixture.clock = START.plus_ms(1_000);
+    fixture.commit(objects(2, vec![put(&map("a"), "1"), put(&map("b"), "1")]));
+    let store = &fixture.store;
     for (asked, end) in [
         (0, Some(0)),
         (1, Some(1)),

@@ -1,7 +1,7 @@
 //! Pruning does bounded work in each step, whatever the size of the events, and frees disk space.
 
 use crate::builders::*;
-use crate::folder::{Kept, directory};
+use crate::folder::{TestStore, directory};
 use eventstore::{Actor, Command, Horizons, Proposal};
 use eventstore_disk::{Pruned, ReadError, StoreConfig};
 use std::path::Path;
@@ -16,10 +16,10 @@ const MAX_EVENTS: usize = 256;
 /// Each change deletes at most two records, the replaced version and a tombstone. A step ends with the event that reaches its limit.
 const RECORDS_MAX: u64 = 2 * (2_000 + CHANGES as u64);
 
-fn check_steps(kept: &Kept, events: u64) {
+fn check_steps(fixture: &TestStore, events: u64) {
     let (mut steps, mut gone) = (0, 0);
     loop {
-        let pruned = kept.store.prune(MAX_EVENTS).unwrap();
+        let pruned = fixture.store.prune(MAX_EVENTS).unwrap();
         assert!(pruned.records <= RECORDS_MAX, "{pruned:?}");
         (steps, gone) = (steps + 1, gone + pruned.events);
         if !pruned.more {
@@ -28,9 +28,10 @@ fn check_steps(kept: &Kept, events: u64) {
     }
     assert!(steps >= EVENTS / 3, "all in {steps} steps");
     assert_eq!(gone, events);
-    assert_eq!(kept.store.prune(MAX_EVENTS).unwrap(), Pruned::default());
-    kept.store
-        .verify(kept.store.horizon()..=u64::MAX, |_| {})
+    assert_eq!(fixture.store.prune(MAX_EVENTS).unwrap(), Pruned::default());
+    fixture
+        .store
+        .verify(fixture.store.horizon()..=u64::MAX, |_| {})
         .unwrap();
 }
 
@@ -38,8 +39,8 @@ fn check_steps(kept: &Kept, events: u64) {
 fn a_step_ends_where_events_have_many_changes() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
-    let mut kept = Kept::open(&directory, StoreConfig::default());
-    kept.take(of(
+    let mut fixture = TestStore::open(&directory, StoreConfig::default());
+    fixture.commit(with_actor(
         proposal(200, Command::RaiseVersion { level: 2 }),
         server(),
     ));
@@ -47,24 +48,24 @@ fn a_step_ends_where_events_have_many_changes() {
     for number in 0..EVENTS {
         let changes =
             (0..CHANGES).map(|name| put(&map(&format!("map-{name}")), &number.to_string()));
-        newest = kept.take(objects(2 + number, changes.collect()));
+        newest = fixture.commit(objects(2 + number, changes.collect()));
     }
-    let before: Vec<_> = kept.store.view().objects().cloned().collect();
-    let founded = newest - EVENTS as u64 * CHANGES as u64;
+    let before: Vec<_> = fixture.store.view().objects().cloned().collect();
+    let setup_events = newest - EVENTS as u64 * CHANGES as u64;
     // Prune by the resource's horizon, and then by the global one.
     let asked = Horizons {
         all: 0,
         resources: vec![("configmaps".into(), newest)],
     };
-    kept.take(proposal(100, Command::Prune(asked)));
-    check_steps(&kept, founded + EVENTS as u64 - 1);
+    fixture.commit(proposal(100, Command::Prune(asked)));
+    check_steps(&fixture, setup_events + EVENTS as u64 - 1);
     let asked = Horizons {
         all: newest,
         resources: Vec::new(),
     };
-    kept.take(proposal(101, Command::Prune(asked)));
-    check_steps(&kept, founded + EVENTS as u64 - 1);
-    let after: Vec<_> = kept.store.view().objects().cloned().collect();
+    fixture.commit(proposal(101, Command::Prune(asked)));
+    check_steps(&fixture, setup_events + EVENTS as u64 - 1);
+    let after: Vec<_> = fixture.store.view().objects().cloned().collect();
     assert_eq!(after, before);
 }
 
@@ -91,77 +92,77 @@ fn numbered(number: u64) -> Vec<Proposal> {
     let key = map(&format!("map-{}", number % 50));
     let change = put(&key, &number.to_string());
     let proposal = objects(1_000 + u128::from(number), vec![change]);
-    vec![of(proposal, actor)]
+    vec![with_actor(proposal, actor)]
 }
 
 /// The horizon follows the writes, and finally leaves only the last thousand events.
 #[test]
-fn the_room_of_pruned_events_is_given_back_and_no_other_is_written_again() {
+fn pruning_frees_space_without_rewriting_retained_events() {
     const EVENTS: u64 = 50_000;
     const STEP: u64 = 500;
     const KEPT: u64 = 10_000;
     const LEFT: u64 = 1_000;
     const BUFFER_BYTES: usize = 1 << 20;
     /// An allowance for newly flushed data, data that awaits a flush, and records other than events.
-    const FEW_BYTES: u64 = 16 * BUFFER_BYTES as u64;
+    const SLACK_BYTES: u64 = 16 * BUFFER_BYTES as u64;
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
     let mut config = StoreConfig::default();
     config.disk.write_buffer_bytes = BUFFER_BYTES;
-    let mut kept = Kept::open(&directory, config.clone());
-    kept.take(of(
+    let mut fixture = TestStore::open(&directory, config.clone());
+    fixture.commit(with_actor(
         proposal(200, Command::RaiseVersion { level: 2 }),
         server(),
     ));
     let mut number = 200;
-    let mut prune = |kept: &mut Kept, left: u64| {
+    let mut prune = |fixture: &mut TestStore, left: u64| {
         number += 1;
         let asked = Horizons {
-            all: kept.store.view().revision - left,
+            all: fixture.store.view().revision - left,
             resources: Vec::new(),
         };
-        kept.take(proposal(number, Command::Prune(asked)));
-        while kept.store.prune(MAX_EVENTS).unwrap().more {}
+        fixture.commit(proposal(number, Command::Prune(asked)));
+        while fixture.store.prune(MAX_EVENTS).unwrap().more {}
     };
-    let mut most = 0;
+    let mut max = 0;
     for from in (0..EVENTS).step_by(STEP as usize) {
-        kept.apply((from..from + STEP).map(numbered).collect());
+        fixture.apply((from..from + STEP).map(numbered).collect());
         if from + STEP == KEPT {
-            kept.store.flush().unwrap();
-            println!("{} bytes are alive", table_bytes(folder.path()));
+            fixture.store.flush().unwrap();
+            println!("{} bytes are retained", table_bytes(folder.path()));
         } else if from >= KEPT {
-            prune(&mut kept, KEPT);
-            most = most.max(table_bytes(folder.path()));
+            prune(&mut fixture, KEPT);
+            max = max.max(table_bytes(folder.path()));
         }
     }
-    let written = kept.store.disk_statistics();
-    println!("at the most {most} bytes were there: {written:?}");
-    prune(&mut kept, LEFT);
+    let written = fixture.store.disk_statistics();
+    println!("peak size {max} bytes: {written:?}");
+    prune(&mut fixture, LEFT);
     // Each step reclaims the files that earlier steps dropped. RocksDB removes no file while an older one is being written.
-    let mut left = most;
+    let mut left = max;
     for _ in 0..100 {
-        kept.store.prune(MAX_EVENTS).unwrap();
+        fixture.store.prune(MAX_EVENTS).unwrap();
         left = table_bytes(folder.path());
-        if left < FEW_BYTES {
+        if left < SLACK_BYTES {
             break;
         }
         std::thread::sleep(Duration::from_millis(100));
     }
     println!("{left} bytes are left");
-    drop(kept);
+    drop(fixture);
 
-    let kept = Kept::open(&directory, config);
-    let horizon = kept.store.horizon();
-    let newest = kept.store.view().revision;
+    let fixture = TestStore::open(&directory, config);
+    let horizon = fixture.store.horizon();
+    let newest = fixture.store.view().revision;
     assert!(horizon + LEFT >= newest - 1);
-    let verified = kept.store.verify(0..=u64::MAX, |_| {}).unwrap();
+    let verified = fixture.store.verify(0..=u64::MAX, |_| {}).unwrap();
     assert_eq!(verified.revision, newest);
-    let before = kept.store.recorded_at(horizon - 1);
+    let before = fixture.store.recorded_at(horizon - 1);
     assert!(
         matches!(before, Err(ReadError::Compacted { .. })),
         "{before:?}"
     );
-    assert!(left < FEW_BYTES, "{left} bytes are left");
+    assert!(left < SLACK_BYTES, "{left} bytes are left");
     assert!(
         4 * written.compaction_bytes < written.flush_bytes,
         "{written:?}"

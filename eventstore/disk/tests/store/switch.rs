@@ -1,7 +1,7 @@
 //! Installing a snapshot in a lagging store while it has readers.
 
 use crate::builders::*;
-use crate::folder::{Kept, directory};
+use crate::folder::{TestStore, directory};
 use eventstore::{Outcome, Proposal};
 use eventstore_disk::{StoreConfig, StoreError, WatchRequest};
 
@@ -13,21 +13,21 @@ fn change(number: u64) -> Proposal {
 }
 
 #[tokio::test(start_paused = true)]
-async fn readers_waiters_and_watches_go_over() {
+async fn readers_waiters_and_watches_survive_a_switch() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());
-    let mut leader = Kept::named(&directory, "leader", StoreConfig::default());
-    let mut lagging = Kept::named(&directory, "lagging", StoreConfig::default());
+    let mut leader = TestStore::named(&directory, "leader", StoreConfig::default());
+    let mut lagging = TestStore::named(&directory, "lagging", StoreConfig::default());
     for number in 2..=5 {
-        leader.take(change(number));
-        lagging.take(change(number));
+        leader.commit(change(number));
+        lagging.commit(change(number));
     }
     for number in 6..=50 {
-        leader.take(change(number));
+        leader.commit(change(number));
     }
     let (position, metadata) = leader.store.checkpoint("snapshot").unwrap();
     assert_eq!((position.index, &metadata[..]), (50, &b"as of 50"[..]));
-    leader.take(change(51));
+    leader.commit(change(51));
     let store = &lagging.store;
     let was = store.view();
     let request = WatchRequest {
@@ -66,10 +66,10 @@ async fn readers_waiters_and_watches_go_over() {
         now.digest,
         leader.store.recorded_at(50).unwrap().unwrap().digest
     );
-    assert_eq!(was.revision, 5, "a view that was taken stands still");
+    assert_eq!(was.revision, 5, "an earlier view is unchanged");
     assert_eq!(waiting.await.unwrap(), now.digest);
     assert_eq!(progress.changed().await, (50, 50));
-    let settled = known.settled().await.unwrap();
+    let settled = known.wait().await.unwrap();
     assert_eq!(
         (settled.outcome, settled.event.unwrap().revision()),
         (
@@ -96,9 +96,9 @@ async fn readers_waiters_and_watches_go_over() {
     directory.remove(&retired.name).unwrap();
 
     // Apply continues in the new database.
-    lagging.take(change(51));
+    lagging.commit(change(51));
     assert_eq!(
-        unknown.settled().await.unwrap().outcome,
+        unknown.wait().await.unwrap().outcome,
         Outcome::Accepted {
             first: 51,
             last: 51
@@ -112,15 +112,15 @@ async fn readers_waiters_and_watches_go_over() {
 #[test]
 fn an_older_database_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    kept.store.checkpoint("older").unwrap();
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    fixture.store.checkpoint("older").unwrap();
     assert!(
-        matches!(kept.store.checkpoint("older"), Err(StoreError::Disk(_))),
-        "it is there already"
+        matches!(fixture.store.checkpoint("older"), Err(StoreError::Disk(_))),
+        "the database already exists"
     );
-    kept.take(change(2));
-    let error = kept.store.switch("older").err().unwrap();
+    fixture.commit(change(2));
+    let error = fixture.store.switch("older").err().unwrap();
     assert!(matches!(error, StoreError::OutOfOrder { .. }), "{error}");
-    kept.take(change(3));
-    assert_eq!(kept.store.view().revision, 3);
+    fixture.commit(change(3));
+    assert_eq!(fixture.store.view().revision, 3);
 }

@@ -1,7 +1,7 @@
 //! Watches as tasks see them: waiting, waking, falling behind, giving up.
 
 use crate::builders::*;
-use crate::folder::{Kept, directory, faulty};
+use crate::folder::{TestStore, directory, faulty};
 use eventstore::{Command, Horizons, Key};
 use eventstore_disk::{ChangeKind, ReadError, StoreConfig, StoreError, Watch, WatchRequest};
 use seams::Directory;
@@ -28,8 +28,8 @@ fn node(name: &str) -> Key {
 #[tokio::test(start_paused = true)]
 async fn a_watch_waits_for_its_own_resource_and_bookmarks_at_ends() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    let mut watch = kept.store.watch(maps(1)).unwrap();
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    let mut watch = fixture.store.watch(maps(1)).unwrap();
     assert_eq!(watch.bookmark(), Some(1));
     let waiting = tokio::spawn(async move {
         let batch = watch.next_batch(1).await.unwrap();
@@ -37,13 +37,13 @@ async fn a_watch_waits_for_its_own_resource_and_bookmarks_at_ends() {
     });
     tokio::time::sleep(SOON).await;
     assert!(!waiting.is_finished());
-    kept.take(objects(2, vec![put(&node("n1"), "1")]));
+    fixture.commit(objects(2, vec![put(&node("n1"), "1")]));
     tokio::time::sleep(SOON).await;
     assert!(
         !waiting.is_finished(),
-        "another resource's change is not its own"
+        "another resource's change is not delivered"
     );
-    kept.take(objects(
+    fixture.commit(objects(
         3,
         vec![
             put(&map("a"), "1"),
@@ -53,9 +53,9 @@ async fn a_watch_waits_for_its_own_resource_and_bookmarks_at_ends() {
     ));
     let (mut watch, batch) = waiting.await.unwrap();
     assert_eq!(
-        (batch.changes[0].revision, batch.whole),
+        (batch.changes[0].revision, batch.at_event_end),
         (3, false),
-        "the rest of its event is to come"
+        "the event is only partly delivered"
     );
     assert_eq!((watch.cursor(), watch.bookmark()), (3, None));
     let batch = watch.next_batch(9).await.unwrap();
@@ -64,17 +64,17 @@ async fn a_watch_waits_for_its_own_resource_and_bookmarks_at_ends() {
             batch.changes.len(),
             batch.changes[0].revision,
             batch.revision,
-            batch.whole
+            batch.at_event_end
         ),
         (1, 5, 5, true)
     );
-    kept.take(objects(4, vec![put(&node("n2"), "1")]));
+    fixture.commit(objects(4, vec![put(&node("n2"), "1")]));
     assert_eq!(
         watch.bookmark(),
         Some(6),
-        "bookmarks go on though nothing of its own happens"
+        "bookmarks advance without matching changes"
     );
-    kept.take(objects(5, vec![remove(&map("a"))]));
+    fixture.commit(objects(5, vec![remove(&map("a"))]));
     let change = watch.next().await.unwrap();
     assert_eq!(
         (
@@ -88,13 +88,13 @@ async fn a_watch_waits_for_its_own_resource_and_bookmarks_at_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn giving_up_waiting_loses_nothing() {
+async fn cancelled_read_loses_no_change() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    let mut watch = kept.store.watch(maps(1)).unwrap();
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    let mut watch = fixture.store.watch(maps(1)).unwrap();
     for number in 0..20 {
         assert!(timeout(SOON, watch.next_batch(1)).await.is_err());
-        kept.take(objects(
+        fixture.commit(objects(
             2 + number,
             vec![put(&map("a"), "x"), put(&map("b"), "x")],
         ));
@@ -114,17 +114,17 @@ async fn a_slow_watch_falls_back_to_the_disk_and_a_quiet_one_does_not() {
         watch_cache_events: 10,
         ..StoreConfig::default()
     };
-    let mut kept = Kept::open(&directory(folder.path()), config);
-    kept.take(objects(2, vec![put(&node("n1"), "1")]));
-    let mut slow = kept.store.watch(maps(1)).unwrap();
-    let mut quiet = kept
+    let mut fixture = TestStore::open(&directory(folder.path()), config);
+    fixture.commit(objects(2, vec![put(&node("n1"), "1")]));
+    let mut slow = fixture.store.watch(maps(1)).unwrap();
+    let mut quiet = fixture
         .store
         .watch(WatchRequest {
             resource: "nodes".into(),
             ..maps(2)
         })
         .unwrap();
-    let mut one = kept
+    let mut one = fixture
         .store
         .watch(WatchRequest {
             name: Some("m7".into()),
@@ -133,20 +133,20 @@ async fn a_slow_watch_falls_back_to_the_disk_and_a_quiet_one_does_not() {
         })
         .unwrap();
     for number in 0..1_000 {
-        kept.take(objects(
+        fixture.commit(objects(
             10 + number,
             vec![put(&map(&format!("m{}", number % 100)), "x")],
         ));
     }
-    let status = kept.store.status();
+    let status = fixture.store.status();
     assert!(
         status.watch_cache_events <= 10 && status.watches == 3,
         "{status:?}"
     );
-    kept.take(objects(9, vec![put(&node("n1"), "2")]));
+    fixture.commit(objects(9, vec![put(&node("n1"), "2")]));
     assert_eq!(quiet.next().await.unwrap().revision, 1_003);
     assert_eq!(
-        kept.store.status().history_reads,
+        fixture.store.status().history_reads,
         0,
         "a quiet watch reads nothing from the disk"
     );
@@ -173,23 +173,23 @@ async fn a_slow_watch_falls_back_to_the_disk_and_a_quiet_one_does_not() {
     );
     assert!(timeout(SOON, one.next()).await.is_err());
     drop((slow, quiet, one));
-    assert_eq!(kept.store.status().watches, 0);
+    assert_eq!(fixture.store.status().watches, 0);
 }
 
 /// A store with `events` events of two changes each, from revision 2 on, none of which is in the watch cache.
-fn behind_the_ring(directory: &Arc<dyn Directory>, events: u128) -> Kept {
+fn store_with_evicted_events(directory: &Arc<dyn Directory>, events: u128) -> TestStore {
     let config = StoreConfig {
         watch_cache_events: 1,
         ..StoreConfig::default()
     };
-    let mut kept = Kept::open(directory, config);
+    let mut fixture = TestStore::open(directory, config);
     let entry = |number: u128| {
         let changes = vec![put(&map("a"), "x"), put(&map("b"), "x")];
         vec![objects(2 + number, changes)]
     };
-    kept.apply((0..events).map(entry).collect());
-    assert_eq!(kept.store.status().watch_cache_events, 0);
-    kept
+    fixture.apply((0..events).map(entry).collect());
+    assert_eq!(fixture.store.status().watch_cache_events, 0);
+    fixture
 }
 
 /// The revisions that a watch delivers until it reaches `up_to`.
@@ -205,9 +205,9 @@ async fn delivered(watch: &mut Watch, up_to: u64) -> Vec<u64> {
 /// The number of history reads when this many watches catch up concurrently.
 async fn reads_for(watches: usize) -> u64 {
     let folder = tempfile::tempdir().unwrap();
-    let kept = behind_the_ring(&directory(folder.path()), 500);
+    let fixture = store_with_evicted_events(&directory(folder.path()), 500);
     let open: Vec<_> = (0..watches)
-        .map(|_| kept.store.watch(maps(1)).unwrap())
+        .map(|_| fixture.store.watch(maps(1)).unwrap())
         .collect();
     let mut reading = Vec::new();
     for mut watch in open {
@@ -219,21 +219,21 @@ async fn reads_for(watches: usize) -> u64 {
         let seen = timeout(Duration::from_secs(60), seen).await;
         assert!(seen.unwrap().unwrap().into_iter().eq(2..=1_001));
     }
-    kept.store.status().history_reads
+    fixture.store.status().history_reads
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn history_is_read_once_for_all_who_are_behind() {
+async fn lagging_watches_share_history_reads() {
     let alone = reads_for(1).await;
-    assert!(alone > 2, "{alone}: the test can't tell");
+    assert!(alone > 2, "{alone}: too few for a meaningful comparison");
     assert_eq!(reads_for(50).await, alone);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_read_is_kept_while_it_is_of_use() {
+async fn catch_up_blocks_are_cached_while_in_use() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = behind_the_ring(&directory(folder.path()), 500);
-    let store = kept.store.clone();
+    let mut fixture = store_with_evicted_events(&directory(folder.path()), 500);
+    let store = fixture.store.clone();
     let reads = || store.status().history_reads;
     let mut first = store.watch(maps(1)).unwrap();
     delivered(&mut first, 1_001).await;
@@ -248,7 +248,7 @@ async fn what_was_read_is_kept_while_it_is_of_use() {
 
     // Blocks that were unused for a minute are evicted.
     tokio::time::sleep(Duration::from_secs(60)).await;
-    kept.take(objects(1_000, vec![put(&node("n1"), "1")]));
+    fixture.commit(objects(1_000, vec![put(&node("n1"), "1")]));
     let mut second = store.watch(maps(1)).unwrap();
     delivered(&mut second, 1_001).await;
     assert_eq!(reads(), 2 * once);
@@ -261,16 +261,16 @@ async fn what_was_read_is_kept_while_it_is_of_use() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_read_before_the_horizon_moved_is_refused_behind_it() {
+async fn cached_block_before_the_horizon_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = behind_the_ring(&directory(folder.path()), 10);
-    let open = |from| kept.store.watch(maps(from)).unwrap();
+    let mut fixture = store_with_evicted_events(&directory(folder.path()), 10);
+    let open = |from| fixture.store.watch(maps(from)).unwrap();
     let [mut first, mut second, mut late] = [1; 3].map(open);
     for watch in [&mut first, &mut second] {
         assert!(delivered(watch, 21).await.into_iter().eq(2..=21));
     }
-    assert_eq!(kept.store.status().history_reads, 1);
-    kept.take(of(
+    assert_eq!(fixture.store.status().history_reads, 1);
+    fixture.commit(with_actor(
         proposal(200, Command::RaiseVersion { level: 2 }),
         server(),
     ));
@@ -278,7 +278,7 @@ async fn what_was_read_before_the_horizon_moved_is_refused_behind_it() {
         all: 21,
         resources: Vec::new(),
     };
-    kept.take(proposal(201, Command::Prune(asked)));
+    fixture.commit(proposal(201, Command::Prune(asked)));
     let error = late.next().await.unwrap_err();
     assert!(
         matches!(
@@ -293,11 +293,11 @@ async fn what_was_read_before_the_horizon_moved_is_refused_behind_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn damage_is_told_to_each_watch_and_not_kept() {
+async fn corruption_is_reported_to_each_watch_and_not_cached() {
     let folder = tempfile::tempdir().unwrap();
     let (faults, directory) = faulty(folder.path());
-    let kept = behind_the_ring(&directory, 10);
-    let mut watches = [1; 2].map(|from| kept.store.watch(maps(from)).unwrap());
+    let fixture = store_with_evicted_events(&directory, 10);
+    let mut watches = [1; 2].map(|from| fixture.store.watch(maps(from)).unwrap());
     faults.flip(Some(b"e"));
     for watch in &mut watches {
         assert_eq!(
@@ -312,23 +312,23 @@ async fn damage_is_told_to_each_watch_and_not_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_ring_is_bounded_by_bytes_too() {
+async fn watch_cache_is_bounded_by_bytes() {
     let folder = tempfile::tempdir().unwrap();
     let config = StoreConfig {
         watch_cache_bytes: 100_000,
         ..StoreConfig::default()
     };
-    let mut kept = Kept::open(&directory(folder.path()), config);
+    let mut fixture = TestStore::open(&directory(folder.path()), config);
     let value = "x".repeat(10_000);
-    let mut watch = kept.store.watch(maps(1)).unwrap();
+    let mut watch = fixture.store.watch(maps(1)).unwrap();
     for number in 0..100 {
-        kept.take(objects(2 + number, vec![put(&map("a"), &value)]));
-        assert!(kept.store.status().watch_cache_bytes <= 100_000);
+        fixture.commit(objects(2 + number, vec![put(&map("a"), &value)]));
+        assert!(fixture.store.status().watch_cache_bytes <= 100_000);
     }
-    assert!(kept.store.status().watch_cache_events > 1);
+    assert!(fixture.store.status().watch_cache_events > 1);
     // A group larger than the whole cache is evicted at once, and read from disk.
-    kept.take(objects(200, vec![put(&map("b"), &"x".repeat(200_000))]));
-    assert_eq!(kept.store.status().watch_cache_events, 0);
+    fixture.commit(objects(200, vec![put(&map("b"), &"x".repeat(200_000))]));
+    assert_eq!(fixture.store.status().watch_cache_events, 0);
     let mut seen = 0;
     while seen < 101 {
         seen += watch.next_batch(1_000).await.unwrap().changes.len();
@@ -337,14 +337,14 @@ async fn the_ring_is_bounded_by_bytes_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_there_is_refused() {
+async fn future_revisions_and_excess_watches_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let config = StoreConfig {
         max_waiters: 2,
         ..StoreConfig::default()
     };
-    let kept = Kept::open(&directory(folder.path()), config);
-    let error = kept.store.watch(maps(2)).unwrap_err();
+    let fixture = TestStore::open(&directory(folder.path()), config);
+    let error = fixture.store.watch(maps(2)).unwrap_err();
     assert!(
         matches!(
             error,
@@ -355,7 +355,7 @@ async fn what_is_not_there_is_refused() {
         ),
         "{error}"
     );
-    let error = kept.store.all_events(2).err().unwrap();
+    let error = fixture.store.all_events(2).err().unwrap();
     assert!(
         matches!(
             error,
@@ -367,10 +367,10 @@ async fn what_is_not_there_is_refused() {
         "{error}"
     );
     let open = [
-        kept.store.watch(maps(0)).unwrap(),
-        kept.store.watch(maps(1)).unwrap(),
+        fixture.store.watch(maps(0)).unwrap(),
+        fixture.store.watch(maps(1)).unwrap(),
     ];
-    let error = kept.store.watch(maps(0)).unwrap_err();
+    let error = fixture.store.watch(maps(0)).unwrap_err();
     assert!(
         matches!(
             error,
@@ -382,15 +382,15 @@ async fn what_is_not_there_is_refused() {
         "{error}"
     );
     drop(open);
-    kept.store.watch(maps(0)).unwrap();
+    fixture.store.watch(maps(0)).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn whole_events_reach_projections() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    let mut events = kept.store.all_events(0).unwrap();
-    kept.take(objects(2, vec![put(&map("a"), "1"), put(&map("b"), "1")]));
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    let mut events = fixture.store.all_events(0).unwrap();
+    fixture.commit(objects(2, vec![put(&map("a"), "1"), put(&map("b"), "1")]));
     let first = events.next_batch(1).await.unwrap();
     assert_eq!((first.len(), first[0].revision()), (1, 1));
     let next = events.next_batch(9).await.unwrap();
@@ -404,40 +404,40 @@ async fn whole_events_reach_projections() {
         (1, 2, 3, 2)
     );
     assert!(timeout(SOON, events.next_batch(1)).await.is_err());
-    let mut inside = kept.store.all_events(2).unwrap();
+    let mut inside = fixture.store.all_events(2).unwrap();
     assert_eq!(
         inside.next_batch(1).await.unwrap()[0].revision(),
         3,
         "from inside an event: that event, whole"
     );
-    kept.take(objects(3, vec![]));
+    fixture.commit(objects(3, vec![]));
     assert_eq!(events.next_batch(1).await.unwrap()[0].revision(), 4);
 }
 
 #[tokio::test(start_paused = true)]
 async fn waiting_for_a_revision_or_an_index() {
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
-    let mut progress = kept.store.changed();
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    let mut progress = fixture.store.changed();
     assert_eq!(progress.now(), (1, 1));
     assert!(timeout(SOON, progress.changed()).await.is_err());
     assert_eq!(
-        kept.store.wait_revision(1).await.unwrap().revision,
+        fixture.store.wait_revision(1).await.unwrap().revision,
         1,
-        "it is there"
+        "the revision is already applied"
     );
-    assert!(timeout(SOON, kept.store.wait_revision(3)).await.is_err());
-    let (store, other) = (kept.store.clone(), kept.store.clone());
+    assert!(timeout(SOON, fixture.store.wait_revision(3)).await.is_err());
+    let (store, other) = (fixture.store.clone(), fixture.store.clone());
     let revision = tokio::spawn(async move { store.wait_revision(3).await.unwrap().revision });
     let index = tokio::spawn(async move { other.wait_index(4).await.unwrap().position.index });
-    kept.take(objects(2, vec![put(&map("a"), "1")]));
+    fixture.commit(objects(2, vec![put(&map("a"), "1")]));
     tokio::time::sleep(SOON).await;
     assert!(!revision.is_finished());
     assert_eq!(progress.changed().await, (2, 2));
-    kept.take(objects(3, vec![put(&map("a"), "2")]));
+    fixture.commit(objects(3, vec![put(&map("a"), "2")]));
     assert_eq!(revision.await.unwrap(), 3);
     assert!(!index.is_finished());
-    kept.apply(vec![vec![]]);
+    fixture.apply(vec![vec![]]);
     assert_eq!(index.await.unwrap(), 4);
     assert_eq!(progress.changed().await, (4, 3));
 }
@@ -446,14 +446,14 @@ async fn waiting_for_a_revision_or_an_index() {
 async fn served_by_turns(paced: bool) -> Vec<usize> {
     const WATCHES: usize = 500;
     let folder = tempfile::tempdir().unwrap();
-    let mut kept = Kept::open(&directory(folder.path()), StoreConfig::default());
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
     let pacing = paced.then(|| {
-        let store = kept.store.clone();
+        let store = fixture.store.clone();
         tokio::spawn(async move { store.dispatch_watches(|_| false).await })
     });
     let served = Arc::new(AtomicUsize::new(0));
     for _ in 0..WATCHES {
-        let mut watch = kept.store.watch(maps(1)).unwrap();
+        let mut watch = fixture.store.watch(maps(1)).unwrap();
         let served = served.clone();
         tokio::spawn(async move {
             while watch.next_batch(1).await.is_ok() {
@@ -462,7 +462,7 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
         });
     }
     tokio::time::sleep(SOON).await;
-    kept.take(objects(2, vec![put(&map("a"), "1")]));
+    fixture.commit(objects(2, vec![put(&map("a"), "1")]));
     let mut turns = Vec::new();
     while served.load(Relaxed) < WATCHES && turns.len() < 10_000 {
         // Let the other tasks run, and advance the clock through the dispatcher's delay for write replies.
@@ -472,7 +472,7 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
     assert_eq!(served.load(Relaxed), WATCHES);
     if let Some(pacing) = pacing {
         // When the dispatcher stops, the queued watches are still woken.
-        kept.take(objects(3, vec![put(&map("a"), "2")]));
+        fixture.commit(objects(3, vec![put(&map("a"), "2")]));
         tokio::task::yield_now().await;
         pacing.abort();
         tokio::time::sleep(SOON).await;
@@ -482,14 +482,14 @@ async fn served_by_turns(paced: bool) -> Vec<usize> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_watches_take_turns_with_everything_else() {
+async fn dispatcher_interleaves_watches_with_other_tasks() {
     let most_at_once = |turns: Vec<usize>| {
         let before = std::iter::once(0).chain(turns.iter().copied());
-        let most = turns.iter().zip(before).map(|(now, before)| now - before);
-        most.max().unwrap()
+        let max = turns.iter().zip(before).map(|(now, before)| now - before);
+        max.max().unwrap()
     };
     let alone = most_at_once(served_by_turns(false).await);
-    assert!(alone > 32, "{alone}: the test can't tell");
+    assert!(alone > 32, "{alone}: too few for a meaningful comparison");
     let paced = most_at_once(served_by_turns(true).await);
     assert!(paced <= 32, "{paced}");
 }
