@@ -47,7 +47,7 @@ impl State {
         let raised = entry
             .proposals
             .iter()
-            .filter_map(|proposal| match &proposal.act {
+            .filter_map(|proposal| match &proposal.command {
                 Command::Bootstrap { level, .. } | Command::RaiseVersion { level } => Some(*level),
                 Command::Objects(_)
                 | Command::Round(_)
@@ -227,7 +227,7 @@ fn check_expectation(view: &View, expectation: &Expectation) -> Result<(), Rejec
 fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded>), Rejection> {
     let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
     check_level(view, proposal)?;
-    let happened = match &proposal.act {
+    let happened = match &proposal.command {
         Command::Bootstrap { .. } if view.level > 0 => {
             return not_now("the cluster is founded already");
         }
@@ -325,7 +325,7 @@ fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folde
 
 /// Checks that the log's level allows the proposal. Before bootstrap the level is 0, which allows only `Bootstrap`.
 fn check_level(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
-    if view.level == 0 && !matches!(proposal.act, Command::Bootstrap { .. }) {
+    if view.level == 0 && !matches!(proposal.command, Command::Bootstrap { .. }) {
         return Err(Rejection::NotNow(
             "the cluster is not founded yet".to_owned(),
         ));

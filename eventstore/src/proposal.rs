@@ -17,7 +17,7 @@ pub struct Proposal {
     pub first_sent: u64,
     pub salt: Salt,
     pub expectations: Vec<Expectation>,
-    pub act: Command,
+    pub command: Command,
 }
 
 impl Proposal {
@@ -25,7 +25,7 @@ impl Proposal {
 
     /// The lowest log level that allows this proposal. Below it, a member may be unable to decode the proposal.
     pub fn level(&self) -> u32 {
-        self.act.level().max(self.intent.level())
+        self.command.level().max(self.intent.level())
     }
 }
 

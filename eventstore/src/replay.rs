@@ -157,7 +157,7 @@ impl State {
     }
 
     /// Adds an object that existed at the replay's start.
-    pub fn begin_with(&mut self, object: Object) -> Arc<Object> {
+    pub fn insert_base_object(&mut self, object: Object) -> Arc<Object> {
         let object = Arc::new(object);
         self.view_mut().put(object.clone());
         object

@@ -46,7 +46,7 @@ impl Retention {
     }
 
     /// The oldest revision at which every resource is readable.
-    pub fn whole_from(&self) -> u64 {
+    pub fn complete_from(&self) -> u64 {
         self.resources
             .values()
             .copied()
@@ -154,7 +154,7 @@ mod tests {
             (
                 retention.horizon(),
                 retention.horizon_of("events"),
-                retention.whole_from(),
+                retention.complete_from(),
             )
         };
         assert_eq!(

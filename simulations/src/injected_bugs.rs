@@ -152,7 +152,7 @@ impl InjectedBug {
             Self::LooseHold => release_hold_before_prune(entry),
             Self::UnrecordedClock => {
                 for proposal in &mut entry.proposals {
-                    if let Command::DigestedRound(round, _) = &mut proposal.act {
+                    if let Command::DigestedRound(round, _) = &mut proposal.command {
                         round.clock = round.clock.plus_ms(1_000);
                     }
                 }
@@ -165,7 +165,7 @@ impl InjectedBug {
 /// Drops the last change of a restore, unless it is the only one, because apply does not accept an empty proposal.
 fn drop_last_restore_change(proposal: &mut Proposal) {
     if let (Intent::Restore { .. }, Command::Objects(changes)) =
-        (&proposal.intent, &mut proposal.act)
+        (&proposal.intent, &mut proposal.command)
         && changes.len() > 1
     {
         changes.pop();
@@ -177,14 +177,14 @@ const PANIC_PERIOD: Range<Duration> = Duration::from_secs(60)..Duration::from_se
 
 /// Inserts a release of the hold before the entry's first prune command.
 fn release_hold_before_prune(entry: &mut Entry) {
-    let prunes = |proposal: &Proposal| matches!(proposal.act, Command::Prune(_));
+    let prunes = |proposal: &Proposal| matches!(proposal.command, Command::Prune(_));
     let Some(index) = entry.proposals.iter().position(prunes) else {
         return;
     };
     let mut release = entry.proposals[index].clone();
     release.id.uuid = Uuid::from_u128(!release.id.uuid.as_u128());
     release.intent = Intent::Release;
-    release.act = Command::Release { name: HOLD.into() };
+    release.command = Command::Release { name: HOLD.into() };
     entry.proposals.insert(index, release);
 }
 

@@ -15,9 +15,9 @@ pub fn propose(error: ProposeError) -> StatusError {
             "too many proposals are waiting, please try again later",
             retry_after_s,
         ),
-        ProposeError::TooLarge { bytes, most } => {
-            StatusError::too_large(&format!("the change is {bytes} bytes; the limit is {most}"))
-        }
+        ProposeError::TooLarge { bytes, limit } => StatusError::too_large(&format!(
+            "the change is {bytes} bytes; the limit is {limit}"
+        )),
         ProposeError::NoSpace(why) => StatusError::insufficient_storage(why),
         ProposeError::Unavailable(why) => unavailable_for(&why),
         ProposeError::Unknown(id) => StatusError::timeout(

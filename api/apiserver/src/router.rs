@@ -131,7 +131,7 @@ impl Api {
         let opened = self
             .state()
             .replica()
-            .request_called(&audit_id, unauthenticated);
+            .request_with_audit_id(&audit_id, unauthenticated);
         if audit_id.is_empty() {
             audit_id = opened.audit_id.to_string();
         }

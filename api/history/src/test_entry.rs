@@ -3,7 +3,7 @@
 use eventstore::{Actor, Cause, Command, Entry, Intent, Proposal, ProposalId, Salt, Time};
 
 /// What a server's log may have at an index: one act.
-pub(crate) fn entry(index: u64, act: Command) -> Entry {
+pub(crate) fn entry(index: u64, command: Command) -> Entry {
     let proposal = Proposal {
         id: ProposalId {
             uuid: uuid::Uuid::from_u128(u128::from(index)),
@@ -17,7 +17,7 @@ pub(crate) fn entry(index: u64, act: Command) -> Entry {
         first_sent: index,
         salt: Salt::default(),
         expectations: Vec::new(),
-        act,
+        command,
     };
     Entry {
         clock: Time::from_s(index as i64),

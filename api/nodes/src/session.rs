@@ -146,14 +146,14 @@ impl Hub {
             let actor = Actor::Server {
                 name: replica.name().into(),
             };
-            let act = Command::OpenSession {
+            let command = Command::OpenSession {
                 node: hello.node_name.as_str().into(),
                 server: replica.name().into(),
             };
             let draft = Draft {
                 intent: Intent::Session,
                 expectations,
-                act,
+                command,
             };
             let mut request = replica.request(actor, Cause::default());
             match replica.propose(&mut request, draft, deadline).await {

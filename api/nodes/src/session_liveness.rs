@@ -208,7 +208,7 @@ impl Hub {
             let draft = Draft {
                 intent: Intent::Session,
                 expectations: Vec::new(),
-                act: Command::LoseSession { node, epoch },
+                command: Command::LoseSession { node, epoch },
             };
             proposals.push(eventstore::Proposal {
                 id: ProposalId {
@@ -227,7 +227,7 @@ impl Hub {
                 first_sent: view.position.index,
                 salt: self.replica().ids().salt(),
                 expectations: draft.expectations,
-                act: draft.act,
+                command: draft.command,
             });
         }
         if !proposals.is_empty() {

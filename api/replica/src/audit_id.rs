@@ -22,7 +22,7 @@ pub(crate) fn proposal_uuid(name: &str, ids: &IdGenerator) -> Uuid {
 
 /// The ranges of proposal ids that an `Audit-Id` can refer to. A server-generated audit id is itself a proposal id, but a client
 /// may also have chosen the same text.
-pub fn called(audit_id: &str) -> Vec<RangeInclusive<Uuid>> {
+pub fn proposal_id_ranges(audit_id: &str) -> Vec<RangeInclusive<Uuid>> {
     let own = Uuid::parse_str(audit_id).ok().map(|id| id..=id);
     let named = with_name_prefix(audit_id, [0; 16])..=with_name_prefix(audit_id, [0xff; 16]);
     own.into_iter().chain([named]).collect()
@@ -55,7 +55,7 @@ mod tests {
             (&own.to_string(), &[own, as_an_id]),
             (&first.to_string(), &[first]),
         ] {
-            let ranges = called(name);
+            let ranges = proposal_id_ranges(name);
             for id in [own, first, second, as_an_id] {
                 let matches = ranges.iter().any(|range| range.contains(&id));
                 assert_eq!(matches, found.contains(&id), "{name}: {id}");

@@ -42,12 +42,12 @@ pub async fn run(replica: Replica, retention: HistoryRetention) {
         {
             continue;
         }
-        look(&replica, &retention).await;
+        advance_horizons(&replica, &retention).await;
     }
 }
 
 /// Proposes new horizons if the retention settings call for it.
-pub async fn look(replica: &Replica, retention: &HistoryRetention) {
+pub async fn advance_horizons(replica: &Replica, retention: &HistoryRetention) {
     let pins = replica.pins().lock().await;
     if let Some(horizons) = next_horizons(replica, retention, pins::floor(&pins)) {
         propose(replica, horizons).await;
@@ -192,7 +192,7 @@ pub async fn propose(replica: &Replica, horizons: Horizons) {
     let draft = Draft {
         intent: Intent::Prune,
         expectations: Vec::new(),
-        act: Command::Prune(horizons),
+        command: Command::Prune(horizons),
     };
     let mut request = replica.request(actor, Cause::default());
     let deadline = Instant::now() + PROPOSE_TIMEOUT;

@@ -17,17 +17,17 @@ pub fn recovery_advice(name: &str) -> String {
 
 /// The corruption found in one component (log, state or snapshot) since the server started.
 pub struct DamageCount {
-    pub of: &'static str,
-    pub times: u64,
+    pub component: &'static str,
+    pub count: u64,
     pub first: Option<String>,
 }
 
 impl Replica {
     /// The corruption found on this server's disk since it started.
     pub fn damages(&self) -> [DamageCount; 3] {
-        let found = |of, damages: &seams::Damages| DamageCount {
-            of,
-            times: damages.found(),
+        let found = |component, damages: &seams::Damages| DamageCount {
+            component,
+            count: damages.found(),
             first: damages.first(),
         };
         let (log, snapshot) = self.node().damages();

@@ -172,7 +172,7 @@ fn is_rejected_when_low(proposal: &Proposal) -> bool {
     if groups.iter().any(|group| SYSTEM_GROUPS.contains(&&**group)) {
         return false;
     }
-    match &proposal.act {
+    match &proposal.command {
         Command::Objects(changes) => changes.iter().any(|change| {
             &*change.key.resource != LEASES && &*change.key.resource != keys::MEMBERS
         }),
@@ -209,7 +209,7 @@ mod tests {
                 what: Mutation::Remove,
             }])
         };
-        let check = |actor: Actor, act: Command, refused: bool| {
+        let check = |actor: Actor, command: Command, refused: bool| {
             let proposal = Proposal {
                 id: ProposalId {
                     uuid: uuid::Uuid::nil(),
@@ -221,7 +221,7 @@ mod tests {
                 first_sent: 0,
                 salt: Salt([0; 16]),
                 expectations: Vec::new(),
-                act,
+                command,
             };
             assert_eq!(is_rejected_when_low(&proposal), refused, "{proposal:?}");
         };

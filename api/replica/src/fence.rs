@@ -27,7 +27,7 @@ impl Fence {
     }
 
     /// Resolves once this server is fenced.
-    pub async fn stands(&self) {
+    pub async fn raised(&self) {
         // This cannot fail, because `self` holds the sender.
         let _ = self.0.subscribe().wait_for(Option::is_some).await;
     }
@@ -55,7 +55,7 @@ impl Replica {
 
     /// Describes a difference between the servers' histories that no majority resolves, if there is one.
     pub fn diverges(&self) -> Option<String> {
-        self.comparisons().read().unclear
+        self.comparisons().read().inconclusive
     }
 
     pub fn fence(&self) -> &Fence {

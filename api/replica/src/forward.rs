@@ -46,7 +46,7 @@ pub(crate) struct Forward {
     /// One lane per term and leader. Using a later term closes the lanes of earlier ones.
     lanes: Arc<Mutex<Lanes>>,
     /// A random id of this run of the server.
-    life: u64,
+    incarnation: u64,
     seen: Arc<Mutex<SeenMessages>>,
 }
 
@@ -58,7 +58,7 @@ pub struct MessageId {
     /// The only term in which the leader may accept the message.
     pub term: u64,
     /// A random id that the sender chose at startup.
-    pub life: u64,
+    pub incarnation: u64,
     /// The sequence number within the sender's lane.
     pub number: u64,
 }
@@ -79,7 +79,10 @@ impl SeenMessages {
                 ..Self::default()
             };
         }
-        let known = self.senders.iter().position(|(life, _)| *life == id.life);
+        let known = self
+            .senders
+            .iter()
+            .position(|(incarnation, _)| *incarnation == id.incarnation);
         let known = known.and_then(|at| self.senders.remove(at));
         let (_, mut numbers) = known.unwrap_or_default();
         let newest = numbers.last().copied().unwrap_or_default();
@@ -87,7 +90,7 @@ impl SeenMessages {
         if numbers.len() as u64 > DEDUP_WINDOW {
             numbers.pop_first();
         }
-        self.senders.push_back((id.life, numbers));
+        self.senders.push_back((id.incarnation, numbers));
         if self.senders.len() > SENDERS_MAX {
             // That sender stopped long ago, because a cluster has few servers.
             self.senders.pop_front();
@@ -150,13 +153,13 @@ impl From<ForwardResult> for Result<Sent, SendFailure> {
 }
 
 impl Forward {
-    pub fn new(node: Node, limits: QueueLimits, life: u64) -> Self {
+    pub fn new(node: Node, limits: QueueLimits, incarnation: u64) -> Self {
         Self {
             node,
             limits,
             bytes: Arc::new(Semaphore::new(limits.bytes)),
             lanes: Arc::default(),
-            life,
+            incarnation,
             seen: Arc::default(),
         }
     }
@@ -196,7 +199,7 @@ impl Forward {
             let (sender, receiver) = mpsc::channel(self.limits.proposals);
             let first = MessageId {
                 term,
-                life: self.life,
+                incarnation: self.incarnation,
                 number: 1,
             };
             let task = run_lane(self.node.clone(), receiver, first);
@@ -409,7 +412,7 @@ mod tests {
         let mut seen = SeenMessages::default();
         let last = 2 * DEDUP_WINDOW;
         // (term, sender, sequence number, whether it is accepted)
-        for (term, life, number, first) in [
+        for (term, incarnation, number, first) in [
             (1, 7, 1, true),
             (1, 7, 1, false),
             (1, 7, 3, true),
@@ -424,14 +427,18 @@ mod tests {
             (2, 7, 1, true),
             (2, 7, 1, false),
         ] {
-            let id = MessageId { term, life, number };
+            let id = MessageId {
+                term,
+                incarnation,
+                number,
+            };
             assert_eq!(seen.is_first(id), first, "{id:?}");
         }
-        for life in 0..1_000 {
+        for incarnation in 0..1_000 {
             for number in 1..10 {
                 let id = MessageId {
                     term: 2,
-                    life,
+                    incarnation,
                     number,
                 };
                 seen.is_first(id);

@@ -123,7 +123,7 @@ async fn round(replica: &Replica, revision: u64) -> bool {
         .iter()
         .filter(|(_, answer)| answer.is_some_and(|answer| answer != own));
     compared.differing_members = differing.map(|(name, _)| name.clone()).collect();
-    compared.unclear = match &verdict {
+    compared.inconclusive = match &verdict {
         Verdict::Inconclusive(why) => Some(why.clone()),
         Verdict::Consistent | Verdict::Diverged(_) => None,
     };

@@ -27,7 +27,7 @@ mod request;
 mod stats;
 mod status;
 
-pub use audit_id::{AUDIT_ID, called};
+pub use audit_id::{AUDIT_ID, proposal_id_ranges};
 pub use fence::{lower_fence, why_fenced};
 pub use forward::{METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE};
 pub use id_generator::IdGenerator;

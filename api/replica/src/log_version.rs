@@ -40,7 +40,7 @@ pub async fn run(replica: Replica) {
 }
 
 /// The level at which this server, as the leader, bootstraps a new cluster.
-pub async fn first(replica: &Replica) -> u32 {
+pub async fn bootstrap_level(replica: &Replica) -> u32 {
     let all_reported = async {
         loop {
             if let Some(level) = common(supported_levels(replica).await) {
@@ -76,7 +76,7 @@ fn next_level(level: u32, levels: impl IntoIterator<Item = Option<u32>>) -> Opti
 
 /// Checks that a member supports the log's current level; the error gives the next step. A voter that does not would stop, which
 /// could cost the cluster its majority.
-pub async fn reads(replica: &Replica, member: &Peer) -> Result<(), String> {
+pub async fn check_supported(replica: &Replica, member: &Peer) -> Result<(), String> {
     let level = replica.view().level;
     match supported_level(replica, member).await {
         Some(supported) if supported >= level => Ok(()),
@@ -159,7 +159,7 @@ async fn raise(replica: &Replica, level: u32) {
             what: format!("raise the log's level to {level}").into(),
         },
         expectations: Vec::new(),
-        act: Command::RaiseVersion { level },
+        command: Command::RaiseVersion { level },
     };
     let mut request = replica.request(actor, Cause::default());
     match replica

@@ -199,7 +199,7 @@ mod tests {
     use seams::DiskOptions;
 
     /// A log entry with a single command.
-    fn entry(index: u64, act: Command) -> Entry {
+    fn entry(index: u64, command: Command) -> Entry {
         let proposal = Proposal {
             id: ProposalId {
                 uuid: uuid::Uuid::from_u128(u128::from(index)),
@@ -213,7 +213,7 @@ mod tests {
             first_sent: index,
             salt: Salt::default(),
             expectations: Vec::new(),
-            act,
+            command,
         };
         Entry {
             clock: Time::from_s(index as i64),
@@ -236,7 +236,7 @@ mod tests {
             "the log format version is {}, but this binary supports versions up to {MAX_SUPPORTED_VERSION}: upgrade this server",
             MAX_SUPPORTED_VERSION + 1
         );
-        let encoded = |index, act| Bytes::from(encode(&entry(index, act)));
+        let encoded = |index, command| Bytes::from(encode(&entry(index, command)));
         for (group, expected) in [
             (vec![encoded(2, raise.clone())], upgrade.as_str()),
             (vec![encoded(2, raise), unreadable.clone()], &upgrade),

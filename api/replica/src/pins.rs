@@ -57,12 +57,12 @@ pub async fn base_page(
     replica: &Replica,
     from: Option<Continue>,
 ) -> Result<Option<(BaseHead, Vec<u8>)>, ReadError> {
-    of_base(replica, from.as_ref()).await;
+    pin_base(replica, from.as_ref()).await;
     replica.store().base_page(from)
 }
 
 /// Pins a base's revision. Call it before reading each page.
-pub async fn of_base(replica: &Replica, from: Option<&Continue>) {
+pub async fn pin_base(replica: &Replica, from: Option<&Continue>) {
     let revision = match from {
         Some(from) => from.revision,
         None => replica.store().horizon(),
@@ -98,7 +98,7 @@ pub async fn pin(replica: &Replica, revision: u64) {
 }
 
 /// The leader's handler of the pin RPC.
-pub async fn told(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+pub async fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let no_revision = |_| Refusal::new(RefusalCode::Invalid, "expected a revision of eight bytes");
     let revision = u64::from_le_bytes(body.try_into().map_err(no_revision)?);
     replica.pins().put(revision).await;

@@ -48,7 +48,7 @@ impl Replica {
             first_sent: request.first_sent,
             salt: self.ids().salt(),
             expectations: draft.expectations,
-            act: draft.act,
+            command: draft.command,
         };
         let (is_new, mut lost) = (request.is_new, false);
         let mut result = self.attempt(request, &proposal, &mut lost, deadline).await;
@@ -95,7 +95,7 @@ impl Replica {
 
     /// Waits until this server has applied everything in the leader's queue and log. It sends a barrier: a proposal that is
     /// always rejected, and so leaves no event.
-    pub async fn decided(&self, deadline: Instant) -> Result<(), ProposeError> {
+    pub async fn barrier(&self, deadline: Instant) -> Result<(), ProposeError> {
         let deadline = deadline.min(Instant::now() + BARRIER_TIMEOUT);
         let name = self.name().into();
         let mut request = self.request(Actor::Server { name }, Cause::default());
@@ -131,11 +131,11 @@ impl Replica {
             return Err(ProposeError::Unavailable(why));
         }
         let id = proposal.id;
-        let encoded = encode_large(proposal, proposal.act.body_bytes());
+        let encoded = encode_large(proposal, proposal.command.body_bytes());
         if encoded.len() > Proposal::MAX_BYTES {
             return Err(ProposeError::TooLarge {
                 bytes: encoded.len(),
-                most: Proposal::MAX_BYTES,
+                limit: Proposal::MAX_BYTES,
             });
         }
         let encoded = bytes::Bytes::from(encoded);

@@ -158,7 +158,7 @@ impl Queue {
         self.sender
             .try_send(Queued {
                 encoded,
-                is_barrier: matches!(&proposal.act, Command::Objects(changes) if changes.is_empty()),
+                is_barrier: matches!(&proposal.command, Command::Objects(changes) if changes.is_empty()),
                 is_contended: proposal.id.attempt > 0,
                 first_sent: proposal.first_sent,
                 since: Instant::now(),

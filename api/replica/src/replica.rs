@@ -240,7 +240,7 @@ impl Replica {
     }
 
     /// Starts a client's request. `name` is the audit id that the client chose, or empty.
-    pub fn request_called(&self, name: &str, actor: Actor) -> Request {
+    pub fn request_with_audit_id(&self, name: &str, actor: Actor) -> Request {
         match name {
             "" => self.request(actor, Cause::default()),
             name => self.open(

@@ -63,7 +63,7 @@ impl Request {
 pub struct Draft {
     pub intent: Intent,
     pub expectations: Vec<Expectation>,
-    pub act: Command,
+    pub command: Command,
 }
 
 impl Draft {
@@ -71,7 +71,7 @@ impl Draft {
         Self {
             intent,
             expectations,
-            act: Command::Objects(changes),
+            command: Command::Objects(changes),
         }
     }
 }
@@ -89,8 +89,8 @@ pub enum ProposeError {
     #[error("{0}")]
     NoSpace(String),
     /// HTTP 413.
-    #[error("the proposal is {bytes} bytes, over the limit of {most}")]
-    TooLarge { bytes: usize, most: usize },
+    #[error("the proposal is {bytes} bytes, over the limit of {limit}")]
+    TooLarge { bytes: usize, limit: usize },
     /// No leader took it before the deadline; nothing was done. HTTP 503.
     #[error("{0}")]
     Unavailable(String),

@@ -122,7 +122,7 @@ pub struct HashCheckResults {
     pub differing: u64,
     pub unknown: u64,
     /// A difference in the last round that no majority resolves.
-    pub unclear: Option<String>,
+    pub inconclusive: Option<String>,
     /// The members whose digest differed from this server's in the last round.
     pub differing_members: Vec<String>,
 }

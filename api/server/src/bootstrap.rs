@@ -93,9 +93,9 @@ async fn bootstrap(
         let draft = Draft {
             intent: Intent::Bootstrap,
             expectations: Vec::new(),
-            act: Command::Bootstrap {
+            command: Command::Bootstrap {
                 cluster: replica.ids().uuid(),
-                level: log_version::first(replica).await,
+                level: log_version::bootstrap_level(replica).await,
             },
         };
         match replica

@@ -264,7 +264,7 @@ fn comparison(page: &mut Page, replica: &Replica) -> fmt::Result {
     page.gauge(
         "reckon_digest_unclear",
         "1 if a peer's history differs and no majority agrees on one, else 0",
-        u64::from(compared.unclear.is_some()),
+        u64::from(compared.inconclusive.is_some()),
     )?;
     page.gauge(
         "reckon_fenced",
@@ -274,7 +274,9 @@ fn comparison(page: &mut Page, replica: &Replica) -> fmt::Result {
 }
 
 fn disk(page: &mut Page, replica: &Replica) -> fmt::Result {
-    let damages = replica.damages().map(|found| (found.of, found.times));
+    let damages = replica
+        .damages()
+        .map(|found| (found.component, found.count));
     page.counters(
         "reckon_damaged_reads",
         "Disk reads that found corrupt data",

@@ -65,7 +65,7 @@ impl Handler for Peers {
                 hub.replica().forwarded(&from.name, method, body).await
             }
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica())),
-            METHOD_PIN => pins::told(hub.replica(), &body).await,
+            METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_ARCHIVED => archive::serve_status(hub.replica(), &self.archiving),
             METHOD_DISK_USAGE => Ok(disk_check::answer(hub.replica(), &body)),
             METHOD_DIGEST => {

@@ -148,7 +148,7 @@ fn forged_history(store: &Store) {
         };
         eventstore::Command::DigestedRound(round, digest)
     });
-    for (index, act) in (1..).zip(start.into_iter().chain(rounds)) {
+    for (index, command) in (1..).zip(start.into_iter().chain(rounds)) {
         let proposal = Proposal {
             id: ProposalId {
                 uuid: Uuid::from_u128(u128::from(index)),
@@ -162,7 +162,7 @@ fn forged_history(store: &Store) {
             first_sent: index,
             salt: Salt::default(),
             expectations: Vec::new(),
-            act,
+            command,
         };
         let entry = Entry {
             clock: Time::from_s(2),

@@ -215,13 +215,13 @@ fn commands() {
         "the log is at that level already",
     );
     let hold = |number| {
-        let act = Command::Hold {
+        let command = Command::Hold {
             name: "audit".into(),
             revision: 1,
         };
         Proposal {
             intent: Intent::Hold,
-            ..proposal(number, act)
+            ..proposal(number, command)
         }
     };
     check(
@@ -361,14 +361,14 @@ fn a_chosen_uid_needs_level_5_and_never_replaces_another() {
 fn this_round_placeholder_becomes_the_round_revision() {
     let mut log = Log::bootstrapped();
     let round = |number| {
-        let act = Command::Round(Round {
+        let command = Command::Round(Round {
             world: 1,
             clock: START,
             decided: vec![],
             logic: 1,
         });
         with_actor(
-            proposal(number, act),
+            proposal(number, command),
             Actor::Reconciler {
                 name: "round".into(),
                 term: 1,

@@ -41,7 +41,7 @@ fn check(asked: &[Vec<Lengths>]) -> usize {
     let mut compared = 0;
     for (event, _) in &applied.events {
         let proposal = &proposals[event.envelope.slot as usize];
-        let Command::Objects(changes) = &proposal.act else {
+        let Command::Objects(changes) = &proposal.command else {
             continue;
         };
         for (index, (change, folded)) in (0_u32..).zip(changes.iter().zip(&event.objects)) {

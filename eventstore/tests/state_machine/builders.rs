@@ -50,7 +50,7 @@ pub fn body(key: &Key, value: &str) -> Body {
     .unwrap()
 }
 
-pub fn proposal(number: u128, act: Command) -> Proposal {
+pub fn proposal(number: u128, command: Command) -> Proposal {
     Proposal {
         id: id(number),
         actor: user(),
@@ -59,7 +59,7 @@ pub fn proposal(number: u128, act: Command) -> Proposal {
         first_sent: 0,
         salt: Salt([number as u8; 16]),
         expectations: Vec::new(),
-        act,
+        command,
     }
 }
 

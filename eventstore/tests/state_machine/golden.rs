@@ -256,11 +256,15 @@ fn expected() -> [(&'static str, Expected); 4] {
 fn proposals() -> Vec<(&'static str, Proposal)> {
     let nothing = || proposal(2, Command::Objects(vec![]));
     let mut all = Vec::new();
-    all.extend(
-        commands()
-            .into_iter()
-            .map(|(name, act)| (name, Proposal { act, ..nothing() })),
-    );
+    all.extend(commands().into_iter().map(|(name, command)| {
+        (
+            name,
+            Proposal {
+                command,
+                ..nothing()
+            },
+        )
+    }));
     all.extend(
         actors()
             .into_iter()
@@ -323,7 +327,7 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
         "founded",
         fresh.apply(vec![bootstrap()]).events[0].0.envelope.clone(),
     ));
-    for (number, (name, act)) in [
+    for (number, (name, command)) in [
         ("objects", objects),
         ("round", round),
         ("session-lost", lost),
@@ -332,7 +336,7 @@ fn envelopes() -> Vec<(&'static str, Envelope)> {
     .into_iter()
     .enumerate()
     {
-        let applied = log.apply(vec![proposal(100 + number as u128, act)]);
+        let applied = log.apply(vec![proposal(100 + number as u128, command)]);
         envelopes.push((name, applied.events[0].0.envelope.clone()));
     }
     for (name, happened) in [

@@ -39,7 +39,7 @@ fn proposal_of(step: &Step, view: &View) -> Proposal {
     let key = map(&format!("m{}", step.name));
     let other = map(&format!("m{}", (step.name + 1) % 6));
     let value = step.number.to_string();
-    let act = match step.what {
+    let command = match step.what {
         0 | 1 => Command::Objects(vec![put(&key, &value)]),
         2 => Command::Objects(vec![put(&other, &value), remove(&key)]),
         3 => Command::Objects(vec![delete(&key, &value, i64::from(step.number))]),
@@ -54,7 +54,7 @@ fn proposal_of(step: &Step, view: &View) -> Proposal {
             server: "s".into(),
         },
     };
-    let mut asked = proposal(u128::from(step.number), act);
+    let mut asked = proposal(u128::from(step.number), command);
     asked.cause.round = if step.number.is_multiple_of(2) {
         Cause::THIS_ROUND
     } else {

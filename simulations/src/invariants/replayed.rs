@@ -21,7 +21,8 @@ pub fn check(rounds: &mut Rounds, store: &Store) -> Result<(), Violation> {
     {
         match round.verdict {
             Verdict::Equal | Verdict::EqualByEvents | Verdict::NotComparable(Reason::NoDigest) => {}
-            Verdict::NotComparable(Reason::Pruned) if store.view().retention.whole_from() > 0 => {}
+            Verdict::NotComparable(Reason::Pruned)
+                if store.view().retention.complete_from() > 0 => {}
             verdict => {
                 let decided = &round.round.decided;
                 let keys =

@@ -336,7 +336,7 @@ mod tests {
             Command::Bootstrap { cluster, level: 1 },
             Command::Objects(vec![change]),
         ];
-        let proposal = |(number, act)| Proposal {
+        let proposal = |(number, command)| Proposal {
             id: ProposalId {
                 uuid: Uuid::from_u128(number),
                 attempt: 1,
@@ -349,7 +349,7 @@ mod tests {
             first_sent: 0,
             salt: Salt([1; 16]),
             expectations: Vec::new(),
-            act,
+            command,
         };
         let entry = Entry {
             clock: Time::from_ms(1),

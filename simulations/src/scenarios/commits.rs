@@ -13,7 +13,7 @@ async fn write(replica: &Replica) -> u64 {
     let draft = Draft {
         intent: Intent::Hold,
         expectations: Vec::new(),
-        act: Command::Hold {
+        command: Command::Hold {
             name: "held".into(),
             revision: 1,
         },

@@ -19,7 +19,8 @@ const UNCLEAR: &str = "reckon_digest_unclear ";
 fn diverge_when(enabled: &Arc<AtomicBool>) -> Tamper {
     let enabled = enabled.clone();
     Arc::new(move |_: Position, entry: &mut Entry| {
-        let changes = |proposal: &eventstore::Proposal| matches!(proposal.act, Command::Objects(_));
+        let changes =
+            |proposal: &eventstore::Proposal| matches!(proposal.command, Command::Objects(_));
         if enabled.load(Ordering::Relaxed) && entry.proposals.iter().any(changes) {
             entry.clock = Time::from_ms(entry.clock.ms() + 1);
         }

@@ -56,7 +56,7 @@ async fn force_version_raise(harness: &Harness) -> u64 {
             what: "raise the level".into(),
         },
         expectations: Vec::new(),
-        act: Command::RaiseVersion {
+        command: Command::RaiseVersion {
             level: MAX_SUPPORTED_VERSION,
         },
     };

@@ -16,11 +16,11 @@ const CALLER_TIMEOUT: Duration = Duration::from_millis(50);
 const QUERY_INTERVAL: Duration = Duration::from_millis(20);
 const QUERIES: u32 = 50;
 
-fn draft(intent: Intent, act: Command) -> Draft {
+fn draft(intent: Intent, command: Command) -> Draft {
     Draft {
         intent,
         expectations: Vec::new(),
-        act,
+        command,
     }
 }
 

@@ -10,7 +10,7 @@
 //! | 78 | a duplicated batch of forwarded proposals was processed twice | `replica::forward::a_message_that_comes_again_is_not_read` |
 //! | 96 | a Raft failure that a request discovered was not published | `raft::node::publisher::that_raft_has_ended_is_told_where_it_is_found_in_asking_for_something` |
 //! | 96 | a failed log write with no waiter was not reported | `raft::log_store::a_write_that_nobody_waits_for_is_told_when_it_fails` |
-//! | 97 | a server that shut down before applying any entry treated its state as corrupt on restart | `eventstore_disk::start::one_that_was_left_before_it_applied_anything_is_opened_again` |
+//! | 97 | a server that shut down before applying any entry treated its state as corrupt on restart | `eventstore_disk::start::store_stopped_before_its_first_entry_reopens` |
 //! | – | a received snapshot was deleted when the last step of its installation failed, but the next start needed it | `raft::nodes::snapshot::an_installation_that_fails_at_its_end_takes_nothing_away` |
 //! | – | a stopped server was kept alive by its own RPC handler | `simulations::cluster::stopped_server_is_freed` |
 

@@ -63,7 +63,7 @@ impl Cluster {
         cluster
     }
 
-    fn apply(&mut self, expectations: Vec<eventstore::Expectation>, act: Command) -> bool {
+    fn apply(&mut self, expectations: Vec<eventstore::Expectation>, command: Command) -> bool {
         let index = self.state.view().position.index + 1;
         let id = ProposalId {
             uuid: Default::default(),
@@ -77,7 +77,7 @@ impl Cluster {
             first_sent: index,
             salt: Salt::default(),
             expectations,
-            act,
+            command,
         }];
         let entry = Entry {
             clock: self.env.now,

@@ -97,7 +97,7 @@ impl Cluster {
         self.secrets.set_keyring(keyring);
     }
 
-    fn apply(&mut self, expectations: Vec<Expectation>, act: Command) -> bool {
+    fn apply(&mut self, expectations: Vec<Expectation>, command: Command) -> bool {
         let index = self.state.view().position.index + 1;
         let proposal = Proposal {
             id: ProposalId {
@@ -110,7 +110,7 @@ impl Cluster {
             first_sent: index,
             salt: Salt::default(),
             expectations,
-            act,
+            command,
         };
         let entry = Entry {
             clock: Time::from_s(1),

@@ -271,7 +271,7 @@ impl Source for ReplicaSource {
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
-        pins::of_base(&self.replica, from.as_ref()).await;
+        pins::pin_base(&self.replica, from.as_ref()).await;
         self.of.base_page(from).await
     }
 

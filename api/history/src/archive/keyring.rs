@@ -151,7 +151,7 @@ mod tests {
         };
         let body = eventstore::Body::of_claim("cluster", &Default::default());
         let mut state = eventstore::State::begin(Beginning::default());
-        state.begin_with(Object::stamp(State::key(), &body, stamps, Salt::default()));
+        state.insert_base_object(Object::stamp(State::key(), &body, stamps, Salt::default()));
         keyring.erase_shredded(state.view());
         keyring.to_file(&SystemEntropy).into()
     }

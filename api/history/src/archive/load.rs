@@ -206,5 +206,5 @@ async fn rest(
 
 /// It is not what it was when its head was read.
 fn other(what: fmt::Arguments<'_>) -> FileError {
-    FileError::Head(what.to_string())
+    FileError::HeaderMismatch(what.to_string())
 }

@@ -211,13 +211,13 @@ impl Archive {
     ) -> Result<H, ArchiveError> {
         // No store gives a range of nothing.
         if file.bytes == 0 {
-            return Err(file_error(file)(FileError::Short));
+            return Err(file_error(file)(FileError::Truncated));
         }
         let range = 0..most_bytes.min(file.bytes);
         let beginning = self.store.get_range(&file.name, range).await;
         match read(&beginning.map_err(self.failed())?) {
             // A base's has an event, which may have changed many objects.
-            Err(FileError::Short) if file.bytes > most_bytes => read(&self.read(file).await?),
+            Err(FileError::Truncated) if file.bytes > most_bytes => read(&self.read(file).await?),
             head => head,
         }
         .map_err(file_error(file))

@@ -326,7 +326,7 @@ impl<'a> Writer<'a> {
         // A file of another name was put there: nobody who reads takes it for what belongs there (`chains`).
         if (there.cluster, there.first) != (new.cluster, new.first) {
             let says = format!("revision {} of cluster {}", there.first, there.cluster);
-            return Err(file_error(&file)(FileError::Head(says)));
+            return Err(file_error(&file)(FileError::HeaderMismatch(says)));
         }
         match there.before == new.before {
             true => Ok(there),

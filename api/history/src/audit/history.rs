@@ -9,7 +9,7 @@ use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId, Rejection};
-use replica::called;
+use replica::proposal_id_ranges;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::error::StatusError;
@@ -148,9 +148,12 @@ fn sees_outcome(call: &RequestContext, viewer: &Viewer, outcome: &Outcome) -> bo
 /// What came of a request: of its last try that is still known, and all that it did.
 async fn outcome(call: &RequestContext, viewer: &Viewer, id: &str) -> Result<Reply, StatusError> {
     // It, another try behind one that was rejected, or another part may be on its way into the log yet.
-    let decided = call.replica().decided(call.deadline).await;
+    let decided = call.replica().barrier(call.deadline).await;
     // The events are not read: they may be past the horizon, and the outcome is known all the same.
-    let known = call.replica().store().outcomes_among(&called(id));
+    let known = call
+        .replica()
+        .store()
+        .outcomes_among(&proposal_id_ranges(id));
     let mut known = known.map_err(|error| past_error(error.into()))?;
     known.retain(|_, outcome| sees_outcome(call, viewer, outcome));
     let accepted = known.iter().filter_map(|(id, outcome)| match outcome {

@@ -74,11 +74,11 @@ async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
             view.revision
         }
     };
-    let act = Command::Hold {
+    let command = Command::Hold {
         name: asked.name.as_str().into(),
         revision,
     };
-    propose(call, Intent::Hold, act).await?;
+    propose(call, Intent::Hold, command).await?;
     // Of some resources less is kept than of the rest, and no hold brings back what has gone.
     let view = call.replica().view();
     let horizons = view.retention.resources();
@@ -116,12 +116,16 @@ async fn release(call: &RequestContext, name: &str) -> Result<Reply, StatusError
     Ok(Reply::json(200, &json!({"name": name})))
 }
 
-async fn propose(call: &RequestContext, intent: Intent, act: Command) -> Result<(), StatusError> {
+async fn propose(
+    call: &RequestContext,
+    intent: Intent,
+    command: Command,
+) -> Result<(), StatusError> {
     let mut request = call.request();
     let draft = Draft {
         intent,
         expectations: Vec::new(),
-        act,
+        command,
     };
     let proposed = call
         .replica()

@@ -65,13 +65,13 @@ pub fn check(replica: &Replica, lines: &mpsc::Sender<Value>) -> Option<Value> {
         Ok(verified) => Some(
             json!({"ok": true, "events": verified.events, "versions": verified.versions, "revision": verified.revision, "digest": verified.digest.to_string()}),
         ),
-        Err(VerifyError::Wrong { revision, what }) => {
+        Err(VerifyError::Mismatch { revision, what }) => {
             Some(json!({"ok": false, "revision": revision, "what": what}))
         }
         Err(VerifyError::Store(error)) => {
             Some(json!({"ok": false, "revision": null, "what": error.to_string()}))
         }
-        Err(VerifyError::BrokenOff) => None,
+        Err(VerifyError::Cancelled) => None,
     }
 }
 

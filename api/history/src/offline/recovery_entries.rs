@@ -121,7 +121,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn take(&mut self, intent: Intent, act: Command) -> Result<(), OfflineError> {
+    fn take(&mut self, intent: Intent, command: Command) -> Result<(), OfflineError> {
         let proposal = Proposal {
             id: self.id,
             actor: operator_actor(self.user),
@@ -133,7 +133,7 @@ impl Writer<'_> {
             first_sent: self.state.view().position.index,
             salt: Salt(random(self.entropy)),
             expectations: Vec::new(),
-            act,
+            command,
         };
         let entry = Entry {
             clock: self.now,
@@ -168,7 +168,7 @@ mod tests {
     use std::sync::Arc;
 
     fn founding(level: u32) -> Vec<Entry> {
-        let act = Command::Bootstrap {
+        let command = Command::Bootstrap {
             cluster: Uuid::from_u128(7 << 64),
             level,
         };
@@ -180,10 +180,10 @@ mod tests {
             node: "lost".into(),
             epoch: 3,
         };
-        let acts = [act].into_iter().chain(nodes).chain([lost]);
+        let acts = [command].into_iter().chain(nodes).chain([lost]);
         (1..)
             .zip(acts)
-            .map(|(index, act)| entry(index, act))
+            .map(|(index, command)| entry(index, command))
             .collect()
     }
 

@@ -30,7 +30,7 @@ impl PastWorld {
         }
         let past = sessions::as_of(source, &view, revision)?;
         let mut world = World::without_objects(revision, past.level, past.sessions, &all_indexes());
-        let mut lacks_objects = revision < view.retention.whole_from();
+        let mut lacks_objects = revision < view.retention.complete_from();
         for resource in view.resources().filter(|resource| World::reads(resource)) {
             match load(source, resource, &mut world) {
                 Err(ReplayError::Read(ReadError::Compacted { .. })) => lacks_objects = true,
@@ -63,10 +63,10 @@ impl PastWorld {
     pub fn can_reach(&self, source: Source, revision: u64) -> bool {
         let retention = source.store.view().retention;
         let next = self.world.revision + 1;
-        let would_lack_objects = self.lacks_objects || next < retention.whole_from();
+        let would_lack_objects = self.lacks_objects || next < retention.complete_from();
         self.world.revision <= revision
             && next >= retention.horizon()
-            && !(would_lack_objects && revision >= retention.whole_from())
+            && !(would_lack_objects && revision >= retention.complete_from())
     }
 
     pub fn fold_to(&mut self, source: Source, revision: u64) -> Result<(), ReplayError> {

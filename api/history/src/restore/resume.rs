@@ -35,7 +35,7 @@ pub(super) async fn begin(
     report: &mut Report,
 ) -> Result<(Progress, Request), StatusError> {
     // An event of it may be on its way into the log yet.
-    let decided = call.replica().decided(call.deadline).await;
+    let decided = call.replica().barrier(call.deadline).await;
     decided.map_err(propose_error)?;
     let done = done(
         call.replica().store(),

@@ -102,7 +102,7 @@ fn fold(state: &mut State, request: &Request, draft: Draft) -> Result<(), Propos
         first_sent: index,
         salt: Salt::default(),
         expectations: draft.expectations,
-        act: draft.act,
+        command: draft.command,
     };
     let entry = Entry {
         clock: state.view().clock,

@@ -71,7 +71,7 @@ pub(super) fn take(
         if state.view().get(&object.key).is_some() {
             return Err(wrong(format!("{} is listed twice", object.key)));
         }
-        state.begin_with(object);
+        state.insert_base_object(object);
     }
     let source = BackupSource {
         url: without_credentials(&source.url)?,

@@ -91,7 +91,7 @@ async fn unsupported_learners(
             name: record.name.clone(),
             address: record.address.clone(),
         };
-        if let Err(why) = log_version::reads(replica, &peer).await {
+        if let Err(why) = log_version::check_supported(replica, &peer).await {
             reasons.insert(record.id, why);
         }
     }

@@ -142,7 +142,7 @@ mod tests {
             first_sent: index,
             salt: Salt::default(),
             expectations: draft.expectations,
-            act: draft.act,
+            command: draft.command,
         };
         let entry = Entry {
             clock: Time::default(),
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn slices_follow_the_servers_and_are_written_only_on_change() {
         let mut state = State::default();
-        let act = Command::Bootstrap {
+        let command = Command::Bootstrap {
             cluster: Uuid::from_u128(1),
             level: eventstore::MAX_SUPPORTED_VERSION,
         };
@@ -181,7 +181,7 @@ mod tests {
             Draft {
                 intent: Intent::Bootstrap,
                 expectations: Vec::new(),
-                act,
+                command,
             },
         );
         let namespace = Change {

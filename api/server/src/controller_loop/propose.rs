@@ -28,8 +28,8 @@ impl Proposer<'_> {
         let intent = Intent::Reconcile {
             what: "store the controllers' configuration".into(),
         };
-        let act = Command::Objects(vec![config.to_change()]);
-        self.proposal("leader", Cause::default(), intent, Vec::new(), act)
+        let command = Command::Objects(vec![config.to_change()]);
+        self.proposal("leader", Cause::default(), intent, Vec::new(), command)
     }
 
     /// Takes a decision's drafts.
@@ -92,7 +92,7 @@ impl Proposer<'_> {
         cause: Cause,
         intent: Intent,
         expectations: Vec<Expectation>,
-        act: Command,
+        command: Command,
     ) -> Proposal {
         let ids = self.replica.ids();
         Proposal {
@@ -106,7 +106,7 @@ impl Proposer<'_> {
             first_sent: self.replica.store().position().index,
             salt: ids.salt(),
             expectations,
-            act,
+            command,
         }
     }
 }

@@ -41,8 +41,8 @@ pub(super) fn propose(error: ProposeError, id: Uuid, key: &str) -> Status {
             "too many pending proposals; nothing was changed, try again later",
         ),
         ProposeError::NoSpace(why) => Status::resource_exhausted(why),
-        ProposeError::TooLarge { bytes, most } => Status::invalid_argument(format!(
-            "the change is {bytes} bytes, over the limit of {most}"
+        ProposeError::TooLarge { bytes, limit } => Status::invalid_argument(format!(
+            "the change is {bytes} bytes, over the limit of {limit}"
         )),
         ProposeError::Unavailable(why) => Status::unavailable(why),
         ProposeError::Unknown(id) => Status::deadline_exceeded(format!(
@@ -92,7 +92,7 @@ mod tests {
                 "00000000-0000-0000-0000-000000000007",
             ),
             (
-                ProposeError::TooLarge { bytes: 9, most: 8 },
+                ProposeError::TooLarge { bytes: 9, limit: 8 },
                 Code::InvalidArgument,
                 "9 bytes",
             ),

@@ -48,7 +48,7 @@ impl Log {
     ) -> Result<u64, Status> {
         let name = change.key.name.clone();
         let draft = Draft::objects(intent, expectations, vec![change]);
-        let mut request = self.replica.request_called(&call.name, call.actor);
+        let mut request = self.replica.request_with_audit_id(&call.name, call.actor);
         let proposed = self
             .replica
             .propose(&mut request, draft, call.deadline)

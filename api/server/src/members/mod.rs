@@ -352,7 +352,9 @@ async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError
         let outdated = log_version::outdated(replica, &peer).await;
         return Err(conflict(outdated.unwrap_or(why)));
     }
-    log_version::reads(replica, &peer).await.map_err(conflict)?;
+    log_version::check_supported(replica, &peer)
+        .await
+        .map_err(conflict)?;
     act(
         call,
         text,

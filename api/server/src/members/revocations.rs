@@ -66,7 +66,7 @@ pub(super) async fn create(
             ensure_no_lockout(settings, &revocation)?;
         }
         let mut draft = list.append(&revocation).map_err(conflict)?;
-        if let Command::Objects(changes) = &mut draft.act {
+        if let Command::Objects(changes) = &mut draft.command {
             let keys = servers.iter();
             let keys = keys.flat_map(|server| view.list(TOKEN_KEYS, Some(server.as_str())));
             changes.extend(keys.map(|key| stored::remove(key.key.clone())));

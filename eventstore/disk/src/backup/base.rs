@@ -47,7 +47,10 @@ impl Base {
     pub fn read(bytes: &[u8]) -> Result<Self, FileError> {
         let (head, objects): (BaseHead, Vec<StoredObject>) = file::read(KIND, bytes)?;
         if head.objects != objects.len() as u64 {
-            return Err(FileError::Head(format!("{} objects", head.objects)));
+            return Err(FileError::HeaderMismatch(format!(
+                "{} objects",
+                head.objects
+            )));
         }
         let objects = objects
             .into_iter()

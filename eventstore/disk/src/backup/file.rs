@@ -20,7 +20,7 @@ pub enum FileError {
     #[error("wrong file type: expected `{0}`")]
     Kind(&'static str),
     #[error("file is truncated")]
-    Short,
+    Truncated,
     #[error("checksum mismatch")]
     Checksum,
     #[error("{0}")]
@@ -28,7 +28,7 @@ pub enum FileError {
     #[error("failed to decompress: {0}")]
     Compression(#[from] std::io::Error),
     #[error("the contents do not match the header, which declares {0}")]
-    Head(String),
+    HeaderMismatch(String),
 }
 
 /// Builds a file item by item. The header is supplied last, because it describes the items.
@@ -73,7 +73,7 @@ pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
 ) -> Result<(H, Vec<T>), FileError> {
     let (content, sum) = file
         .split_last_chunk::<CHECKSUM_BYTES>()
-        .ok_or(FileError::Short)?;
+        .ok_or(FileError::Truncated)?;
     if !content.starts_with(kind.as_bytes()) {
         return Err(FileError::Kind(kind.trim_end()));
     }
@@ -91,7 +91,7 @@ pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
         }
         let len = u32::from_be_bytes(len) as usize;
         if len > MAX_ITEM_BYTES {
-            return Err(FileError::Short);
+            return Err(FileError::Truncated);
         }
         let mut bytes = vec![0; len];
         unpacked.read_exact(&mut bytes)?;
@@ -109,9 +109,9 @@ pub(super) fn head<'a, H: DeserializeOwned>(
         .ok_or(FileError::Kind(kind.trim_end()))?;
     let (len, rest) = rest
         .split_first_chunk::<LEN_BYTES>()
-        .ok_or(FileError::Short)?;
+        .ok_or(FileError::Truncated)?;
     let (head, rest) = rest
         .split_at_checked(u32::from_be_bytes(*len) as usize)
-        .ok_or(FileError::Short)?;
+        .ok_or(FileError::Truncated)?;
     Ok((decode(head)?, rest))
 }

@@ -83,7 +83,7 @@ impl Loader {
         let mut batch = Batch::new();
         let objects = page.objects.into_iter();
         for object in objects.filter(|object| !self.excluded.contains(&object.key.resource)) {
-            let object = self.state.begin_with(object);
+            let object = self.state.insert_base_object(object);
             let version = layout::version(&object.key, object.revision());
             let value = seal_object(&version, &object);
             batch.put(version, value);

@@ -47,13 +47,13 @@ impl Segment {
     pub fn read(bytes: &[u8]) -> Result<Self, FileError> {
         let (head, events): (SegmentHead, Vec<Archived>) = file::read(KIND, bytes)?;
         if head.events != events.len() as u64 {
-            return Err(FileError::Head(format!("{} events", head.events)));
+            return Err(FileError::HeaderMismatch(format!("{} events", head.events)));
         }
         let chained = events
             .iter()
             .fold(head.before, |digest, event| digest.chain(&event.envelope));
         if chained != head.digest {
-            return Err(FileError::Head(format!("digest {}", head.digest)));
+            return Err(FileError::HeaderMismatch(format!("digest {}", head.digest)));
         }
         Ok(Self { head, events })
     }

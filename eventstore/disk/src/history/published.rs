@@ -70,7 +70,7 @@ impl Published {
         after: u64,
     ) -> Result<(), ReadError> {
         let retention = &self.view.retention;
-        let horizon = resource.map_or(retention.whole_from(), |resource| {
+        let horizon = resource.map_or(retention.complete_from(), |resource| {
             retention.horizon_of(resource)
         });
         if after < horizon {

@@ -40,16 +40,16 @@ type Prefetched = IntoIter<Option<Bytes>>;
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     #[error("verification failed at revision {revision}: {what}")]
-    Wrong { revision: u64, what: String },
+    Mismatch { revision: u64, what: String },
     /// The caller's callback returned false.
     #[error("verification was cancelled")]
-    BrokenOff,
+    Cancelled,
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
 fn mismatch(revision: u64, what: impl ToString) -> VerifyError {
-    VerifyError::Wrong {
+    VerifyError::Mismatch {
         revision,
         what: what.to_string(),
     }
@@ -61,7 +61,7 @@ fn check_cancelled(
 ) -> Result<(), VerifyError> {
     match should_continue(revision) {
         true => Ok(()),
-        false => Err(VerifyError::BrokenOff),
+        false => Err(VerifyError::Cancelled),
     }
 }
 
@@ -99,7 +99,7 @@ impl Store {
             let published = self.published();
             match blocking(|| published.verify(from, to, &mut verified, &mut should_continue)) {
                 // Pruning may have removed the record meanwhile, so resume within retained history.
-                Err(VerifyError::Wrong { revision, .. })
+                Err(VerifyError::Mismatch { revision, .. })
                     if self.published().view.retention != published.view.retention =>
                 {
                     from = revision.max(self.horizon());

@@ -444,7 +444,7 @@ fn verify_can_be_cancelled() {
             asked += 1;
             asked <= max
         });
-        assert!(matches!(ended, Err(VerifyError::BrokenOff)), "{ended:?}");
+        assert!(matches!(ended, Err(VerifyError::Cancelled)), "{ended:?}");
         assert_eq!(asked, max + 1);
     }
 }

@@ -504,7 +504,7 @@ fn check_past_reads(store: &Store, model: &Model, (part, limit, start): (u8, usi
         None if retention.horizon() > 0 => assert!(refused(store.revision_at(time))),
         stamped => assert_eq!(store.revision_at(time).unwrap(), stamped, "at {time}"),
     }
-    if revision >= retention.whole_from() {
+    if revision >= retention.complete_from() {
         let mut events = store.all_events(revision).unwrap();
         let mut ends = Vec::new();
         loop {

@@ -195,7 +195,7 @@ async fn uncached_outcomes_are_loaded_on_demand() {
     }
     // A duplicate loads only the outcomes after its `first_sent`.
     let repeated = |number: u64| Proposal {
-        act: objects(0, vec![put(&map("b"), "")]).act,
+        command: objects(0, vec![put(&map("b"), "")]).command,
         ..change(number)
     };
     let applied = fixture.apply(vec![vec![repeated(41)]]);

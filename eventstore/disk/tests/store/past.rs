@@ -157,14 +157,14 @@ fn time_lost_in_a_restore_is_reported() {
     ] {
         let folder = tempfile::tempdir().unwrap();
         let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
-        let raises = |act: &Command| matches!(act, Command::RaiseVersion { .. });
+        let raises = |command: &Command| matches!(command, Command::RaiseVersion { .. });
         if !follows.iter().any(raises) {
             fixture.commit(proposal(2, Command::RaiseVersion { level: 2 }));
         }
         let known = fixture.commit(objects(3, vec![put(&map("a"), "1")]));
         fixture.clock = START.plus_ms(4_000);
-        for (attempt, act) in (1..).zip(follows.clone()) {
-            let mut proposal = proposal(4, act);
+        for (attempt, command) in (1..).zip(follows.clone()) {
+            let mut proposal = proposal(4, command);
             proposal.id.attempt = attempt;
             fixture.commit(proposal);
         }

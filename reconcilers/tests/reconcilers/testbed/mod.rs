@@ -275,7 +275,7 @@ impl Bed {
 
     fn propose(
         &mut self,
-        act: Command,
+        command: Command,
         intent: Intent,
         expectations: Vec<Expectation>,
     ) -> Result<(), String> {
@@ -286,7 +286,7 @@ impl Bed {
             Cause::default(),
             intent,
             expectations,
-            act,
+            command,
         )
     }
 
@@ -296,7 +296,7 @@ impl Bed {
         cause: Cause,
         intent: Intent,
         expectations: Vec<Expectation>,
-        act: Command,
+        command: Command,
     ) -> Result<(), String> {
         self.proposals += 1;
         self.index += 1;
@@ -312,7 +312,7 @@ impl Bed {
             first_sent: self.index,
             salt: Salt::default(),
             expectations,
-            act,
+            command,
         };
         let entry = Entry {
             clock: self.now,
@@ -446,7 +446,7 @@ impl Bed {
                     Err(NotAdmitted::Refused(_)) => return,
                     Err(NotAdmitted::Conflict(why)) => panic!("{name} {key}: {why}"),
                 };
-                let (expectations, act) =
+                let (expectations, command) =
                     (admitted.expectations, Command::Objects(admitted.changes));
                 let cause = Cause {
                     revision: 0,
@@ -460,7 +460,7 @@ impl Bed {
                     first_sent: index,
                     salt: Salt::default(),
                     expectations,
-                    act,
+                    command,
                 };
                 let applied = state.apply(
                     Position { term: TERM, index },

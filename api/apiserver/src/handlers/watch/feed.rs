@@ -44,7 +44,7 @@ pub(super) async fn ends(replica: Replica, catalogs: Catalogs, kind: Kind, until
     tokio::select! {
         biased;
         () = sleep_until(until) => End::Now,
-        () = replica.fence().stands() => End::Now,
+        () = replica.fence().raised() => End::Now,
         revision = catalogs.removed(&kind) => End::Removed(revision),
     }
 }

@@ -34,7 +34,7 @@ impl Writer<'_> {
         self.take(intent, Command::Objects(changes)).map(drop)
     }
 
-    pub fn take(&mut self, intent: Intent, act: Command) -> Result<Revisions, ArchiveError> {
+    pub fn take(&mut self, intent: Intent, command: Command) -> Result<Revisions, ArchiveError> {
         let view = self.store.view();
         let salt = Salt(random(self.outside.entropy));
         let proposal = Proposal {
@@ -48,7 +48,7 @@ impl Writer<'_> {
             first_sent: view.position.index,
             salt,
             expectations: Vec::new(),
-            act,
+            command,
         };
         let position = Position {
             term: view.position.term,

@@ -12,7 +12,7 @@ use super::*;
 
 const POLICIES: &str = network_policy::RESOURCE;
 
-fn apply(state: &mut State, intent: Intent, act: Command) {
+fn apply(state: &mut State, intent: Intent, command: Command) {
     let index = state.view().position.index + 1;
     let proposal = Proposal {
         id: ProposalId {
@@ -27,7 +27,7 @@ fn apply(state: &mut State, intent: Intent, act: Command) {
         first_sent: index,
         salt: Salt::default(),
         expectations: Vec::new(),
-        act,
+        command,
     };
     let entry = Entry {
         clock: Time::default(),
@@ -104,7 +104,7 @@ fn a_node_is_sent_its_pods_their_policies_and_their_peers() {
             what,
         };
         let draft = Draft::objects(Intent::Update, Vec::new(), vec![change]);
-        apply(&mut state, draft.intent, draft.act);
+        apply(&mut state, draft.intent, draft.command);
         let change = Folded {
             revision: state.view().revision,
             after: state.view().get(&key).cloned(),

@@ -60,7 +60,7 @@ async fn deploy(server: &Server, name: &str) -> u64 {
         .unwrap()
 }
 
-async fn append(server: &Server, act: Command) -> u64 {
+async fn append(server: &Server, command: Command) -> u64 {
     let replica = server.replica();
     let mut request = replica.request(
         Actor::Server {
@@ -71,7 +71,7 @@ async fn append(server: &Server, act: Command) -> u64 {
     let draft = Draft {
         intent: Intent::Update,
         expectations: Vec::new(),
-        act,
+        command,
     };
     let deadline = Instant::now() + Duration::from_secs(10);
     replica

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Appends an event as a reconciler of this term.
-async fn append(server: &Server, round: u64, intent: Intent, act: Command) -> u64 {
+async fn append(server: &Server, round: u64, intent: Intent, command: Command) -> u64 {
     let replica = server.replica();
     let actor = Actor::Reconciler {
         name: "test".into(),
@@ -19,7 +19,7 @@ async fn append(server: &Server, round: u64, intent: Intent, act: Command) -> u6
     let draft = Draft {
         intent,
         expectations: Vec::new(),
-        act,
+        command,
     };
     let deadline = Instant::now() + Duration::from_secs(10);
     let outcome = replica.propose(&mut request, draft, deadline).await;

@@ -3,7 +3,7 @@
 use crate::harness::{MAPS, Server, Setup, server_with};
 use eventstore::{Actor, Cause, Command, Horizons, Intent};
 use replica::Draft;
-use replica::compaction::{look, propose};
+use replica::compaction::{advance_horizons, propose};
 use replica::config::{HistoryRetention, Retain};
 use seams::{Runtime, ThreadRuntime, Worker, WorkerError};
 use serde_json::{Value, json};
@@ -284,7 +284,7 @@ async fn revisions_that_were_passed_over_do_not_count() {
     let draft = Draft {
         intent: Intent::Restore { at },
         expectations: Vec::new(),
-        act: Command::Restored {
+        command: Command::Restored {
             cluster: uuid::Uuid::from_u128(99),
             gap: 1_000_000,
             at,
@@ -301,7 +301,7 @@ async fn revisions_that_were_passed_over_do_not_count() {
         all: Retain::Revisions(KEPT),
         ephemeral: Retain::Forever,
     };
-    look(server.replica(), &keep).await;
+    advance_horizons(server.replica(), &keep).await;
     let horizon = server.replica().store().horizon();
     assert!(
         (ends - KEPT..ends - KEPT / 2).contains(&horizon),

@@ -53,14 +53,14 @@ async fn a_leader_of_an_earlier_release_is_asked_for_each_alone() {
             let actor = Actor::Server {
                 name: "test".into(),
             };
-            let act = Command::Hold {
+            let command = Command::Hold {
                 name: format!("{earlier}-{number}").into(),
                 revision: 1,
             };
             let draft = Draft {
                 intent: Intent::Hold,
                 expectations: Vec::new(),
-                act,
+                command,
             };
             let mut request = follower.request(actor, Cause::default());
             let deadline = Instant::now() + Duration::from_secs(20);
@@ -95,7 +95,7 @@ async fn a_message_that_comes_again_is_not_read() {
             first_sent: leader.store().position().index,
             salt: leader.ids().salt(),
             expectations: Vec::new(),
-            act: Command::Hold {
+            command: Command::Hold {
                 name: name.into(),
                 revision: 1,
             },
@@ -105,7 +105,7 @@ async fn a_message_that_comes_again_is_not_read() {
     let send = async |term, number, proposal: Bytes| {
         let once = MessageId {
             term,
-            life: 7,
+            incarnation: 7,
             number,
         };
         let message = encode(&(once, vec![proposal])).into();

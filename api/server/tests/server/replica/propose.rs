@@ -24,7 +24,7 @@ fn horizon(all: u64) -> Draft {
     Draft {
         intent: Intent::Prune,
         expectations: Vec::new(),
-        act: Command::Prune(horizons),
+        command: Command::Prune(horizons),
     }
 }
 
@@ -58,7 +58,7 @@ fn hold(name: &str) -> Draft {
     Draft {
         intent: Intent::Hold,
         expectations: Vec::new(),
-        act: Command::Hold { name, revision },
+        command: Command::Hold { name, revision },
     }
 }
 
@@ -80,7 +80,7 @@ async fn forget_outcomes(replica: &Replica) {
             first_sent,
             salt: replica.ids().salt(),
             expectations: Vec::new(),
-            act: Command::Release {
+            command: Command::Release {
                 name: "nobody".into(),
             },
         };

@@ -18,15 +18,15 @@ fn after(acts: Vec<Command>) -> State {
         cluster: Uuid::from_u128(1),
         level: MAX_SUPPORTED_VERSION,
     };
-    for act in [found].into_iter().chain(acts) {
-        take(&mut state, act);
+    for command in [found].into_iter().chain(acts) {
+        take(&mut state, command);
     }
     state
 }
 
-fn take(state: &mut State, act: Command) {
+fn take(state: &mut State, command: Command) {
     let index = state.view().position.index + 1;
-    let applied = state.apply(Position { term: 1, index }, &entry(index, act));
+    let applied = state.apply(Position { term: 1, index }, &entry(index, command));
     assert_eq!(applied.events.len(), 1, "{applied:?}");
 }
 

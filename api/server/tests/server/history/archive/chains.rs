@@ -316,7 +316,7 @@ async fn a_stretch_that_adjoins_the_next() {
     write(&scene.archive, &source(&scene), None, |_| {})
         .await
         .unwrap();
-    compaction::look(scene.server.replica(), &SHORT).await;
+    compaction::advance_horizons(scene.server.replica(), &SHORT).await;
     let other = scene.folder.path().join("other");
     let other = Archive::begin(&format!("file://{}", other.display())).unwrap();
     let written = write(&other, &source(&scene), None, |_| {}).await.unwrap();

@@ -297,7 +297,7 @@ async fn a_base_that_was_stopped_is_no_base_until_it_is_written_on() {
     for number in 0..110 {
         scene.write(&format!("later {number}")).await;
     }
-    compaction::look(scene.server.replica(), &EVENTS).await;
+    compaction::advance_horizons(scene.server.replica(), &EVENTS).await;
     let view = scene.server.replica().view();
     assert_eq!(view.retention.horizon(), horizon);
     assert!(view.retention.horizon_of("events") > horizon);
@@ -334,7 +334,7 @@ async fn a_base_inside_of_a_stretch() {
         scene.write(&number.to_string()).await;
     }
     scene.archive().await;
-    compaction::look(scene.server.replica(), &SHORT).await;
+    compaction::advance_horizons(scene.server.replica(), &SHORT).await;
     let cluster = scene.server.replica().view().cluster.to_string();
     let other = scene.folder.path().join("other");
     let to = Archive::begin(&format!("file://{}", other.display())).unwrap();
@@ -389,7 +389,7 @@ async fn a_base_of_a_large_event() {
     let draft = Draft {
         intent: Intent::Restore { at: 1 },
         expectations: Vec::new(),
-        act: Command::Objects((0..900).map(change).collect()),
+        command: Command::Objects((0..900).map(change).collect()),
     };
     let actor = Actor::Server {
         name: replica.name().into(),
@@ -409,7 +409,7 @@ async fn a_base_of_a_large_event() {
         all: Retain::Revisions(replica.view().revision - large),
         ephemeral: Retain::Forever,
     };
-    compaction::look(replica, &retention).await;
+    compaction::advance_horizons(replica, &retention).await;
     assert_eq!(
         replica
             .store()

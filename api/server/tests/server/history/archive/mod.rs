@@ -43,7 +43,7 @@ pub(crate) async fn goes_on(server: &Server) {
         let path = format!("{MAPS}/often");
         assert_eq!(server.json("PATCH", &path, patch).await.0, 200);
     }
-    compaction::look(server.replica(), &SHORT).await;
+    compaction::advance_horizons(server.replica(), &SHORT).await;
 }
 
 /// A server's files, between any two of which others write and the horizon is to move.

@@ -30,10 +30,10 @@ fn founded(folder: &Path, level: u32) -> Store {
         Command::Bootstrap { cluster, level },
         Command::Objects(vec![Change { key, what: put }]),
     ];
-    for (index, act) in (1..).zip(acts) {
+    for (index, command) in (1..).zip(acts) {
         let position = Position { term: 1, index };
         store
-            .apply(vec![(position, Some(entry(index, act)))], &[])
+            .apply(vec![(position, Some(entry(index, command)))], &[])
             .unwrap();
     }
     store
@@ -239,8 +239,8 @@ async fn kept_nodes_that_had_agents_get_open_sessions() {
         node("without-agent", "v1.36.0"),
         open("deleted"),
     ];
-    for (index, act) in (3..).zip(acts) {
-        let entries = vec![(Position { term: 1, index }, Some(entry(index, act)))];
+    for (index, command) in (3..).zip(acts) {
+        let entries = vec![(Position { term: 1, index }, Some(entry(index, command)))];
         store.apply(entries, &[]).unwrap();
     }
     let archive = Archive::in_memory();

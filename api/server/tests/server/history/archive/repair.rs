@@ -79,7 +79,7 @@ async fn a_base_takes_the_place_of_a_lost_beginning() {
         scene.write(&number.to_string()).await;
     }
     scene.archive().await;
-    compaction::look(scene.server.replica(), &SHORT).await;
+    compaction::advance_horizons(scene.server.replica(), &SHORT).await;
     let horizon = scene.server.replica().store().horizon();
     assert!(horizon > 0 && horizon < scene.written[0]);
     fs::remove_file(scene.files("events").remove(0)).unwrap();

@@ -40,7 +40,7 @@ async fn revisions_that_were_passed_over_are_gone() {
     let draft = Draft {
         intent: Intent::Restore { at },
         expectations: Vec::new(),
-        act: Command::Restored {
+        command: Command::Restored {
             cluster: uuid::Uuid::from_u128(99),
             gap: 1_000,
             at,

@@ -98,7 +98,7 @@ async fn prune(server: &Server, all: u64) {
     let draft = Draft {
         intent: Intent::Prune,
         expectations: Vec::new(),
-        act: Command::Prune(Horizons { all, resources }),
+        command: Command::Prune(Horizons { all, resources }),
     };
     let deadline = Instant::now() + Duration::from_secs(30);
     replica
